@@ -33,7 +33,8 @@ func (b *Binaries) build() {
 	if b.dir, b.err = os.MkdirTemp("", "reparto-test-"); b.err != nil {
 		return
 	}
-	args := []string{"build", "-o", b.dir + string(filepath.Separator)}
+	// Without debug information, linking takes half the time.
+	args := []string{"build", "-ldflags=-s -w", "-o", b.dir + string(filepath.Separator)}
 	for _, p := range b.Programs {
 		args = append(args, "reparto/cmd/"+p)
 	}

@@ -7,11 +7,10 @@ import (
 	"io"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	"reparto/client"
-	"reparto/internal/blob/file"
+	"reparto/internal/blob/stores"
 	"reparto/internal/payloads"
 	"reparto/internal/testkit"
 	"reparto/internal/transfer"
@@ -21,42 +20,31 @@ import (
 // small, since only their way matters.
 const matrixBlob = 2000
 
-// blobFlags returns the flags of a balancer that keeps large payloads in a directory. The HTTP
-// port stays the same, so that transfers continue after a restart.
-func (n *node) blobFlags(t *testing.T, dir string) []string {
-	if dir == "" {
-		return nil
-	}
-	return []string{"--http", testkit.FreePort(t), "--blobs", "file:" + dir, "--blob-min", fmt.Sprint(matrixBlob)}
+// blobFlags returns the flags of a balancer for large payloads. The HTTP port stays the same,
+// so that transfers from and to a directory continue after a restart.
+func (m *matrix) blobFlags() []string {
+	return []string{"--http", testkit.FreePort(m.t), "--blobs", m.blobs, "--blob-min", fmt.Sprint(matrixBlob)}
 }
 
-// isLarge reports whether payload and result of a task of the round are in the blob store.
-func (r *round) isLarge(task int) bool { return r.blobs != "" && task == 4 }
+// largeTask is the last task of a round. Its payload and its result are in the blob store.
+const largeTask = 4
 
 // enqueueAll enqueues the tasks of the round, the large one beside the others.
 func (r *round) enqueueAll(ctx context.Context, to *client.Client) []client.Enqueued {
-	small, large := r.tasks, []client.Enqueued(nil)
+	t := r.tasks[largeTask]
+	payload := bytes.NewReader(t.Payload)
+	t.Payload = nil
+	var large client.Enqueued
 	var sending sync.WaitGroup
-	if last := len(small) - 1; r.isLarge(last) {
-		t := small[last]
-		payload := bytes.NewReader(t.Payload)
-		small, t.Payload = small[:last], nil
-		sending.Go(func() {
-			e, _ := to.EnqueueLarge(ctx, t, payload) // the error is in e
-			large = append(large, e)
-		})
-	}
-	all := to.EnqueueAll(ctx, small)
+	sending.Go(func() { large, _ = to.EnqueueLarge(ctx, t, payload) }) // the error is in large
+	small := to.EnqueueAll(ctx, r.tasks[:largeTask])
 	sending.Wait()
-	return append(all, large...)
+	return append(small, large)
 }
 
 // leaveUpload uploads a payload for a task that never comes.
 func (m *matrix) leaveUpload() {
 	m.t.Helper()
-	if m.blobs == "" {
-		return
-	}
 	m.left++
 	content := strings.NewReader(strings.Repeat("x", matrixBlob))
 	to := transfer.New(dial(m.t, m.nodes[m.left%len(m.nodes)].address), transfer.Options{})
@@ -69,10 +57,7 @@ func (m *matrix) leaveUpload() {
 // It must find the uploads that were left, and delete nothing that a task needs.
 func (m *matrix) checkBlobs() {
 	m.t.Helper()
-	if m.blobs == "" {
-		return
-	}
-	store, err := file.Open(m.blobs, "http://localhost")
+	store, err := stores.Open(m.t.Context(), m.blobs, stores.Options{URL: "http://localhost"})
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -43,11 +43,9 @@ type matrix struct {
 	nodes    []*node
 	workers  []*supervised
 	journals string // directory of the workers' journals
-	// blobs is the directory with large payloads and results that the balancers share. If it
-	// is empty, all tasks are small.
-	blobs string
-	left  int // uploads that no task followed
-	load  *clientLoad
+	blobs    string // location of the blob store that the balancers share
+	left     int    // uploads that no task followed
+	load     *clientLoad
 }
 
 // node is a balancer that a supervisor restarts.
@@ -62,8 +60,8 @@ type node struct {
 	mayBeFenced atomic.Bool
 }
 
-func startMatrix(t *testing.T, rng *rand.Rand, linked bool) *matrix {
-	m := &matrix{t: t, rng: rng, postgres: services.NewPostgres(t), journals: t.TempDir(), blobs: t.TempDir()}
+func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string) *matrix {
+	m := &matrix{t: t, rng: rng, postgres: services.NewPostgres(t), journals: t.TempDir(), blobs: blobs}
 	m.url = m.postgres.Database(t)
 	if linked {
 		m.rabbitMQ = services.NewRabbitMQ(t)
@@ -95,7 +93,7 @@ func (m *matrix) startNode(name string) *node {
 		t.Fatal(err)
 	}
 	u.Host = n.relay.Address
-	more := n.blobFlags(t, m.blobs)
+	more := m.blobFlags()
 	if m.rabbitMQ != nil {
 		n.link = services.NewRelay(t, "127.0.0.1:"+m.rabbitMQ.Port)
 		more = append(more, "--link", "amqp://guest:guest@"+n.link.Address, "--link-grace", linkGrace.String())

@@ -100,9 +100,9 @@ func (r *round) prepare(number int) (end func()) {
 
 // makeTasks makes the tasks of this round, with IDs of their own.
 func (r *round) makeTasks(number int, function string, takes time.Duration) {
-	for i := range 5 {
+	for i := range largeTask + 1 {
 		w := work{X: number, Y: i, Behavior: sums, Takes: takes}
-		if r.isLarge(i) {
+		if i == largeTask {
 			w.Padding, w.Digits = strings.Repeat("x", matrixBlob), matrixBlob
 		}
 		payload, err := json.Marshal(w)
@@ -235,7 +235,7 @@ func (r *round) finish() {
 			}
 		}
 		most := 1 + r.losses
-		if r.isLarge(i) { // its worker returns the task if no balancer accepts the upload of the result
+		if i == largeTask { // its worker returns the task if no balancer accepts the upload of the result
 			most++
 		}
 		if runs > most {

@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/services"
 	"reparto/internal/testkit"
 )
 
 var (
 	matrixSeed   = flag.Uint64("matrix.seed", 0, "the seed of the kill matrix; 0 takes a random one")
 	matrixRounds = flag.Int("matrix.rounds", 3, "how many cells of the kill matrix are tested")
-	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds; every second one also uses RabbitMQ")
+	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds; half of them use RabbitMQ, and half S3")
 	matrixCells  = flag.String("matrix.cells", "", "test only cells that match this regular expression, such as 'kill holder'")
 )
 
@@ -104,6 +105,8 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 // still has.
 func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 	testkit.Slow(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
 	seed := *matrixSeed
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -118,6 +121,10 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 		if linked {
 			name += " with RabbitMQ"
 		}
+		onS3 := g%4 >= 2
+		if onS3 {
+			name += " on S3"
+		}
 		rng := rand.New(rand.NewPCG(seed, uint64(g)))
 		rounds := drawCells(rng, linked, (*matrixRounds+g)/(*matrixGroups))
 		if all += len(rounds); len(rounds) == 0 {
@@ -125,7 +132,11 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 		}
 		running.Go(func() {
 			t.Run(name, func(t *testing.T) {
-				m := startMatrix(t, rng, linked)
+				blobs := "file:" + t.TempDir()
+				if onS3 {
+					blobs = services.SharedS3(t).Bucket(t)
+				}
+				m := startMatrix(t, rng, linked, blobs)
 				for i, c := range rounds {
 					began := time.Now()
 					m.round(i, c)

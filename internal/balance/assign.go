@@ -19,6 +19,7 @@ type assignment struct {
 	pos           uint32           // in session.held or session.pendingResults
 	attempt       int32
 	cancelSent    bool // the worker was asked to stop
+	timedOut      bool // the attempt of a foreign task has run out of time
 	trial         bool // the task is a suspect and runs apart from others
 	resultPending bool // finished before the session joined; its result follows, and it takes no slot
 }

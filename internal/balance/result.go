@@ -44,6 +44,11 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 		worker = cmp.Or(r.WorkerID, a.answeredByPeer())
 		e.ranAt(worker, r.Token)
 	}
+	if a.timedOut && r.Failure != nil { // the owner may not have noticed the timeout yet
+		r = &Result{TaskID: r.TaskID, Token: r.Token, Failure: &task.Failure{
+			Reason: task.ReasonAttemptTimeout, Message: fmt.Sprintf("attempt %d took too long at worker %s", attempt, worker), Retry: true,
+		}}
+	}
 	s.release(a)
 	ses.done++
 	switch {
@@ -251,7 +256,7 @@ func (s *State) timeOut(now time.Time, e *entry) {
 	a := e.current
 	if e.foreign() { // its owner decides what follows
 		s.sendCancel(a, task.CancelAttemptTimeout)
-		e.task.AttemptTimeout = 0
+		a.timedOut, e.task.AttemptTimeout = true, 0
 		s.setTimer(e)
 		return
 	}

@@ -171,6 +171,10 @@ func (p *promise) checkAttempts(i *client.TaskInfo) error {
 			if p.AttemptTimeout == 0 {
 				return fmt.Errorf("attempt %d has timed out without a limit", a.Number)
 			}
+		case "PEER_LOST":
+			if !atPeer(a) {
+				return fmt.Errorf("attempt %d was lost with another balancer that did not have it", a.Number)
+			}
 		case "CANCELLED", "SUPERSEDED", "DEADLINE":
 			// The attempt was returned by a worker that had to stop, or it ended with
 			// the task.
@@ -188,6 +192,9 @@ func (p *promise) checkAttempts(i *client.TaskInfo) error {
 	}
 	return nil
 }
+
+// atPeer reports whether another balancer had an attempt, and never named its worker.
+func atPeer(a client.Attempt) bool { return strings.Contains(a.WorkerID, ":") }
 
 func (m *model) checkBans(i *client.TaskInfo) error {
 	for _, b := range m.bans {
@@ -217,7 +224,7 @@ func (p *promise) checkExecutions(i *client.TaskInfo, events []event) error {
 		}
 		started[e.Attempt] = e
 		switch {
-		case a.WorkerID != e.WorkerID && !strings.Contains(a.WorkerID, ":"): // else another balancer had it, which was lost
+		case a.WorkerID != e.WorkerID && !atPeer(a):
 			return fmt.Errorf("attempt %d ran at %s, and the balancer says at %s", e.Attempt, e.WorkerID, a.WorkerID)
 		case e.At.Before(a.Started.Add(-clockError)):
 			return fmt.Errorf("attempt %d ran before it was given out", e.Attempt)
@@ -228,7 +235,7 @@ func (p *promise) checkExecutions(i *client.TaskInfo, events []event) error {
 	for _, a := range i.Attempts {
 		end, ran := ended[a.Number]
 		switch reason := reasonOf(a.Err); reason {
-		case "WORKER_LOST", "ATTEMPT_TIMEOUT", "CANCELLED", "SUPERSEDED", "DEADLINE":
+		case "WORKER_LOST", "PEER_LOST", "ATTEMPT_TIMEOUT", "CANCELLED", "SUPERSEDED", "DEADLINE":
 		case "":
 			if !ran || end.Error != "" {
 				return fmt.Errorf("attempt %d brought a result that no worker has", a.Number)

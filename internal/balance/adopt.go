@@ -101,6 +101,8 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 		if e := s.byID[r.ID]; e != nil {
 			if e.d == nil {
 				left++
+			} else {
+				e.d.hides = true
 			}
 			continue
 		}
@@ -113,6 +115,14 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 	}
 	s.assignDeferred(now)
 	return added, left
+}
+
+// TakeMissing reports whether, since the last call, the store has refused a task because of
+// which an Adoption skipped the stored one. That happens if a client repeats a task during
+// its adoption. Then the journals must be adopted again.
+func (s *State) TakeMissing() (missing bool) {
+	missing, s.missing = s.missing, false
+	return missing
 }
 
 // sort moves e from the end of its queue to its place in order of rank.

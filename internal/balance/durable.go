@@ -32,6 +32,8 @@ type durable struct {
 	unsaved, saving attemptRange
 	// refused says that the store has already refused a change of the task.
 	refused bool
+	// hides says that an Adoption has skipped a stored task because of this one.
+	hides bool
 }
 
 // attemptRange is the attempts from a number on; none if that is 0.
@@ -308,6 +310,7 @@ func (s *State) StoreUp(now time.Time) {
 // worker.
 func (s *State) revoke(now time.Time, e *entry) {
 	f, a, wasQueued := e.fn, e.current, e.state == task.Queued
+	s.missing = s.missing || e.d.hides
 	if e.state.Terminal() {
 		s.unsettled--
 	} else {

@@ -122,6 +122,7 @@ type State struct {
 	// runningDurables counts the durable tasks that run.
 	runningDurables int
 	adoption        *Adoption // the present one, or nil
+	missing         bool      // see TakeMissing
 	resident        int       // bytes of durable payloads in memory
 
 	deferring bool        // assignWaiting only adds the function to deferred

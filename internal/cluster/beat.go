@@ -113,7 +113,7 @@ func (c *Cluster) seen(journals []task.JournalInfo) {
 			for id := range c.held {
 				c.held[id] = false
 			}
-			wake(c.adopted)
+			c.Reload() // also a journal that is being loaded now
 		}
 		c.server = j.Server
 		if c.own == 0 {

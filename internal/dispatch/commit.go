@@ -236,7 +236,7 @@ func (d *Dispatcher) writeSucceeded(g *group) {
 		d.opt.OnStore(nil)
 		d.state.StoreUp(now)
 	}
-	if d.reload {
+	if (d.state.TakeMissing() || d.reload) && d.opt.Reload != nil {
 		d.reload = false
 		d.opt.Reload()
 	}

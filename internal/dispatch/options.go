@@ -31,8 +31,9 @@ type Options struct {
 	// Reload is for a store that several balancers share. It is called once the store works
 	// again after a write of new tasks has failed. These were refused, but the store may have
 	// them, and another balancer may have acknowledged them since. So they stay there, and
-	// Adopt must be called for each journal of this balancer. Reload must neither block nor
-	// call the Dispatcher. Default: such tasks are deleted.
+	// Adopt must be called for each journal of this balancer. The same holds if Adopt has
+	// skipped a task that a client was repeating. Reload must neither block nor call the
+	// Dispatcher. Default: refused tasks are deleted.
 	Reload func()
 	// Blobs gives access to payloads and results in the blob store. Default: tasks with such
 	// payloads, which an earlier run of the balancer may have accepted, are not assigned.

@@ -134,3 +134,33 @@ func TestEnqueue_SharedStoreFailsAfterCommit_TaskStaysAndRuns(t *testing.T) {
 		}
 	})
 }
+
+// A client repeats a task while its journal is adopted. The adoption skips the stored task,
+// since the repeated one has its ID, and then the store refuses the repeated one.
+func TestAdopt_TaskIsEnqueuedAgainMeanwhile_IsLoadedAfterwards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, reload := newStore(), make(chan struct{}, 1)
+		d := open(t, Options{Store: store, Reload: func() { reload <- struct{}{} }})
+		defer d.Close()
+		first := open(t, Options{Store: store})
+		if e := enqueue(first, durableTask("t", "x")); e.Err != nil {
+			t.Fatal(e.Err)
+		}
+		first.Close()
+
+		writes := store.Gate()
+		go enqueue(d, durableTask("t", "x"))
+		synctest.Wait()
+		if n, err := d.Adopt(t.Context(), 0); n != 0 || err != nil {
+			t.Errorf("%d tasks were loaded beside the repeated one, %v", n, err)
+		}
+		close(writes)
+		synctest.Wait()
+		if len(reload) == 0 {
+			t.Fatal("the stored task is not loaded again")
+		}
+		if n, err := d.Adopt(t.Context(), 0); n != 1 || err != nil || !d.Holds("t") {
+			t.Errorf("%d tasks were loaded, %v, want 1", n, err)
+		}
+	})
+}

@@ -28,6 +28,22 @@ import (
 // programs lists the commands in cmd/ that are installed.
 var programs = []string{"adapter", "amqp", "balancer", "client", "demo", "worker"}
 
+// installedName returns the name that a command has in an archive, and after make install.
+func installedName(command string) string {
+	if command == "client" {
+		return "reparto"
+	}
+	return "reparto-" + command
+}
+
+// executable returns the name of a program's file on a system.
+func executable(name, goos string) string {
+	if goos == "windows" {
+		return name + ".exe"
+	}
+	return name
+}
+
 // platforms lists the platforms that have an archive.
 var platforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64", "windows/arm64"}
 
@@ -118,7 +134,7 @@ func (r *release) identify(ctx context.Context) error {
 	return nil
 }
 
-// compile builds all programs for a platform into a directory.
+// compile builds all programs for a platform into a directory, under their installed names.
 func (r *release) compile(ctx context.Context, goos, goarch, dir string) error {
 	flags := "-s -w -buildid= -X reparto/internal/cli.version=" + r.version + " -X reparto/internal/cli.commit=" + r.commit
 	args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", dir + string(filepath.Separator)}
@@ -126,7 +142,15 @@ func (r *release) compile(ctx context.Context, goos, goarch, dir string) error {
 		args = append(args, "./cmd/"+p)
 	}
 	_, err := output(ctx, []string{"GOOS=" + goos, "GOARCH=" + goarch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=", "GOARM64="}, "go", args...)
-	return err
+	if err != nil {
+		return err
+	}
+	for _, p := range programs {
+		if err := os.Rename(filepath.Join(dir, executable(p, goos)), filepath.Join(dir, executable(installedName(p), goos))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // describe runs each program to write its manual pages and completions.
@@ -138,8 +162,9 @@ func (r *release) describe(ctx context.Context, here string) error {
 	if err := errors.Join(os.MkdirAll(man, 0o755), os.MkdirAll(completions, 0o755)); err != nil {
 		return err
 	}
-	for _, p := range programs {
-		program := filepath.Join(here, p)
+	for _, command := range programs {
+		p := installedName(command)
+		program := filepath.Join(here, executable(p, runtime.GOOS))
 		if _, err := output(ctx, []string{"SOURCE_DATE_EPOCH=" + fmt.Sprint(r.date.Unix())}, program, "man", man); err != nil {
 			return err
 		}
@@ -166,10 +191,7 @@ func (r *release) platform(ctx context.Context, platform, dir string) (string, e
 	name := strings.Join([]string{"reparto", r.version, goos, goarch}, "_")
 	a := archive{top: name, date: r.date.UTC()}
 	for _, p := range programs {
-		file := p
-		if goos == "windows" {
-			file += ".exe"
-		}
+		file := executable(installedName(p), goos)
 		if err := a.add(filepath.Join(dir, file), file, 0o755); err != nil {
 			return "", err
 		}
@@ -177,7 +199,7 @@ func (r *release) platform(ctx context.Context, platform, dir string) (string, e
 		if err != nil {
 			return "", err
 		}
-		a.addBytes([]byte(bill), "sbom/"+p+".cdx.json", 0o644)
+		a.addBytes([]byte(bill), "sbom/"+installedName(p)+".cdx.json", 0o644)
 	}
 	if err := a.addTree(r.extras, ""); err != nil {
 		return "", err

@@ -76,6 +76,13 @@ func (p *page) overview() (any, error) {
 	if p.info.StoreError != "" {
 		add("store", fmt.Sprintf(p.T["StoreFails"], clean(p.info.StoreError)), "")
 	}
+	nodes, err := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{})
+	if err != nil {
+		return nil, err
+	}
+	if nodes.LinkError != "" {
+		add("_link", fmt.Sprintf(p.T["LinkFails"], clean(nodes.LinkError)), "/console/cluster") // no function has this name
+	}
 	if p.info.Draining {
 		add("draining", p.T["IsDraining"], "")
 	}

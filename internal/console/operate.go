@@ -53,25 +53,6 @@ func (p *page) moving() (any, error) {
 	return d, nil
 }
 
-func (p *page) cluster() (any, error) {
-	resp, err := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{})
-	if err != nil {
-		return nil, err
-	}
-	t := tableData{Empty: p.T["Alone"], Head: p.head("Balancer", "Address", "Version", "Tasks", "LastHeard", "HandedOver", "Taken")}
-	for _, n := range resp.Nodes {
-		name := cmp.Or(n.Name, "–")
-		if n.Self {
-			name = fmt.Sprintf(p.T["ThisOne"], name)
-		}
-		t.Rows = append(t.Rows, []any{
-			name, n.Address, n.Version, p.number(n.Tasks), fmt.Sprintf(p.T["Ago"], p.span(n.LastBeatAgo)),
-			p.number(n.Link.GetHandedOver()), p.number(n.Link.GetTaken()),
-		})
-	}
-	return tablesData{Intro: clean(resp.LinkError), Tables: []tableData{t}}, nil
-}
-
 func (p *page) settings() (any, error) {
 	resp, err := p.admin.GetSettings(p.r.Context(), &pb.GetSettingsRequest{})
 	if err != nil {

@@ -1,0 +1,93 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// cluster shows the balancers that share the store, and those that exchange tasks with this
+// one.
+func (p *page) cluster() (any, error) {
+	resp, err := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{})
+	if err != nil {
+		return nil, err
+	}
+	holders := tableData{Title: p.T["SharedStore"], Head: p.head("Balancer", "Address", "Version", "Database", "LeaseRenewed", "Journals", "Tasks")}
+	peers := tableData{
+		Title: p.T["Exchange"], Empty: p.T["NoPeers"],
+		Head: p.head("Balancer", "State", "HandedOver", "ReturnedByIt", "Taken", "ReturnedToIt", "RoundTrip", "FreeSlots"),
+	}
+	for _, n := range resp.Nodes {
+		if len(n.Journals) > 0 {
+			holders.Rows = append(holders.Rows, p.holderRow(n))
+		}
+		if n.Link != nil {
+			peers.Rows = append(peers.Rows, p.peerRow(n))
+		}
+	}
+	intro := []string{fmt.Sprintf(p.T["StoreIs"], clean(p.info.Store))}
+	if len(resp.Nodes) == 0 {
+		intro = append(intro, p.T["Alone"])
+	}
+	if p.info.StoreError != "" {
+		intro = append(intro, fmt.Sprintf(p.T["StoreFails"], clean(p.info.StoreError))+".")
+	}
+	if resp.LinkError != "" {
+		intro = append(intro, fmt.Sprintf(p.T["LinkFails"], clean(resp.LinkError))+".")
+	}
+	d := tablesData{Intro: strings.Join(intro, " ")}
+	if len(holders.Rows) > 0 {
+		d.Tables = append(d.Tables, holders)
+	}
+	if len(resp.Nodes) > 0 {
+		d.Tables = append(d.Tables, peers)
+	}
+	return d, nil
+}
+
+// holderRow describes a balancer that shares the store, or journals without a balancer.
+func (p *page) holderRow(n *pb.Node) []any {
+	name, state, renewed := cmp.Or(clean(n.Name), p.T["AwaitsAdoption"]), p.T["NotConnected"], "–"
+	if n.Self {
+		name = fmt.Sprintf(p.T["ThisOne"], name)
+	}
+	if n.Connected {
+		state = p.T["Connected"]
+	}
+	if n.Name != "" && n.LastBeatAgo != nil {
+		renewed = fmt.Sprintf(p.T["Ago"], p.span(n.LastBeatAgo))
+	}
+	var journals []string
+	for _, j := range n.Journals {
+		journals = append(journals, fmt.Sprintf(p.T["JournalEpoch"], j.Id, j.Epoch))
+	}
+	return []any{name, clean(n.Address), clean(n.Version), state, renewed, strings.Join(journals, ", "), p.number(n.Tasks)}
+}
+
+// peerRow describes the exchange of tasks with another balancer.
+func (p *page) peerRow(n *pb.Node) []any {
+	l, state := n.Link, p.T["Connected"]
+	switch {
+	case !l.Connected:
+		state = p.T["NotConnected"]
+	case l.Draining:
+		state = p.T["Stopping"]
+	}
+	var free []string
+	for _, f := range slices.Sorted(maps.Keys(l.FreeSlots)) {
+		free = append(free, f+": "+p.number(int64(l.FreeSlots[f])))
+	}
+	trip := "–"
+	if l.RoundTrip != nil { // often below the millisecond at which span begins
+		trip = p.decimal(l.RoundTrip.AsDuration().Seconds()*1000) + " ms"
+	}
+	return []any{
+		clean(n.Name), state, p.number(l.HandedOver), p.number(l.Returned), p.number(l.Taken), p.number(l.Refused),
+		trip, short(strings.Join(free, ", "), 200),
+	}
+}

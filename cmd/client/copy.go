@@ -47,7 +47,7 @@ func newCopy() *cobra.Command {
 
 // clusterFlag adds the flag for the name of a group of balancers.
 func clusterFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("cluster", "reparto", "the NAME that the balancers of a postgres: store have in their --cluster")
+	return cmd.Flags().String("cluster", "reparto", "the NAME that the balancers have in their --cluster")
 }
 
 func isPostgres(store string) bool {

@@ -22,6 +22,7 @@ type doctorFlags struct {
 	output        cli.Choice
 	json          bool
 	database      string
+	rabbitmq      string
 	blobs         string
 	blobLife      time.Duration
 	cluster       *string
@@ -41,10 +42,12 @@ It takes seconds. To test idle streams, give --idle more than the idle limits
 of the proxies, which are often 60 s.
 
 With --database it examines the PostgreSQL database of several balancers
-instead, and needs no balancer. It changes nothing there.`,
+instead, and needs no balancer. It changes nothing there. --rabbitmq and --blobs
+do the same for the RabbitMQ server and the blob store.`,
 		Example: `  client doctor --balancer balancer.example:443 --tls
   client doctor --balancer balancer.example:443 --tls --idle 90s
   client doctor --database postgres:///reparto
+  client doctor --rabbitmq amqp://localhost
   client doctor --output json | jq -r 'select(.status == "FAIL").check'`,
 	}
 	f := cmd.Flags()
@@ -57,6 +60,7 @@ instead, and needs no balancer. It changes nothing there.`,
 	f.StringVar(&d.blobs, "blobs", "", "examine this blob store and no balancer: a `LOCATION` as in the balancers' --blobs")
 	f.DurationVar(&d.blobLife, "blob-life", 9*24*time.Hour, "with --blobs: how long a task exists at most, with its retention and a day more")
 	f.StringVar(&d.database, "database", "", "examine this database and no balancer: a `URL` as in the balancers' --store")
+	f.StringVar(&d.rabbitmq, "rabbitmq", "", "examine this RabbitMQ server and no balancer: a `URL` as in the balancers' --link")
 	d.cluster = clusterFlag(cmd)
 	f.Var(&d.output, "output", "text, or json: one object per line, the checks and then the advice")
 	f.BoolVar(&d.json, "json", false, "the same as --output json")
@@ -64,11 +68,8 @@ instead, and needs no balancer. It changes nothing there.`,
 		if err := d.validate(); err != nil {
 			return cli.Exit(cli.Usage, err)
 		}
-		if d.blobs != "" {
-			return d.examineBlobs(cmd)
-		}
-		if d.database != "" {
-			return d.examineDatabase(cmd)
+		if d.database != "" || d.rabbitmq != "" || d.blobs != "" {
+			return d.examineServers(cmd)
 		}
 		return d.examine(cmd)
 	}
@@ -88,6 +89,11 @@ func (d *doctorFlags) validate() error {
 	}
 	if d.database != "" && !isPostgres(d.database) {
 		return fmt.Errorf("--database is %q; give a URL such as postgres://HOST/DATABASE", d.database)
+	}
+	if d.rabbitmq != "" {
+		if err := doctor.CheckRabbitMQ(d.rabbitmq); err != nil {
+			return fmt.Errorf("--rabbitmq: %w", err)
+		}
 	}
 	return d.balancer.Check()
 }
@@ -118,20 +124,34 @@ func (d *doctorFlags) examine(cmd *cobra.Command) error {
 	return reportExit(cmd, out, report, err)
 }
 
-func (d *doctorFlags) examineDatabase(cmd *cobra.Command) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
-	defer cancel()
-	out := &watched{w: cmd.OutOrStdout()}
-	report := doctor.ExamineDatabase(ctx, d.database, *d.cluster, func(f doctor.Finding) { printFinding(out, f, d.json || d.output.Value == "json") })
-	return reportExit(cmd, out, report, nil)
-}
-
-func (d *doctorFlags) examineBlobs(cmd *cobra.Command) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
-	defer cancel()
-	out := &watched{w: cmd.OutOrStdout()}
-	report := doctor.ExamineBlobs(ctx, d.blobs, d.blobLife, func(f doctor.Finding) { printFinding(out, f, d.json || d.output.Value == "json") })
-	return reportExit(cmd, out, report, nil)
+// examineServers examines each server that a flag names.
+func (d *doctorFlags) examineServers(cmd *cobra.Command) error {
+	out, all := &watched{w: cmd.OutOrStdout()}, &doctor.Report{Reached: true}
+	notify := func(f doctor.Finding) {
+		all.Findings = append(all.Findings, f)
+		printFinding(out, f, d.json || d.output.Value == "json")
+	}
+	run := func(examine func(context.Context) *doctor.Report) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), d.timeout)
+		defer cancel()
+		if !examine(ctx).Reached {
+			all.Reached = false
+		}
+	}
+	if d.database != "" {
+		run(func(ctx context.Context) *doctor.Report {
+			return doctor.ExamineDatabase(ctx, d.database, *d.cluster, notify)
+		})
+	}
+	if d.rabbitmq != "" {
+		run(func(ctx context.Context) *doctor.Report {
+			return doctor.ExamineRabbitMQ(ctx, d.rabbitmq, *d.cluster, notify)
+		})
+	}
+	if d.blobs != "" {
+		run(func(ctx context.Context) *doctor.Report { return doctor.ExamineBlobs(ctx, d.blobs, d.blobLife, notify) })
+	}
+	return reportExit(cmd, out, all, nil)
 }
 
 // reportExit returns the error with the exit code for a report.

@@ -47,6 +47,9 @@ func TestLink_WorkerAtOtherBalancer_RunsTasks(t *testing.T) {
 	}
 	a.expectNodes(`b +connected +2 +0 +0 +0 +\S+s +echo:\d+ sleep:\d+ sum:\d+`)
 	b.expectNodes(`a +connected +0 +0 +2 +0 `)
+	if out := a.client("doctor", "--rabbitmq", url, "--cluster", t.Name(), "--timeout", "1m"); !strings.Contains(out, "ok    delivery") {
+		t.Errorf("doctor prints %q", out)
+	}
 	id := a.client("enqueue", "sleep", "1m")
 	testkit.Eventually(t, "explain names the balancer and the worker", func() bool {
 		return strings.Contains(a.client("explain", id), "handed over to balancer b and runs at worker w there")
@@ -85,6 +88,9 @@ func TestLink_RabbitMQUnreachable_LocalWorkGoesOn(t *testing.T) {
 	}
 	submit()
 	a.expectNodes(`No tasks are exchanged at the moment: connect to RabbitMQ at 127.0.0.1:\d+ as user "guest": `)
+	if out := a.client("doctor", "--largest=-1", "--timeout", "1m"); !strings.Contains(out, "warn  cluster") {
+		t.Errorf("doctor prints %q", out)
+	}
 	if text := ready(); !strings.Contains(text, "no tasks are exchanged") {
 		t.Errorf("/readyz says %q, and not that no tasks are exchanged", text)
 	}

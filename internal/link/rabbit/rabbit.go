@@ -99,6 +99,18 @@ type message struct {
 // Open returns a Transport that connects in the background. It returns an error only if
 // the URL or an option is invalid. Call Close to stop it.
 func Open(location string, o Options) (*Transport, error) {
+	t, err := newTransport(location, o)
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(context.Background()) // lasts until Close
+	t.stop = stop
+	go t.run(ctx)
+	return t, nil
+}
+
+// newTransport returns a Transport with a new address, and does not connect.
+func newTransport(location string, o Options) (*Transport, error) {
 	uri, err := parse(location)
 	if err != nil {
 		return nil, err
@@ -112,14 +124,10 @@ func Open(location string, o Options) (*Transport, error) {
 	id := make([]byte, 8)
 	_, _ = rand.Read(id) // never fails
 	prefix := "reparto.1." + o.Cluster + "."
-	t := &Transport{
+	return &Transport{
 		location: location, uri: uri, opt: o, prefix: prefix, exchange: prefix + "all", address: prefix + hex.EncodeToString(id), err: errStarted,
 		in: newQueue[message](), out: newQueue[message](), closing: make(chan struct{}), done: make(chan struct{}),
-	}
-	ctx, stop := context.WithCancel(context.Background()) // lasts until Close
-	t.stop = stop
-	go t.run(ctx)
-	return t, nil
+	}, nil
 }
 
 // parse reads a URL. Its errors don't contain the password.

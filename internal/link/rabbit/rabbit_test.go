@@ -172,6 +172,7 @@ func TestTransport_Refused_SaysWhyAndConnectsLater(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r.AddUser(t, "idle", "secret", "^$", "^$", "^$")
 			r.AddUser(t, "mute", "secret", ours, ours, ours)
+			expectRefused(t, c.location, c.reason)
 			log := &testkit.Output{}
 			x, err := Open(c.location, Options{Cluster: "refused", Log: log.Logger(slog.LevelInfo)})
 			if err != nil {
@@ -226,6 +227,9 @@ func TestTransport_MemoryFull_ReportsItAndResumes(t *testing.T) {
 	t.Cleanup(func() { r.FillMemory(t, false) })
 	r.FillMemory(t, true)
 	expectDown(t, a, "accepts no messages")
+	if i := inspect(t, r.URL(""), t.Name()); !strings.Contains(i.Alarm, "memory") {
+		t.Errorf("Inspect finds no alarm: %+v", i)
+	}
 	if err := a.Send(b.Self(), []byte("lost")); err == nil {
 		t.Error("Send returns no error although RabbitMQ accepts no messages")
 	}

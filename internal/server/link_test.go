@@ -32,7 +32,14 @@ type linked struct {
 
 func linkBalancer(t testing.TB, name string, l Link) *linked {
 	t.Helper()
-	s, err := Listen(Options{Address: "127.0.0.1:0", Link: l, Cluster: Cluster{Node: name, Name: strings.ReplaceAll(t.Name(), "/", "-")}})
+	return namedBalancer(t, name, Options{Link: l})
+}
+
+// namedBalancer starts a balancer in the cluster of the test.
+func namedBalancer(t testing.TB, name string, o Options) *linked {
+	t.Helper()
+	o.Address, o.Cluster.Node, o.Cluster.Name = "127.0.0.1:0", name, strings.ReplaceAll(t.Name(), "/", "-")
+	s, err := Listen(o)
 	if err != nil {
 		t.Fatal(err)
 	}

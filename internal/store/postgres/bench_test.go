@@ -68,6 +68,11 @@ func (c *comparison) cpu(b *testing.B) (total time.Duration) {
 // report reports the median rates, "ratio" of these, and "cpu-ratio" of the processor time.
 // Above 1, the Store is better.
 func (c *comparison) report(b *testing.B, tasks int) {
+	c.reportRates(b, tasks)
+	b.ReportMetric(c.cpuBare.Seconds()/c.cpuStore.Seconds(), "cpu-ratio")
+}
+
+func (c *comparison) reportRates(b *testing.B, tasks int) {
 	median := func(all []time.Duration) float64 {
 		slices.Sort(all)
 		return all[len(all)/2].Seconds()
@@ -75,7 +80,6 @@ func (c *comparison) report(b *testing.B, tasks int) {
 	b.ReportMetric(float64(tasks)/median(c.inStore), "tasks/s")
 	b.ReportMetric(float64(tasks)/median(c.inBare), "bare-tasks/s")
 	b.ReportMetric(median(c.inBare)/median(c.inStore), "ratio")
-	b.ReportMetric(c.cpuBare.Seconds()/c.cpuStore.Seconds(), "cpu-ratio")
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -110,9 +114,7 @@ func BenchmarkLife(b *testing.B) {
 				same, e := columnsOf(changes), columnsOf(outcomesOf(changes))
 				c.measure(b, true, func() {
 					insertBare(b, bare, same)
-					if _, err := bare.Exec(b.Context(), bareFinish, e.ids, e.states, e.forgetAt, e.records, e.results); err != nil {
-						b.Fatal(err)
-					}
+					finishBare(b, bare, e)
 				})
 			}
 			c.report(b, group)
@@ -215,7 +217,10 @@ INSERT INTO bare_outcome SELECT * FROM ended`
 // openBeside opens a store, and a connection to the same database with the tables of the bare
 // program.
 func openBeside(b *testing.B) (*Store, *pgx.Conn, *comparison) {
-	server := services.NewPostgres(b)
+	return openBesideAt(b, services.NewPostgres(b))
+}
+
+func openBesideAt(b *testing.B, server *services.Postgres) (*Store, *pgx.Conn, *comparison) {
 	url := server.Database(b)
 	s := open(b, url, "a")
 	execute(b, url, "ALTER SYSTEM SET fsync = on", "SELECT pg_reload_conf()",
@@ -240,6 +245,12 @@ func writerOf(b *testing.B, s *Store) uint32 {
 
 func insertBare(b *testing.B, conn *pgx.Conn, c *columns) {
 	if _, err := conn.Exec(b.Context(), bareInsert, c.ids, c.journals, c.functions, c.owners, c.states, c.records, c.messages, c.payloads, c.metadata); err != nil {
+		b.Fatal(err)
+	}
+}
+
+func finishBare(b *testing.B, bare *pgx.Conn, e *columns) {
+	if _, err := bare.Exec(b.Context(), bareFinish, e.ids, e.states, e.forgetAt, e.records, e.results); err != nil {
 		b.Fatal(err)
 	}
 }

@@ -101,7 +101,7 @@ func TestAnOlderBalancer(t *testing.T) {
 
 // If the balancer asks a worker to leave, the worker finishes its tasks and does not
 // reconnect.
-func TestAskedToLeave(t *testing.T) {
+func TestRun_BalancerRequestsDrain_Drains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1})

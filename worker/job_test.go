@@ -152,7 +152,7 @@ func TestCancelEndsTheContext(t *testing.T) {
 	}
 }
 
-func TestAResultThatIsFasterThanItsCancelCounts(t *testing.T) {
+func TestResult_BeforeCancel_Counts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := handled(t, func(ctx context.Context, _ Task) ([]byte, error) {
 			<-ctx.Done()
@@ -193,7 +193,7 @@ func TestContextEndsWithItsHandler(t *testing.T) {
 	})
 }
 
-func TestContextThatNobodyAskedCanBeAskedLater(t *testing.T) {
+func TestContext_UnusedByHandler_WorksLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var kept context.Context
 		handled(t, func(ctx context.Context, _ Task) ([]byte, error) { kept = ctx; return nil, nil }, Options{}, assignment("f", 1), nil)

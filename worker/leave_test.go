@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-func TestLeavingFinishesWhatIsHeld(t *testing.T) {
+func TestDrain_AssignedTasks_Finish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1})
@@ -72,7 +72,7 @@ func TestDrainTimeoutCancelsHandlers(t *testing.T) {
 	})
 }
 
-func TestDrainTimeoutLeavesStubbornHandlersBehind(t *testing.T) {
+func TestDrainTimeout_HandlerIgnoresCancel_Returns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handleUntilOpen}, Options{Slots: 2, DrainTimeout: 5 * time.Second})
@@ -93,7 +93,7 @@ func TestDrainTimeoutLeavesStubbornHandlersBehind(t *testing.T) {
 	})
 }
 
-func TestDrainTimeoutWithoutADrainBackIsNoError(t *testing.T) {
+func TestDrainTimeout_DrainNotAcknowledged_IsNoError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{DrainTimeout: 5 * time.Second})
@@ -219,7 +219,7 @@ func TestLeavingGivesUpOnABalancerThatDoesNotAnswer(t *testing.T) {
 	})
 }
 
-func TestLeavingGoesOnWhileABalancerIsThere(t *testing.T) {
+func TestDrain_BalancerReachable_Continues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, open := newBalancer(t), make(chan struct{})
 		w := start(t, b, Handlers{"big": func(context.Context, Task) ([]byte, error) {

@@ -95,7 +95,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-func TestMadeUpIDsAreValid(t *testing.T) {
+func TestID_Generated_IsValid(t *testing.T) {
 	for _, host := range []string{"", "büro 7", "日本", strings.Repeat("h", 300), "build-7.example.org"} {
 		id := idFor(host)
 		if err := checkName("id", id, workerIDSpecials); err != nil {

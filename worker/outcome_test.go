@@ -52,7 +52,7 @@ func TestErrorsBecomeFailures(t *testing.T) {
 	}
 }
 
-func TestWrappersOfNothingAreNothing(t *testing.T) {
+func TestWrappers_NilError_ReturnNil(t *testing.T) {
 	for _, err := range []error{Retry(nil, time.Second), Fatal(nil), Fail("X", nil), Abandon(nil)} {
 		if err != nil {
 			t.Errorf("got %v", err)

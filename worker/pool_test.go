@@ -140,7 +140,7 @@ func TestUnknownFunctionIsAFailure(t *testing.T) {
 	})
 }
 
-func TestABalancerThatBreaksTheContractIsLeft(t *testing.T) {
+func TestSession_ProtocolViolation_Ends(t *testing.T) {
 	for name, misbehave := range map[string]func(k *fakeSession){
 		"token twice": func(k *fakeSession) { k.assign("g", 1, 1) },
 		"flood": func(k *fakeSession) {

@@ -48,7 +48,7 @@ func TestProgressReachesTheBalancer(t *testing.T) {
 	})
 }
 
-func TestProgressIsToldAgainAndAgain(t *testing.T) {
+func TestProgress_SeveralReports_AreSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, step := newBalancer(t), make(chan string)
 		w := start(t, b, Handlers{"f": func(ctx context.Context, _ Task) ([]byte, error) {
@@ -73,7 +73,7 @@ func TestProgressIsToldAgainAndAgain(t *testing.T) {
 	})
 }
 
-func TestTheLastWordOfProgressCounts(t *testing.T) {
+func TestProgress_SeveralReports_LatestCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		told := make(chan struct{})
@@ -109,7 +109,7 @@ func TestTheLastWordOfProgressCounts(t *testing.T) {
 	})
 }
 
-func TestProgressIsMadeFitForTheWire(t *testing.T) {
+func TestProgress_InvalidValues_AreCorrected(t *testing.T) {
 	for _, c := range []struct {
 		percent float64
 		message string
@@ -129,7 +129,7 @@ func TestProgressIsMadeFitForTheWire(t *testing.T) {
 	}
 }
 
-func TestProgressOutsideARunningHandlerIsNothing(t *testing.T) {
+func TestProgress_OutsideHandler_IsIgnored(t *testing.T) {
 	ReportProgress(t.Context(), 50, "nobody")
 	p := poolWith(t, 1)
 	ReportProgress(p.find(1), 50, "finished")

@@ -16,7 +16,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func TestHandlersRunOnThroughABreak(t *testing.T) {
+func TestHandlers_ConnectionBreaks_Continue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g, late := newBalancer(t), newGate(), newGate()
 		w := start(t, b, Handlers{"g": g.handle, "late": late.handle}, Options{ID: "w1", Slots: 4})
@@ -56,7 +56,7 @@ func tokens(running []*pb.RunningTask) string {
 	return strings.TrimSpace(strings.Join(parts, " "))
 }
 
-func TestANewBalancerCancelsWhatItDoesNotKnow(t *testing.T) {
+func TestRun_NewBalancer_CancelsUnknownTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1})
@@ -118,7 +118,7 @@ func TestDialsAgainWithBackoff(t *testing.T) {
 	})
 }
 
-func TestComesBackSoonAfterTheBalancerDoes(t *testing.T) {
+func TestRun_BalancerReturns_ReconnectsSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		b.down()
@@ -136,7 +136,7 @@ func TestComesBackSoonAfterTheBalancerDoes(t *testing.T) {
 	})
 }
 
-func TestIncurableErrorsEndRun(t *testing.T) {
+func TestRun_PermanentError_Returns(t *testing.T) {
 	for _, refusal := range []error{
 		refused(codes.InvalidArgument, "SLOTS"), refused(codes.Unauthenticated, "TOKEN"), refused(codes.PermissionDenied, "FUNCTION"),
 		refused(codes.Aborted, "SESSION_REPLACED"), status.Error(codes.Unimplemented, "unknown service"),
@@ -158,7 +158,7 @@ func TestIncurableErrorsEndRun(t *testing.T) {
 	}
 }
 
-func TestOtherErrorsAreCuredByDialling(t *testing.T) {
+func TestRun_TemporaryError_Reconnects(t *testing.T) {
 	for _, trouble := range []error{
 		nil, refused(codes.Aborted, "WORKER_SILENT"), status.Error(codes.Internal, "oops"), status.Error(codes.Canceled, "oops"),
 		refused(codes.Unavailable, "DRAINING"),

@@ -10,7 +10,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func TestWhatIsReadyTravelsTogether(t *testing.T) {
+func TestSend_ReadyResults_ShareAFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1000})

@@ -16,7 +16,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func TestHeartbeatsFlowWhenNothingElseDoes(t *testing.T) {
+func TestSession_Idle_SendsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -92,7 +92,7 @@ func (l *stuckLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-func TestASilentBalancerIsLeft(t *testing.T) {
+func TestSession_SilentBalancer_Ends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -114,7 +114,7 @@ func TestASilentBalancerIsLeft(t *testing.T) {
 	})
 }
 
-func TestABalancerThatDoesNotAnswerTheRegistrationIsLeft(t *testing.T) {
+func TestSession_RegistrationUnanswered_Ends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -194,7 +194,7 @@ func TestLargeAssignmentsArrive(t *testing.T) {
 	})
 }
 
-func TestLogTellsTheStory(t *testing.T) {
+func TestLog_SessionEvents_AreRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

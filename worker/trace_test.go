@@ -91,7 +91,7 @@ func TestSpan_FailedTask_StatusIsReason(t *testing.T) {
 
 // A task without a valid W3C context starts a new trace; Run's own span is not its
 // parent.
-func TestATaskOfNoTraceBeginsOne(t *testing.T) {
+func TestTrace_TaskWithoutParent_StartsATrace(t *testing.T) {
 	recorder := tracetest.NewSpanRecorder()
 	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(recorder))
 	ctx, own := provider.Tracer("test").Start(t.Context(), "run")
@@ -114,7 +114,7 @@ func TestATaskOfNoTraceBeginsOne(t *testing.T) {
 }
 
 // The worker follows the client's decision on sampling.
-func TestWhatTheClientDoesNotSampleIsNot(t *testing.T) {
+func TestTrace_NotSampledByClient_IsNotRecorded(t *testing.T) {
 	recorder := tracetest.NewSpanRecorder()
 	p := newPool(t.Context(), Handlers{"f": echo}, &Options{Slots: 1, TracerProvider: sdk.NewTracerProvider(sdk.WithSpanProcessor(recorder))}, nil)
 	a := assignment("f", 1)

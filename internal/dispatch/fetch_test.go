@@ -340,7 +340,7 @@ func TestWorkerThatDoesNotRead_HoldsFewPayloads(t *testing.T) {
 
 // Close does not wait for a read that never ends, and no goroutine is left once the read
 // ends.
-func TestCloseDuringAReadThatHangs(t *testing.T) {
+func TestClose_ReadHangs_Returns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()
 		d, err := Open(Options{Store: s, Balance: diskOnly, StoreLimit: 4 * time.Second})

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestAPortIsFreeWhileProgramsStart: a program that is just starting does not hold the
+// TestPort_WhileProgramsStart_IsFree: a program that is just starting does not hold the
 // port that Find returns.
-func TestAPortIsFreeWhileProgramsStart(t *testing.T) {
+func TestPort_WhileProgramsStart_IsFree(t *testing.T) {
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

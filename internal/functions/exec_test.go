@@ -220,7 +220,7 @@ func TestExecCancelReachesTheWholeGroup(t *testing.T) {
 	}
 }
 
-func TestExecKillsWhatIgnoresSIGTERM(t *testing.T) {
+func TestExec_SIGTERMIgnored_KillsTheCommand(t *testing.T) {
 	const killAfter = 300 * time.Millisecond
 	for _, command := range []string{
 		`trap '' TERM; echo $$ > a.pid; echo 1 > ready; while :; do sleep 1; done`,
@@ -251,7 +251,7 @@ func TestExecGivesTimeToCleanUp(t *testing.T) {
 	}
 }
 
-func TestExecNothingOutlivesItsTask(t *testing.T) {
+func TestExec_TaskEnds_LeavesNoProcess(t *testing.T) {
 	dir := t.TempDir()
 	// A background process that has closed its output does not delay the result.
 	start := time.Now()

@@ -34,14 +34,14 @@ func TestBuiltInNames(t *testing.T) {
 	}
 }
 
-func TestEchoGivesBytesBack(t *testing.T) {
+func TestEcho_Payload_IsReturned(t *testing.T) {
 	got, err := Echo(t.Context(), worker.Task{Payload: []byte("a\x00\xff|b")})
 	if err != nil || string(got) != "a\x00\xff|b" {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
 
-func TestSleepTakesItsTime(t *testing.T) {
+func TestSleep_Duration_WaitsThatLong(t *testing.T) {
 	for payload, want := range map[string]string{"250ms": "250ms", " 90s\n": "1m30s", "0": "0s", "1h": "1h0m0s"} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
@@ -65,7 +65,7 @@ func TestSleepEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestSleepRefusesWhatIsNoDuration(t *testing.T) {
+func TestSleep_InvalidDuration_IsRefused(t *testing.T) {
 	for _, payload := range []string{"", "5", "soon", "-1s", "1s\x00"} {
 		_, err := Sleep(t.Context(), worker.Task{Payload: []byte(payload)})
 		if err == nil || !strings.Contains(err.Error(), "250ms") {

@@ -20,7 +20,7 @@ func sum(t *testing.T, payload string) (string, error) {
 	return string(out), err
 }
 
-func TestSumAddsWhatPythonTakesForIntegers(t *testing.T) {
+func TestSum_PythonIntegers_AreAdded(t *testing.T) {
 	for payload, want := range map[string]string{
 		"1,2,3,4,5":            "15",
 		"7":                    "7",
@@ -53,7 +53,7 @@ func TestSumAddsWhatPythonTakesForIntegers(t *testing.T) {
 }
 
 // The right column is the output of Python 3.11.
-func TestSumRefusesWithPythonsWords(t *testing.T) {
+func TestSum_InvalidInput_HasPythonsMessage(t *testing.T) {
 	for payload, want := range map[string]string{
 		"abc":          `'abc'`,
 		"1, abc ,x":    `'abc'`,
@@ -155,7 +155,7 @@ func TestUnicodeDigitsComeInRunsOfTen(t *testing.T) {
 	}
 }
 
-func TestIntegersAreWhatSumAdds(t *testing.T) {
+func TestIntegers_SameInput_AgreeWithSum(t *testing.T) {
 	got, err := Integers([]byte(" 1,+2,1_000,123456789012345678901"))
 	if err != nil || len(got) != 4 || got[2].String() != "1000" || got[3].String() != "123456789012345678901" {
 		t.Errorf("got %v, %v", got, err)

@@ -80,7 +80,7 @@ func TestExecCancelReachesTheWholeTree(t *testing.T) {
 	}
 }
 
-func TestExecNothingOfTheTreeOutlivesItsTask(t *testing.T) {
+func TestExec_TaskEnds_LeavesNoDescendant(t *testing.T) {
 	needSupervisor(t)
 	for command, want := range map[string]string{aTree + "echo fine": "fine\n", aTree + "echo bad >&2; exit 3": ""} {
 		dir := t.TempDir()

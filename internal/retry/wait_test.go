@@ -48,7 +48,7 @@ func refused(code codes.Code, reason string, after time.Duration) error {
 }
 
 // If answers arrive at once without an outcome, the pauses between calls grow to 2 s.
-func TestAnswersThatComeEarly(t *testing.T) {
+func TestWait_EarlyAnswers_Pauses(t *testing.T) {
 	for name, err := range map[string]error{"not done": nil, "away": away, "stopping": refused(codes.Unavailable, "DRAINING", time.Millisecond)} {
 		for within, most := range map[time.Duration]int{3 * time.Second: 10, 5 * time.Minute: 310} {
 			t.Run(name+" for "+within.String(), func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestAnswersThatComeEarly(t *testing.T) {
 }
 
 // Wait survives every kind of temporary error, for any length of time.
-func TestItGoesOnOverARestart(t *testing.T) {
+func TestWait_BalancerRestarts_Continues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		errs := []error{
 			refused(codes.Unavailable, "DRAINING", time.Second), away, status.Error(codes.Canceled, "a proxy's"),
@@ -97,7 +97,7 @@ func TestItGoesOnOverARestart(t *testing.T) {
 }
 
 // A call without an answer is repeated, e.g. after a connection went half open.
-func TestACallThatHangsIsMadeAgain(t *testing.T) {
+func TestWait_CallHangs_RepeatsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &balancer{answer: func(ctx context.Context, n int) (*pb.WaitTaskResponse, error) {
 			if n > 1 {
@@ -116,7 +116,7 @@ func TestACallThatHangsIsMadeAgain(t *testing.T) {
 	})
 }
 
-func TestWhatEndsIt(t *testing.T) {
+func TestWait_FinalError_Returns(t *testing.T) {
 	for _, err := range []error{
 		refused(codes.NotFound, "TASK_NOT_FOUND", 0), refused(codes.Internal, "INTERNAL", 0), refused(codes.PermissionDenied, "NOT_ALLOWED", 0),
 		status.Error(codes.Unauthenticated, ""), status.Error(codes.Unimplemented, ""), status.Error(codes.Internal, "cannot parse"),
@@ -131,7 +131,7 @@ func TestWhatEndsIt(t *testing.T) {
 
 // After the limit, Wait returns the last answer, or the last error if there was no
 // answer.
-func TestALimit(t *testing.T) {
+func TestWait_TimeLimit_Returns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &balancer{answer: func(ctx context.Context, n int) (*pb.WaitTaskResponse, error) {
 			time.Sleep(30 * time.Second)

@@ -54,7 +54,7 @@ func pair(t testing.TB) (kept *conn, peer *net.TCPConn) {
 	return kept, dialled.(*net.TCPConn)
 }
 
-func TestWhatIsWrittenArrives(t *testing.T) {
+func TestWrite_Data_Arrives(t *testing.T) {
 	for _, size := range []int{0, 1, MaxWrite, MaxWrite + 1, 5 << 20} {
 		c, peer := pair(t)
 		want := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
@@ -108,7 +108,7 @@ func fill(t *testing.T, c *conn) (ended chan error) {
 	}
 }
 
-func TestAWriteWaitsForRoom(t *testing.T) {
+func TestWrite_BufferFull_Blocks(t *testing.T) {
 	c, peer := pair(t)
 	ended := fill(t, c)
 	var read sync.WaitGroup
@@ -140,7 +140,7 @@ func TestAWriteEndsWithTheConnection(t *testing.T) {
 }
 
 // The error has the same form as that of an ordinary connection.
-func TestAWriteToNobodyFails(t *testing.T) {
+func TestWrite_PeerClosed_Fails(t *testing.T) {
 	c, peer := pair(t)
 	_ = peer.SetLinger(0)
 	peer.Close()
@@ -155,7 +155,7 @@ func TestAWriteToNobodyFails(t *testing.T) {
 }
 
 // An empty write detects a dead connection, as it does on an ordinary one.
-func TestAWriteOfNothingProbes(t *testing.T) {
+func TestWrite_Empty_ProbesTheConnection(t *testing.T) {
 	c, peer := pair(t)
 	if n, err := c.Write(nil); n != 0 || err != nil {
 		t.Error(n, err)
@@ -271,7 +271,7 @@ func (p *counting) Put(b *[]byte) {
 	p.BufferPool.Put(b)
 }
 
-func TestWhatIsReadIsWhatWasWritten(t *testing.T) {
+func TestRead_WrittenData_IsUnchanged(t *testing.T) {
 	c, peer := pair(t)
 	want := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
 	var wrote sync.WaitGroup

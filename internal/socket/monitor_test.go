@@ -50,7 +50,7 @@ func compute() {
 // Sysmon sleeps while a program is idle, for a minute if there is no timer. If the read
 // that ends the idle time did not wake it, a goroutine that computes would keep the
 // processor for as long.
-func TestWhoComputesForLongGivesWay(t *testing.T) {
+func TestMonitor_LongComputation_IsPreempted(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

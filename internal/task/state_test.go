@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMovesAreThoseOfTheDiagram compares MayBecome with the diagram in state.go.
-func TestMovesAreThoseOfTheDiagram(t *testing.T) {
+// TestState_Transitions_MatchTheDiagram compares MayBecome with the diagram in state.go.
+func TestState_Transitions_MatchTheDiagram(t *testing.T) {
 	ends := []State{Succeeded, Failed, Cancelled, Expired}
 	legal := map[State][]State{
 		None:      {Scheduled, Queued},

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestContentIsWhatMakesTwoTasksTheSame(t *testing.T) {
+func TestContent_TwoTasks_DecidesEquality(t *testing.T) {
 	base := Task{ID: "1", Function: "f", Payload: []byte("p"), Metadata: map[string]string{"a": "1", "b": "2"}}
 	same := base
 	same.ID, same.MaxAttempts, same.Metadata = "2", 7, map[string]string{"b": "2", "a": "1"}
@@ -30,7 +30,7 @@ func TestContentIsWhatMakesTwoTasksTheSame(t *testing.T) {
 
 // A client that repeats a task sends another trace context each time; the content is
 // still the same.
-func TestATraceIsNoContent(t *testing.T) {
+func TestContent_TraceMetadata_IsIgnored(t *testing.T) {
 	plain := Task{Function: "f", Payload: []byte("p"), Metadata: map[string]string{"a": "1"}}
 	traced := plain
 	traced.Metadata = map[string]string{"a": "1", "traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "tracestate": "x=y"}
@@ -43,7 +43,7 @@ func TestATraceIsNoContent(t *testing.T) {
 	}
 }
 
-func TestBytesCountWhatATaskHolds(t *testing.T) {
+func TestBytes_TaskData_IsCounted(t *testing.T) {
 	small, large := Task{}, Task{Payload: make([]byte, 1000), Metadata: map[string]string{"key": "value"}}
 	if got := large.Bytes() - small.Bytes(); got != 1008 {
 		t.Errorf("1000 bytes of payload and 8 of metadata count as %d", got)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestNamesAtTheirEdges(t *testing.T) {
+func TestNames_EdgeValues_AreValidated(t *testing.T) {
 	for _, c := range []struct {
 		check func(string) error
 		field string
@@ -38,7 +38,7 @@ func TestNamesAtTheirEdges(t *testing.T) {
 	}
 }
 
-func TestMetadataAtItsEdges(t *testing.T) {
+func TestMetadata_EdgeValues_AreValidated(t *testing.T) {
 	many := func(n int) map[string]string {
 		m := map[string]string{}
 		for i := range n {

@@ -196,7 +196,7 @@ func TestTextPeersAreListedInPages(t *testing.T) {
 	}
 }
 
-func TestTextCountsStayNumbers(t *testing.T) {
+func TestTextCounts_HugeValues_DoNotOverflow(t *testing.T) {
 	p := New(week)
 	for run := range 3 {
 		accept(t, p, 0, "a", fmt.Sprint(run), seen("10.0.0.1", math.MaxInt64/2))

@@ -41,7 +41,7 @@ func newShaky() (*shaky, *retryingExporter, *bytes.Buffer) {
 
 var twoSpans = tracetest.SpanStubs{{Name: "a"}, {Name: "b"}}.Snapshots()
 
-func TestACollectorMayBeAwayForAMoment(t *testing.T) {
+func TestExporter_ShortOutage_Retries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, p, log := newShaky()
 		e.fail = 2
@@ -54,9 +54,9 @@ func TestACollectorMayBeAwayForAMoment(t *testing.T) {
 	})
 }
 
-// TestLostSpansAreSaidOnceInAWhile: while the collector is unreachable, the number of
+// TestExporter_LostSpans_LogIsRateLimited: while the collector is unreachable, the number of
 // lost spans is logged once a minute. One more line is logged when exporting works again.
-func TestLostSpansAreSaidOnceInAWhile(t *testing.T) {
+func TestExporter_LostSpans_LogIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, p, log := newShaky()
 		e.fail = always
@@ -83,8 +83,8 @@ func TestLostSpansAreSaidOnceInAWhile(t *testing.T) {
 	})
 }
 
-// TestWhoLeavesTriesOnce: Close does not wait for a collector that refuses.
-func TestWhoLeavesTriesOnce(t *testing.T) {
+// TestExporter_Shutdown_TriesOnce: Close does not wait for a collector that refuses.
+func TestExporter_Shutdown_TriesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, p, _ := newShaky()
 		e.fail = always
@@ -103,9 +103,9 @@ func TestWhoLeavesTriesOnce(t *testing.T) {
 	})
 }
 
-// TestTheSameComplaintIsLoggedOnceAMinute: a collector may reject a part of every batch.
+// TestLog_RepeatedError_AppearsOnceAMinute: a collector may reject a part of every batch.
 // Such an error is logged once a minute, and a different error at once.
-func TestTheSameComplaintIsLoggedOnceAMinute(t *testing.T) {
+func TestLog_RepeatedError_AppearsOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		q := newErrorLog(slog.New(slog.NewTextHandler(&log, nil)))

@@ -257,7 +257,7 @@ func TestAFailureIsTheStatusOfEachSpan(t *testing.T) {
 	`)
 }
 
-func TestWhatNeverRanHasWaited(t *testing.T) {
+func TestTrace_TaskNeverRan_RecordsItsWait(t *testing.T) {
 	// The balancer's default timeout starts when the task arrives. The client's timeout
 	// would already run while it connects.
 	var o server.Options
@@ -325,9 +325,9 @@ func TestATextTaskIsATraceToo(t *testing.T) {
 	`)
 }
 
-// TestWhatIsNotSampledIsNotRecorded: if the client does not sample a trace, neither the
+// TestTrace_NotSampled_IsNotRecorded: if the client does not sample a trace, neither the
 // balancer nor the worker records spans.
-func TestWhatIsNotSampledIsNotRecorded(t *testing.T) {
+func TestTrace_NotSampled_IsNotRecorded(t *testing.T) {
 	h := newHouse(t, server.Options{})
 	h.work("w", "f", func(_ context.Context, task worker.Task) ([]byte, error) {
 		return []byte(task.Metadata["traceparent"]), nil

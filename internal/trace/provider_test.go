@@ -33,7 +33,7 @@ func cleared(t *testing.T) {
 	}
 }
 
-func TestTheEnvironmentDecides(t *testing.T) {
+func TestProvider_Environment_ConfiguresIt(t *testing.T) {
 	const endpoint = "http://127.0.0.1:1"
 	for _, c := range []struct {
 		env   map[string]string
@@ -160,9 +160,9 @@ func (r *received) listen(t *testing.T, protocol string) string {
 	return l.Addr().String()
 }
 
-// TestAnUnreachableCollectorHoldsNobodyUp: without a collector, Close returns soon, and
+// TestProvider_UnreachableCollector_DoesNotBlock: without a collector, Close returns soon, and
 // the problem is logged once.
-func TestAnUnreachableCollectorHoldsNobodyUp(t *testing.T) {
+func TestProvider_UnreachableCollector_DoesNotBlock(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

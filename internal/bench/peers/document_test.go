@@ -62,7 +62,7 @@ func checkPlots(t *testing.T, page string) int {
 	return len(links)
 }
 
-func TestReplacedTouchesNothingElse(t *testing.T) {
+func TestReplaced_OtherText_IsUnchanged(t *testing.T) {
 	page := "before\n<!-- bench-peers:live -->\nold\n<!-- /bench-peers -->\nbetween\n<!-- bench-peers:open -->\n<!-- /bench-peers -->\nafter\n"
 	got, err := replaced(page, "live", "new\n")
 	if want := strings.Replace(page, "old", "new", 1); err != nil || got != want {

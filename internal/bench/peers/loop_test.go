@@ -68,7 +68,7 @@ func TestClosedLoop(t *testing.T) {
 	}
 }
 
-func TestClosedLoopMissesWhatIsLost(t *testing.T) {
+func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
 	r := loop(t, config{InFlight: 4, Size: 9, Window: time.Second}, func(tell told) way {
 		return way{send: func(slot int, payload []byte) error {
 			if slot != 3 {
@@ -100,7 +100,7 @@ func TestOpenLoopCountsFromWhenTasksWereDue(t *testing.T) {
 	}
 }
 
-func TestOpenLoopTellsRefusedFromFailed(t *testing.T) {
+func TestOpenLoop_RefusedAndFailed_AreCountedSeparately(t *testing.T) {
 	sent := 0
 	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell told) way {
 		return way{send: func(slot int, payload []byte) error {

@@ -71,7 +71,7 @@ func TestStore_KeepsThePromise(t *testing.T) {
 	}
 }
 
-func TestADirectoryIsForOneBalancerAndItsOwner(t *testing.T) {
+func TestOpen_Directory_IsLockedAndPrivate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "data")
 	s := open(t, dir, nil)
 	info, err := os.Stat(dir)
@@ -88,7 +88,7 @@ func TestADirectoryIsForOneBalancerAndItsOwner(t *testing.T) {
 	open(t, dir, nil)
 }
 
-func TestAClosedStoreSaysSo(t *testing.T) {
+func TestStore_Closed_ReturnsErrors(t *testing.T) {
 	s := open(t, "data", vfs.NewMem())
 	for range 2 {
 		if err := s.Close(); err != nil {

@@ -29,9 +29,9 @@ func formatOne() []*task.Record {
 	}
 }
 
-// TestAnOldDirectory: tasks stored by a balancer of format 1 can be read, continued and
+// TestOpen_OldFormat_IsRead: tasks stored by a balancer of format 1 can be read, continued and
 // rewritten in the current format. Deleting them leaves nothing behind.
-func TestAnOldDirectory(t *testing.T) {
+func TestOpen_OldFormat_IsRead(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.CopyFS(dir, os.DirFS("testdata/format-1")); err != nil {
 		t.Fatal(err)

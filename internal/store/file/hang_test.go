@@ -49,9 +49,9 @@ func (h *hangs) begin() (answer func()) {
 	}
 }
 
-// TestCloseOfADiskThatDoesNotAnswer: Close returns after its time limit, whichever
+// TestClose_DiskHangs_Returns: Close returns after its time limit, whichever
 // operation hangs. Its goroutines end once the disk answers.
-func TestCloseOfADiskThatDoesNotAnswer(t *testing.T) {
+func TestClose_DiskHangs_Returns(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	for _, writes := range []bool{false, true} {
 		h := &hangs{}
@@ -177,8 +177,8 @@ func TestResumedAttempt_LeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// TestReadsOfADiskThatDoesNotAnswer: reads return when their context ends.
-func TestReadsOfADiskThatDoesNotAnswer(t *testing.T) {
+// TestRead_DiskHangs_Returns: reads return when their context ends.
+func TestRead_DiskHangs_Returns(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	s := open(t, "data", vfs.NewMem())
 	defer s.Close()

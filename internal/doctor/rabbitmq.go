@@ -50,7 +50,7 @@ func brokerDelivery(i *rabbit.Inspection) Finding {
 		f.Do = "free memory or disk space there; rabbitmq-diagnostics alarms names the server"
 	case i.Err != nil && strings.Contains(i.Err.Error(), "ACCESS_REFUSED"):
 		f.Said = oneLine(i.Err.Error())
-		f.Do = fmt.Sprintf(`rabbitmqctl set_permissions -p %s %s '^reparto\.' '^(reparto\..*|amq\.default)$' '^reparto\.'`, i.Vhost, i.User)
+		f.Do = fmt.Sprintf(`rabbitmqctl set_permissions -p %s %s '^reparto[.]' '^(reparto[.].*|amq[.]default)$' '^reparto[.]'`, i.Vhost, i.User)
 	case i.Err != nil:
 		f.Said, f.Do = oneLine(i.Err.Error()), "see the log of RabbitMQ"
 	default:

@@ -65,6 +65,9 @@ func (d *download) Read(p []byte) (int, error) {
 				return n, nil
 			}
 		}
+		if errors.Is(err, ErrMissing) {
+			return 0, err
+		}
 		if r, ok := errors.AsType[*refused](err); ok && r.final() {
 			if r.status == http.StatusNotFound || r.status == http.StatusRequestedRangeNotSatisfiable { // gone, or shorter than announced
 				return 0, ErrMissing
@@ -96,8 +99,13 @@ func (d *download) open() error {
 		end()
 		return err
 	}
-	if d.offset > 0 && answer.StatusCode != http.StatusPartialContent { // it begins at the start again
-		if _, err := io.CopyN(io.Discard, answer.Body, d.offset); err != nil {
+	if answer.StatusCode != http.StatusPartialContent { // it begins at the start
+		if n := answer.ContentLength; n >= 0 && n != d.from.GetSizeBytes() {
+			err = ErrMissing
+		} else {
+			_, err = io.CopyN(io.Discard, answer.Body, d.offset)
+		}
+		if err != nil {
 			end()
 			_ = answer.Body.Close()
 			return err

@@ -14,6 +14,7 @@ type Spool struct {
 	InMemory int
 	b        []byte
 	file     *os.File // nil while the content is in memory
+	unlinked bool     // the file has no name any more
 	size     int64
 }
 
@@ -28,6 +29,8 @@ func (s *Spool) Write(p []byte) (n int, err error) {
 		if s.file, err = os.CreateTemp("", "reparto-payload-*"); err != nil {
 			return 0, err
 		}
+		// The system then frees the file even if the process is killed. Windows refuses this.
+		s.unlinked = os.Remove(s.file.Name()) == nil
 		if _, err := s.file.Write(s.b); err != nil {
 			return 0, err
 		}
@@ -56,6 +59,9 @@ func (s *Spool) Bytes() ([]byte, bool) { return s.b, s.file == nil }
 func (s *Spool) Close() error {
 	if s.file == nil {
 		return nil
+	}
+	if s.unlinked {
+		return s.file.Close()
 	}
 	return errors.Join(s.file.Close(), os.Remove(s.file.Name()))
 }

@@ -90,6 +90,9 @@ func (t *trouble) wait(ctx context.Context, cause error) error {
 		t.since, t.pause = time.Now(), firstPause
 	}
 	if time.Since(t.since)+t.pause > t.patience {
+		if errors.Is(cause, io.EOF) { // readers would take it for the end of the content
+			cause = errors.New("the store closes the connection")
+		}
 		return fmt.Errorf("%w: no byte moved for %v: %w", ErrUnavailable, t.patience, cause)
 	}
 	timer := time.NewTimer(t.pause)

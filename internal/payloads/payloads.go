@@ -49,6 +49,9 @@ type Options struct {
 // uploadTime is how long the URLs of an upload are valid.
 const uploadTime = time.Hour
 
+// maxSkew is how far the clock of another balancer may be ahead.
+const maxSkew = time.Hour
+
 // Payloads gives access to a blob store. All methods may be called concurrently. Those with
 // a context may block, but no longer than the time limit of the store.
 type Payloads struct {
@@ -125,7 +128,9 @@ func (p *Payloads) Upload(ctx context.Context, r Request) (task.Upload, []blob.P
 	if err := o.Check(); err != nil {
 		return task.Upload{}, nil, &task.InvalidError{Field: "part_sha256", Problem: err.Error()}
 	}
-	fresh := r.Again == nil // else it was counted before
+	// A reference is not signed, so it does not prove that its upload was counted.
+	u := task.Upload{Blob: task.Blob{Key: o.Key, Size: o.Size, SHA256: o.SHA256}, ID: id}
+	fresh := !p.usage.counts(u)
 	if fresh && !p.usage.add(owner, o.Size, r.Limit) {
 		return task.Upload{}, nil, fmt.Errorf("%w: at most %d bytes are allowed", ErrTooMuch, r.Limit)
 	}
@@ -140,7 +145,11 @@ func (p *Payloads) Upload(ctx context.Context, r Request) (task.Upload, []blob.P
 	for _, part := range up.Parts {
 		p.count.uploaded.Add(part.Size)
 	}
-	return task.Upload{Blob: task.Blob{Key: o.Key, Size: o.Size, SHA256: o.SHA256}, ID: up.ID}, up.Parts, nil
+	u.ID = up.ID
+	if fresh && r.Limit > 0 {
+		p.usage.remember(u)
+	}
+	return u, up.Parts, nil
 }
 
 // Accept checks that a principal may use an upload for a task, and that the store has the
@@ -171,10 +180,11 @@ func (p *Payloads) Result(u task.Upload, principal, taskID string) (*task.Blob, 
 }
 
 // mayUse returns ErrMissing unless the key was made for this principal and task, and the
-// object is safe from Collect.
+// object is safe from Collect. A key from the future is forged: Collect would never delete it.
 func (p *Payloads) mayUse(key, principal, taskID string) error {
 	k, ok := parseKey(key)
-	if !ok || k.owner != ownerOf(principal) || k.taskID != taskID || time.Since(k.made) > p.opt.Keep-time.Hour {
+	age := time.Since(k.made)
+	if !ok || k.owner != ownerOf(principal) || k.taskID != taskID || age > p.opt.Keep-time.Hour || age < -maxSkew {
 		return ErrMissing
 	}
 	return nil

@@ -155,3 +155,51 @@ func TestAccept_TaskOutlivesItsPayload_IsRefused(t *testing.T) {
 		}
 	}
 }
+
+// References are not signed, so a client can change or invent the one that it continues.
+func TestUpload_ContinuedWithForgedReference_IsLimited(t *testing.T) {
+	p := open(t)
+	r := Request{Principal: "alice", Limit: 100, TaskID: "t", Object: blob.Object{Size: 60}}
+	first, _, err := p.Upload(t.Context(), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, key string
+		size      int64
+		want      error
+	}{
+		{"the same upload", first.Key, 60, nil},
+		{"more bytes", first.Key, 1000, ErrTooMuch},
+		{"an invented key", newKey(time.Now(), "t", "alice"), 60, ErrTooMuch},
+		{"a key that would never be deleted", newKey(time.Now().AddDate(50, 0, 0), "t", "alice"), 1, ErrMissing},
+		{"an upload of another balancer", newKey(time.Now().Add(time.Minute), "t", "alice"), 40, nil},
+	} {
+		r.Again, r.Object.Size = &task.Upload{Blob: task.Blob{Key: c.key, Size: c.size}}, c.size
+		if _, _, err := p.Upload(t.Context(), r); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
+		}
+	}
+}
+
+func TestUpload_10000BegunAndLeft_LeaveNothingBehind(t *testing.T) {
+	p := open(t)
+	r := Request{Principal: "alice", Limit: 10_000, TaskID: "t", Object: blob.Object{Size: 1}}
+	for range 10_000 {
+		if _, _, err := p.Upload(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, _, err := p.Upload(t.Context(), r); !errors.Is(err, ErrTooMuch) || len(p.usage.recent) > maxRemembered {
+		t.Errorf("one more: %v, with %d uploads in memory", err, len(p.usage.recent))
+	}
+	for range 2 {
+		if c, err := p.Collect(t.Context(), false); err != nil || c != (Collected{}) {
+			t.Errorf("a search finds %+v, %v", c, err)
+		}
+	}
+	r.Object.Size = r.Limit
+	if _, _, err := p.Upload(t.Context(), r); err != nil || len(p.usage.earlier) > 0 {
+		t.Errorf("after two searches: %v, with %d old uploads in memory", err, len(p.usage.earlier))
+	}
+}

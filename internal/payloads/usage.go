@@ -3,6 +3,8 @@ package payloads
 import (
 	"sync"
 	"time"
+
+	"reparto/internal/task"
 )
 
 // usage estimates how many bytes each owner has in the blob store. Collect lists what is
@@ -15,6 +17,30 @@ type usage struct {
 	// the previous listing and it.
 	since, before map[string]int64
 	from          time.Time
+	// recent and earlier have uploads that since and before count.
+	recent, earlier map[task.Upload]bool
+}
+
+// maxRemembered limits usage.recent. Further uploads count twice if they are continued.
+const maxRemembered = 4096
+
+// remember records that add has counted an upload.
+func (u *usage) remember(up task.Upload) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.recent == nil {
+		u.recent = map[task.Upload]bool{}
+	}
+	if len(u.recent) < maxRemembered {
+		u.recent[up] = true
+	}
+}
+
+// counts reports whether an upload is known to be counted.
+func (u *usage) counts(up task.Upload) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.recent[up] || u.earlier[up]
 }
 
 // add counts an upload unless the owner would then exceed the limit; 0 is no limit.
@@ -44,6 +70,7 @@ func (u *usage) begin() time.Time {
 	defer u.mu.Unlock()
 	counted := u.from
 	u.before, u.since, u.from = u.since, map[string]int64{}, time.Now()
+	u.earlier, u.recent = u.recent, nil
 	if counted.IsZero() {
 		counted = u.from
 	}

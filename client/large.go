@@ -232,7 +232,7 @@ func (c *Client) fetchResult(ctx context.Context, t *pb.Task) error {
 	case size > dialing.MaxMessage:
 		return &Error{
 			Code: codes.FailedPrecondition, Reason: "RESULT_IS_BLOB", TaskID: id,
-			Message: fmt.Sprintf("the result has %d bytes; use WaitLarge, which does not hold it in memory", size),
+			Message: fmt.Sprintf("the result has %d bytes, too many for memory; use WaitLarge in Go, or client wait -o FILE", size),
 		}
 	}
 	out, err := c.WaitLarge(ctx, id)

@@ -68,6 +68,9 @@ func newEnqueue() *cobra.Command {
 			if f.resultFile != "" && (fromStdin || len(payloads)+len(f.payloadFlags.given) != 1 || f.asJSON()) {
 				return cli.Usagef("-o takes the result of a single task as it is: give one PAYLOAD, or one --file, and no --output json")
 			}
+			if err := f.payloadFlags.checkOutput(f.resultFile); err != nil {
+				return err
+			}
 			if len(f.payloadFlags.given) > 0 && !f.payloadFlags.singleFile() {
 				if payloads, err = f.payloadFlags.read(c.Context(), c.InOrStdin()); err != nil {
 					return err

@@ -69,6 +69,21 @@ func (w *payloadFlags) split(args []string) (function string, payloads []string,
 	return args[0], nil, nil
 }
 
+// checkOutput returns an error if the file of -o is that of a payload: creating it would
+// destroy the payload.
+func (w *payloadFlags) checkOutput(name string) error {
+	out, err := os.Stat(name)
+	if name == "-" || err != nil || !out.Mode().IsRegular() {
+		return nil
+	}
+	for _, g := range w.given {
+		if in, err := os.Stat(g.text); g.inFile && err == nil && os.SameFile(in, out) {
+			return cli.Usagef("-o %s would overwrite the payload: give another file", name)
+		}
+	}
+	return nil
+}
+
 // read returns the payloads. It blocks until files that are pipes have ended, or ctx has.
 func (w *payloadFlags) read(ctx context.Context, stdin io.Reader) ([]string, error) {
 	var payloads []string

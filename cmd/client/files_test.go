@@ -55,6 +55,7 @@ func TestSubmit_WrongFiles_IsWrongUsage(t *testing.T) {
 		"take the place of PAYLOAD": {"--payload", "a", "echo", "b"},
 		"of a single task":          {"-o", "-", "echo", "a", "b"},
 		"a single task: give":       {"-o", "-", "echo", "-"},
+		"overwrite the payload":     {"--file", large, "-o", large, "echo"},
 		"-o: open":                  {"-o", "/nowhere/f", "echo", "a"},
 		"leave out --output json":   {"-o", "-", "--output", "json", "echo", "a"},
 		"name of the file is empty": {"--payload", "@", "echo"},
@@ -85,5 +86,6 @@ func TestEnqueue_File_IsOneTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.want(t, cli.OK, "two\nlines\n-\n", "enqueue", "--wait", "--file", file, "--payload", "-", "echo")
+	b.want(t, cli.Usage, ".*overwrite the payload.*", "enqueue", "--file", file, "-o", file, "echo")
 	b.want(t, cli.Usage, ".*take the place of PAYLOAD.*", "enqueue", "--file", file, "echo", "x")
 }

@@ -140,6 +140,9 @@ func (f *submitFlags) submitTo(c *cobra.Command, function string, payloads []str
 	if f.resultFile == "" || f.resultFile == "-" {
 		return f.submit(c.Context(), function, payloads, c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
 	}
+	if err := f.payloadFlags.checkOutput(f.resultFile); err != nil {
+		return err
+	}
 	file, err := os.Create(f.resultFile)
 	if err != nil {
 		return cli.Exit(cli.Usage, fmt.Errorf("-o: %w", err))

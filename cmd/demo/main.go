@@ -71,7 +71,8 @@ func demo(ctx context.Context, stdout, stderr io.Writer, once bool) error {
   %v for gRPC
   %v for text clients
   %v for text workers
-  http://%v for browsers and curl
+  http://%v for curl
+  http://%[4]v/console/ for your browser
 `, s.Addr(), s.Legacy().ClientAddr(), s.Legacy().WorkerAddr(), s.HTTPAddr())
 
 	working, leave := context.WithCancel(ctx)

@@ -101,17 +101,22 @@ func New(s *api.Services, o Options) *Border {
 	b.bodies.most = int64(o.MaxBodies)
 	b.addRPCs()
 	b.addRoutes()
-	b.handler = b.routes
+	b.handler = b.AllowOrigins(b.routes, http.MethodGet, http.MethodPost)
 	for _, origin := range o.Origins {
 		_ = b.origins.AddTrustedOrigin(origin) // CheckOrigins has accepted it
 	}
-	if len(o.Origins) > 0 { // without origins, cors would allow all
-		b.handler = cors.New(cors.Options{
-			AllowedOrigins: o.Origins, AllowedMethods: []string{http.MethodGet, http.MethodPost}, AllowedHeaders: []string{"*"},
-			ExposedHeaders: exposed, MaxAge: 7200, AllowPrivateNetwork: true,
-		}).Handler(b.routes)
-	}
 	return b
+}
+
+// AllowOrigins lets the pages of Options.Origins use a handler with these methods (CORS).
+func (b *Border) AllowOrigins(next http.Handler, methods ...string) http.Handler {
+	if len(b.o.Origins) == 0 { // cors would allow all
+		return next
+	}
+	return cors.New(cors.Options{
+		AllowedOrigins: b.o.Origins, AllowedMethods: methods, AllowedHeaders: []string{"*"},
+		ExposedHeaders: exposed, MaxAge: 7200, AllowPrivateNetwork: true,
+	}).Handler(next)
 }
 
 // exposed are the response headers that pages of other origins may read.

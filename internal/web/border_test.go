@@ -122,7 +122,7 @@ func TestFunctions_Curl_GetsResultOrVerdict(t *testing.T) {
 // place at once, and asks there until the task has its outcome.
 func TestTasks_RespondAsync_IsFollowedByItsLocation(t *testing.T) {
 	p := open(t, api.Options{}, Options{})
-	got := p.do("POST", "/v1/functions/hang", "1,2", "Idempotency-Key: order-7", "Prefer: respond-async", "Reparto-Meta-Customer: 7")
+	got := p.do("POST", "/v1/functions/hang", "1,2", "Idempotency-Key: order-7", "Prefer: respond-async; unknown=1", "Reparto-Meta-Customer: 7")
 	if got.code != 202 || got.header.Get("Location") != "/v1/tasks/order-7" {
 		t.Fatalf("%d %v %s", got.code, got.header, got.body)
 	}

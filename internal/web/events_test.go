@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -145,8 +146,13 @@ func TestEvents_2000ViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded(t *testing.T
 		t.Fatal(got)
 	}
 	viewers := make([]*reader, 2000)
+	before := memoryInUse()
 	for i := range viewers {
 		viewers[i] = p.events("watched")
+	}
+	each := (memoryInUse() - before) / len(viewers) >> 10
+	if t.Logf("a viewer takes %d KiB, at both ends of its connection", each); each > 512 {
+		t.Error("want at most 512 KiB")
 	}
 	slow := connect.NewClient[pb.WatchTasksRequest, pb.WatchTasksResponse](p.Client(), p.URL+pb.TaskService_WatchTasks_FullMethodName, connect.WithAcceptCompression("gzip", nil, nil))
 	stream, err := slow.CallServerStream(t.Context(), connect.NewRequest(&pb.WatchTasksRequest{All: true}))
@@ -180,4 +186,12 @@ func TestEvents_2000ViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded(t *testing.T
 	if event := p.events("large").read(); len(event) > 1000 || !strings.Contains(event, "SUCCEEDED") {
 		t.Errorf("the event of a large result has %d bytes: %.200s", len(event), event)
 	}
+}
+
+// memoryInUse returns the bytes of live objects and stacks.
+func memoryInUse() int {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc + m.StackInuse)
 }

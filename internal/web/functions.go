@@ -58,6 +58,7 @@ func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
 // task is durable, and the client waits that long for its outcome.
 func preference(r *http.Request) (wait time.Duration, durable bool, err error) {
 	for part := range strings.SplitSeq(strings.Join(r.Header.Values("Prefer"), ","), ",") {
+		part, _, _ = strings.Cut(part, ";") // parameters have no effect
 		name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
 		switch strings.ToLower(strings.TrimSpace(name)) {
 		case "respond-async":

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -107,13 +108,13 @@ func (b *Border) taskNow(r *http.Request, id string) (*pb.Task, error) {
 // waited returns the task of a request: at once, or with the parameter wait when it has its
 // outcome or that time has passed.
 func (b *Border) waited(r *http.Request) (*pb.Task, error) {
-	id, value := r.PathValue("id"), r.URL.Query().Get("wait")
-	if value == "" || value == "0" {
-		return b.taskNow(r, id)
-	}
-	wait, err := parseDuration(value)
+	id := r.PathValue("id")
+	wait, err := parseDuration(cmp.Or(r.URL.Query().Get("wait"), "0"))
 	if err != nil {
 		return nil, api.Invalid("wait", err.Error())
+	}
+	if wait == 0 { // WaitTask would use its default
+		return b.taskNow(r, id)
 	}
 	resp, err := do[*pb.WaitTaskResponse](r.Context(), b, r, pb.TaskService_WaitTask_FullMethodName, &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(wait)})
 	if err != nil {

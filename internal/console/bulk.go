@@ -60,8 +60,13 @@ func (p *page) dryRun() (any, error) {
 
 func (p *page) changeAll() (next string, err error) {
 	f, do := p.filter(), p.r.PostFormValue("do")
-	_, changed, _, err := p.bulk(do, f, false)
-	return withNotice("/console/tasks?"+url.Values{"function": {f.Function}}.Encode(), noticeOf[do], changed), err
+	_, changed, more, err := p.bulk(do, f, false)
+	query := url.Values{"function": {f.Function}}
+	if more {
+		query = f.query()
+		query.Set("more", "1")
+	}
+	return withNotice("/console/tasks?"+query.Encode(), noticeOf[do], changed), err
 }
 
 // Limits of a change of many tasks.

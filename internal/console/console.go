@@ -42,6 +42,7 @@ type Console struct {
 	origins   http.CrossOriginProtection
 	templates *template.Template
 	sessions  sessions
+	shared    sharedUpdates
 	assets    map[string]asset
 
 	closing sync.Once

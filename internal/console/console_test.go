@@ -34,7 +34,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // site is a balancer with its console, and a browser without a script.
 type site struct {
-	t       *testing.T
+	t       testing.TB
 	url     string
 	browser *http.Client
 	tokens  map[string]string // by principal
@@ -44,7 +44,7 @@ type site struct {
 
 // open serves a console for a store. rights has the principals; nil: callers are not
 // identified.
-func open(t *testing.T, store dispatch.Store, rights map[string]string) *site {
+func open(t testing.TB, store dispatch.Store, rights map[string]string) *site {
 	t.Helper()
 	s := &site{t: t, tokens: map[string]string{}, log: new(testkit.Output)}
 	o := api.Options{}

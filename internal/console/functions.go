@@ -124,9 +124,9 @@ type named struct{ Name, Value string }
 
 // functionData is the data of the template "function".
 type functionData struct {
-	Name, Tasks, Failures, Try string
-	Paused                     bool
-	Numbers                    []named
+	Name, Tasks, Failures, Workers, Try string
+	Paused                              bool
+	Numbers                             []named
 }
 
 func (p *page) function() (any, error) {
@@ -141,6 +141,7 @@ func (p *page) function() (any, error) {
 	query := url.Values{"function": {f.Name}}.Encode()
 	return &functionData{
 		Name: f.Name, Paused: f.Paused, Tasks: "/console/tasks?" + query, Failures: "/console/failures?" + query, Try: "/console/try?" + query,
+		Workers: "/console/workers?" + query,
 		Numbers: []named{
 			{p.T["Queued"], p.number(f.Queued)}, {p.T["Running"], p.number(f.Running)}, {p.T["Scheduled"], p.number(f.Scheduled)},
 			{p.T["OldestWait"], p.span(f.OldestAge)}, {p.T["Workers"], p.number(int64(f.Workers))}, {p.T["FreeSlots"], p.number(int64(f.FreeSlots))},

@@ -70,8 +70,8 @@ const writeLimit = 10 * time.Second
 // heartbeat is the longest silence of a stream, so that proxies keep it open.
 const heartbeat = 15 * time.Second
 
-// stream sends the changes of an open page as server-sent events. Each update makes its
-// calls as the caller, so that the stream ends when the caller loses its rights.
+// stream sends the changes of an open page as server-sent events. Each update identifies
+// the caller again, so that the stream ends when the caller loses its rights.
 func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // for Nginx
@@ -87,7 +87,7 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 	defer tick.Stop()
 	var last *cells
 	for sent := time.Now(); ; {
-		now, err := c.update(r, v)
+		now, err := c.update(r, v, last == nil)
 		if err != nil {
 			send("event: end\ndata:\n\n")
 			return
@@ -120,15 +120,22 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 	}
 }
 
-// update returns the present cells of a page.
-func (c *Console) update(r *http.Request, v view) (*cells, error) {
+// update returns the present cells of a page. The first update of a stream is never shared:
+// it could be older than the page that the browser has just loaded.
+func (c *Console) update(r *http.Request, v view, first bool) (*cells, error) {
 	p, err := c.open(r)
 	if err != nil {
 		return nil, err
 	}
 	p.update = true
-	if err := p.load(v); err != nil {
-		return nil, err
+	load := func() (*cells, error) {
+		if err := p.load(v); err != nil {
+			return nil, err
+		}
+		return &p.cells, c.templates.ExecuteTemplate(io.Discard, v.template, p)
 	}
-	return &p.cells, c.templates.ExecuteTemplate(io.Discard, v.template, p)
+	if first {
+		return load()
+	}
+	return c.shared.get(p, c.o.Interval*9/10, load) // less than Interval, so that each update is new
 }

@@ -115,7 +115,11 @@ func (p *page) notice() string {
 	n, _ := strconv.ParseInt(p.r.FormValue("n"), 10, 64) // 0 if there is none
 	switch key := p.r.FormValue("notice"); key {
 	case "HasRetried", "HasCancelled":
-		return fmt.Sprintf(p.T[key], p.number(n))
+		text := fmt.Sprintf(p.T[key], p.number(n))
+		if p.r.FormValue("more") != "" {
+			text += " " + p.T["MoreRemain"]
+		}
+		return text
 	case "HasPaused", "HasResumed", "HasDrained":
 		return p.T[key]
 	}

@@ -131,6 +131,7 @@ var words = map[string]text{
 	"NothingToChange": {"No task that matches can be changed this way.", "Ninguna tarea que coincide se puede cambiar así."},
 	"HasRetried":      {"Tasks queued again: %s.", "Tareas de nuevo en cola: %s."},
 	"HasCancelled":    {"Tasks cancelled: %s.", "Tareas canceladas: %s."},
+	"MoreRemain":      {"Time ran out before all tasks were changed. Repeat it for the rest.", "El tiempo se agotó antes de cambiar todas las tareas. Repítelo para el resto."},
 	"HasPaused":       {"The function is paused.", "La función está en pausa."},
 	"HasResumed":      {"The function continues.", "La función continúa."},
 	"HasDrained":      {"The worker leaves when it has finished its tasks.", "El trabajador se irá cuando termine sus tareas."},

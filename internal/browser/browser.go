@@ -1,7 +1,7 @@
-// Package browser tests the pages of the balancer in a real browser. It needs chromium, and
-// axe-core from npm:
+// Package browser tests the pages of the balancer in a real browser. It needs chromium, protoc,
+// and axe-core and Connect for Web from npm:
 //
-//	apt-get install chromium
+//	apt-get install chromium protobuf-compiler libprotobuf-dev
 //	(cd internal/browser/testdata && npm ci)
 //	cd internal/browser && go test ./...
 //

@@ -9,12 +9,12 @@ import (
 )
 
 // TestScreenshots_Rewrite_TakesThoseOfTheDocumentation: the pages look as docs/console.md
-// shows them.
+// shows them. Without -rewrite, the images are discarded.
 func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
-	if !*rewrite {
-		t.Skip("takes screenshots with -rewrite")
+	directory := t.TempDir()
+	if *rewrite {
+		directory = filepath.Join("..", "..", "docs", "console")
 	}
-	directory := filepath.Join("..", "..", "docs", "console")
 	if err := os.MkdirAll(directory, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 		w.open(shot.path)
 		w.wants(shot.wants)
 		image := must(w, chromedp.CaptureScreenshot())
-		if len(image) > 100_000 {
+		if *rewrite && len(image) > 100_000 {
 			t.Errorf("%s has %d bytes; want at most 100,000", shot.name, len(image))
 		}
 		if err := os.WriteFile(filepath.Join(directory, shot.name+".png"), image, 0o644); err != nil {

@@ -33,6 +33,8 @@ type Store struct {
 	signer *s3.PresignClient
 	creds  aws.CredentialsProvider
 	http   *http.Client
+	// uploadsPerPage is set by tests; nil: the server's default, which is 1,000.
+	uploadsPerPage *int32
 }
 
 // Open returns the store at a location. It does not contact the server, so it succeeds

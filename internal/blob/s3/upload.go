@@ -180,12 +180,14 @@ func (s *Store) Abort(ctx context.Context, key, id string) error {
 // Unfinished implements blob.Store.
 func (s *Store) Unfinished(ctx context.Context) iter.Seq2[blob.Unfinished, error] {
 	return func(yield func(blob.Unfinished, error) bool) {
-		pages := s3.NewListMultipartUploadsPaginator(s.client, &s3.ListMultipartUploadsInput{Bucket: s.bucket(), Prefix: &s.at.Prefix})
-		for pages.HasMorePages() {
+		// Pages continue after a key alone, since a key has one upload. The SDK's paginator also
+		// sends the ID of that upload, which versitygw 1.8 refuses.
+		next := &s3.ListMultipartUploadsInput{Bucket: s.bucket(), Prefix: &s.at.Prefix, MaxUploads: s.uploadsPerPage}
+		for {
 			page, err := func() (*s3.ListMultipartUploadsOutput, error) {
 				ctx, cancel := s.call(ctx)
 				defer cancel()
-				page, err := pages.NextPage(ctx)
+				page, err := s.client.ListMultipartUploads(ctx, next)
 				return page, s.explain(ctx, err)
 			}()
 			if err != nil {
@@ -198,6 +200,10 @@ func (s *Store) Unfinished(ctx context.Context) iter.Seq2[blob.Unfinished, error
 					return
 				}
 			}
+			if !aws.ToBool(page.IsTruncated) || aws.ToString(page.NextKeyMarker) <= aws.ToString(next.KeyMarker) {
+				return
+			}
+			next.KeyMarker = page.NextKeyMarker
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -98,6 +99,41 @@ func BenchmarkPayload_64MiB(b *testing.B) {
 	b.ReportMetric(float64(moved)/1024/float64(b.N), "balancer-KiB/task")
 }
 
+// BenchmarkPayload_SmallBeside compares the 99th percentile of the latency of small tasks
+// alone with that beside a task of 64 MiB after another. An iteration takes two seconds and
+// the rest of a large task. S3 and the transfers use the same cores as the balancer.
+func BenchmarkPayload_SmallBeside(b *testing.B) {
+	b.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
+	b.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
+	_, submit := startForPayloads(b, services.SharedS3(b).Bucket(b))
+	content := make([]byte, blob.PartSize)
+	small := func() (all []time.Duration) {
+		for end := time.Now().Add(time.Second); time.Now().Before(end); {
+			began := time.Now()
+			submit(content[:20])
+			all = append(all, time.Since(began))
+		}
+		return all
+	}
+	submit(content) // connects
+	var alone, beside []time.Duration
+	for b.Loop() {
+		alone = append(alone, small()...)
+		measured := make(chan []time.Duration, 1)
+		go func() { measured <- small() }()
+		for len(measured) == 0 {
+			submit(content)
+		}
+		beside = append(beside, <-measured...)
+	}
+	p99 := func(all []time.Duration) float64 {
+		slices.Sort(all)
+		return all[len(all)*99/100].Seconds()
+	}
+	b.ReportMetric(p99(alone)*1000, "p99-alone-ms")
+	b.ReportMetric(p99(beside)/p99(alone), "p99-beside/alone")
+}
+
 // startForPayloads starts a balancer and a worker in this process. The returned function
 // submits a task with a payload, which the worker reads.
 func startForPayloads(b *testing.B, location string) (balancer *testkit.Process, submit func(payload []byte)) {
@@ -130,7 +166,8 @@ func startForPayloads(b *testing.B, location string) (balancer *testkit.Process,
 	return balancer, func(payload []byte) {
 		out, err := c.SubmitLarge(b.Context(), client.Task{Function: "read"}, bytes.NewReader(payload))
 		if err != nil {
-			b.Fatal(err)
+			b.Error(err)
+			return
 		}
 		_ = out.Close() // it was not read
 	}

@@ -59,6 +59,7 @@ type flags struct {
 	legacy   legacy.Options
 	tls      secure.Options // for the text ports
 	log      *cli.Log
+	ready    cli.ReadyFile
 }
 
 func newCommand() *cobra.Command {
@@ -89,6 +90,7 @@ func newFlags() (*cobra.Command, *flags) {
 	s.DurationVar(&o.ConnectTimeout, "connect-timeout", 20*time.Second, "how long a text client's task may wait for the balancer")
 	s.DurationVar(&o.DrainTimeout, "drain-timeout", 30*time.Second, "how long running tasks may take after SIGTERM; 0: not at all")
 	s.BoolVar(&o.Idempotent, "idempotent", false, "text tasks may run twice without harm: submit them again if the balancer was lost")
+	f.ready.AddFlag(s)
 	f.log = cli.AddLogFlags(s, slog.LevelInfo)
 	f.log.AddRateFlag(s)
 	return c, f
@@ -174,11 +176,16 @@ func (f *flags) serve(c *cobra.Command) error {
 	return f.balancer.Guard(ctx, conn, func(ctx context.Context) error {
 		var watching sync.WaitGroup
 		defer watching.Wait()
+		ctx, end := context.WithCancel(ctx)
+		defer end()
 		watching.Go(func() { tls.Watch(ctx) })
 		r := cli.LogReloader(c, f.log, log, func() (*cobra.Command, *cli.Log) {
 			fresh, f := newFlags()
 			return fresh, f.log
 		})
-		return r.Beside(ctx, func(ctx context.Context) error { return a.Serve(ctx, conn) })
+		return r.Beside(ctx, func(ctx context.Context) error {
+			ports := cli.Ports{LegacyClients: a.ClientAddr(), LegacyWorkers: a.WorkerAddr()}
+			return f.ready.Serve(ctx, ports, func(ctx context.Context) error { return a.Serve(ctx, conn) })
+		})
 	})
 }

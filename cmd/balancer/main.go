@@ -66,6 +66,7 @@ type settings struct {
 	server.Options
 	tls     secure.Options
 	log     *cli.Log
+	ready   cli.ReadyFile
 	memory  int    // bytes; 0: all available memory
 	migrate string // auto or never
 	metrics string // monitor or open
@@ -193,7 +194,7 @@ func (o *settings) serve(cmd *cobra.Command, s *server.Server) error {
 		defer end()
 		watching.Go(func() { o.TLS.Watch(looking) })
 		o.logStart(s)
-		err := s.Run(ctx)
+		err := o.ready.Serve(ctx, portsOf(s), s.Run)
 		if errors.Is(err, task.ErrFenced) {
 			return cli.Exit(cli.Fenced, err)
 		}
@@ -241,6 +242,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.StringVar(&o.Auth, "auth", "", "YAML file with the rights of each principal (see docs/auth.md), read again when it changes; without it, everyone may do everything")
 	f.StringVar(&o.LegacyPrincipal, "legacy-principal", "text", "with --auth: the principal that the text ports act for")
 	f.DurationVar(&o.DrainTimeout, "drain-timeout", 30*time.Second, "how long running tasks may take after SIGTERM")
+	o.ready.AddFlag(f)
 
 	o.addMemoryFlags(f)
 	d := &o.Dispatch

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 
+	"reparto/internal/cli"
 	"reparto/internal/server"
 )
 
@@ -20,18 +21,21 @@ func (o *settings) logStart(s *server.Server) {
 	}
 	port := func(name string, address net.Addr) {
 		if address != nil {
-			at := address.String()
-			if address.Network() == "unix" {
-				at = "unix:" + at // as clients take it
-			}
-			fields = append(fields, name, at)
+			fields = append(fields, name, cli.Target(address))
 		}
 	}
-	port("grpc", s.Addr())
-	port("http", s.HTTPAddr())
-	if text := s.Legacy(); text != nil {
-		port("text-clients", text.ClientAddr())
-		port("text-workers", text.WorkerAddr())
-	}
+	p := portsOf(s)
+	port("grpc", p.GRPC)
+	port("http", p.HTTP)
+	port("text-clients", p.LegacyClients)
+	port("text-workers", p.LegacyWorkers)
 	o.Log.Info("balancer started", fields...)
+}
+
+func portsOf(s *server.Server) cli.Ports {
+	p := cli.Ports{GRPC: s.Addr(), HTTP: s.HTTPAddr()}
+	if text := s.Legacy(); text != nil {
+		p.LegacyClients, p.LegacyWorkers = text.ClientAddr(), text.WorkerAddr()
+	}
+	return p
 }

@@ -1,0 +1,90 @@
+package conformance
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Verdict is how a row ended.
+type Verdict string
+
+// The verdicts. Only Failed fails the exam.
+const (
+	Passed  Verdict = "pass"
+	Failed  Verdict = "FAIL"
+	Skipped Verdict = "not offered"
+	Known   Verdict = "known failure"
+)
+
+// Result is the result of one row for one SDK.
+type Result struct {
+	Row
+	Verdict Verdict
+	// Detail is why the row was skipped, or why it failed, with the last messages.
+	Detail string
+	Took   time.Duration
+}
+
+// Report has the results of one SDK, in the order of the rows.
+type Report struct {
+	SDK     string
+	Results []Result
+}
+
+// Count returns the number of rows with that verdict.
+func (r Report) Count(v Verdict) (n int) {
+	for _, result := range r.Results {
+		if result.Verdict == v {
+			n++
+		}
+	}
+	return n
+}
+
+// Text returns a table for a terminal, followed by the details of each failure.
+func (r Report) Text() string {
+	var table, failures strings.Builder
+	for _, row := range r.Results {
+		fmt.Fprintf(&table, "%-42s %-4s %5.1fs  %s\n", row.Name, row.level(), row.Took.Seconds(), row.Verdict)
+		if row.Verdict == Failed {
+			fmt.Fprintf(&failures, "\n--- %s: %s\n%s\n", row.Name, row.Rule, row.Detail)
+		}
+	}
+	return fmt.Sprintf("%s%s\n%s: %d passed, %d failed, %d known failures, %d not offered\n",
+		&table, &failures, r.SDK, r.Count(Passed), r.Count(Failed), r.Count(Known), r.Count(Skipped))
+}
+
+const introduction = `# SDK conformance
+
+<!-- Written by conform --markdown. To update it, run .ci/conformance --rewrite. -->
+
+Every SDK takes the same exam: a scripted balancer plays each row below against it, over TCP. An SDK has to pass every *must* row, and every *may* row that it offers. Behaviour that is not listed here may differ between the SDKs. To examine another SDK, see [sdk-drivers.md](sdk-drivers.md).
+
+`
+
+// Markdown returns the page with a column for each report. There must be at least one
+// report, and all must have the same rows.
+func Markdown(reports []Report) string {
+	var page, notes strings.Builder
+	page.WriteString(introduction + "| row | level | rule |")
+	for _, r := range reports {
+		fmt.Fprintf(&page, " %s |", r.SDK)
+	}
+	fmt.Fprintf(&page, "\n|%s\n", strings.Repeat("---|", 3+len(reports)))
+	for i, row := range reports[0].Results {
+		fmt.Fprintf(&page, "| `%s` | %s | %s |", row.Name, row.level(), row.Rule)
+		for _, r := range reports {
+			result := r.Results[i]
+			fmt.Fprintf(&page, " %s |", result.Verdict)
+			if result.Verdict == Skipped {
+				fmt.Fprintf(&notes, "- %s, `%s`: %s\n", r.SDK, row.Name, result.Detail)
+			}
+		}
+		page.WriteString("\n")
+	}
+	if notes.Len() > 0 {
+		fmt.Fprintf(&page, "\n## Not offered\n\n%s", &notes)
+	}
+	return page.String()
+}

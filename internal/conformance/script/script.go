@@ -1,0 +1,76 @@
+// Package script has the JSON messages between the exam's runner and a driver.
+// docs/sdk-drivers.md describes their fields.
+package script
+
+// MaxLine is the size limit of a message, in bytes.
+const MaxLine = 16 << 20
+
+// Op is an operation, from the runner to the driver.
+type Op struct {
+	Op string `json:"op"`
+	ID string `json:"id,omitempty"`
+	Connection
+	Worker
+	Call
+	Task string `json:"task,omitempty"`
+}
+
+// Connection has the fields that start and connect share.
+type Connection struct {
+	Balancer  string `json:"balancer,omitempty"`
+	TokenFile string `json:"token_file,omitempty"`
+	CAFile    string `json:"ca_file,omitempty"`
+	CertFile  string `json:"cert_file,omitempty"`
+	KeyFile   string `json:"key_file,omitempty"`
+}
+
+// Worker has the other fields of start.
+type Worker struct {
+	Functions      []string `json:"functions,omitempty"`
+	Slots          int      `json:"slots,omitempty"`
+	Prefetch       int      `json:"prefetch,omitempty"`
+	DrainTimeoutMs int64    `json:"drain_timeout_ms,omitempty"`
+	StallTimeoutMs int64    `json:"stall_timeout_ms,omitempty"`
+}
+
+// Call has the fields of submit, enqueue, wait and cancel.
+type Call struct {
+	Number      int               `json:"call,omitempty"`
+	Function    string            `json:"function,omitempty"`
+	Payload     string            `json:"payload,omitempty"`
+	Metadata    map[string]string `json:"metadata,omitempty"`
+	TimeoutMs   int64             `json:"timeout_ms,omitempty"`
+	DelayMs     int64             `json:"delay_ms,omitempty"`
+	Priority    int               `json:"priority,omitempty"`
+	MaxAttempts int               `json:"max_attempts,omitempty"`
+	Idempotent  bool              `json:"idempotent,omitempty"`
+}
+
+// Action is a task's payload: what the handler does.
+type Action struct {
+	Do      string `json:"do"`
+	Value   string `json:"value,omitempty"`
+	N       int    `json:"n,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	Message string `json:"message,omitempty"`
+	AfterMs int64  `json:"after_ms,omitempty"`
+	File    string `json:"file,omitempty"`
+}
+
+// Event is a report from the driver to the runner.
+type Event struct {
+	Ev           string            `json:"ev"`
+	SDK          string            `json:"sdk,omitempty"`
+	Skips        map[string]string `json:"skips,omitempty"`
+	Task         string            `json:"task,omitempty"`
+	Attempt      int               `json:"attempt,omitempty"`
+	Cause        string            `json:"cause,omitempty"`
+	Error        string            `json:"error,omitempty"`
+	Call         int               `json:"call,omitempty"`
+	Result       string            `json:"result,omitempty"`
+	Kind         string            `json:"kind,omitempty"`
+	Code         int               `json:"code,omitempty"`
+	Reason       string            `json:"reason,omitempty"`
+	Message      string            `json:"message,omitempty"`
+	RetryAfterMs float64           `json:"retry_after_ms,omitempty"`
+}

@@ -97,6 +97,9 @@ type Latency struct {
 type Server struct {
 	Version   string `json:"version"`
 	GoVersion string `json:"go_version"`
+	// ContractVersions are the versions of the contract that the balancer serves, such as
+	// "reparto.v1"; empty for an older balancer.
+	ContractVersions []string `json:"contract_versions"`
 	// ID identifies one run of the balancer; it changes when the balancer restarts.
 	ID       string        `json:"server_id"`
 	Uptime   time.Duration `json:"uptime"`
@@ -167,7 +170,8 @@ func latencyOf(l *pb.Latency) Latency {
 func serverOf(s *pb.GetServerInfoResponse) Server {
 	l := s.GetLimits()
 	to := Server{
-		Version: s.GetVersion(), GoVersion: s.GetGoVersion(), ID: s.GetServerId(), Uptime: s.GetUptime().AsDuration(), Draining: s.GetDraining(),
+		Version: s.GetVersion(), GoVersion: s.GetGoVersion(), ContractVersions: s.GetContractVersions(),
+		ID: s.GetServerId(), Uptime: s.GetUptime().AsDuration(), Draining: s.GetDraining(),
 		Workers: s.GetWorkers(), Queued: s.GetQueued(), Scheduled: s.GetScheduled(), Running: s.GetRunning(), Bytes: s.GetBytes(),
 		Limits: Limits{
 			MaxPayload: l.GetMaxPayloadBytes(), MaxMessage: l.GetMaxMessageBytes(), MaxQueuedTasks: l.GetMaxQueuedTasks(), MaxBytes: l.GetMaxBytes(),

@@ -106,6 +106,8 @@ func (s *Services) GetServerInfo(ctx context.Context, req *pb.GetServerInfoReque
 		info.Counts, missing = all.Totals, all.Missing
 	}
 	resp := &pb.GetServerInfoResponse{
+		ContractVersions: []string{string(pb.File_reparto_v1_admin_proto.Package())},
+
 		Version: s.opt.Version, GoVersion: runtime.Version(), ServerId: info.ID, Uptime: durationpb.New(info.Uptime),
 		Draining: info.Draining, Workers: int64(info.Sessions), Queued: int64(info.Queued),
 		Scheduled: int64(info.Scheduled), Running: int64(info.Running), Bytes: int64(info.Bytes),

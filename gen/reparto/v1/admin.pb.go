@@ -1571,9 +1571,13 @@ type GetServerInfoResponse struct {
 	MissingNodes []string `protobuf:"bytes,15,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	// The caller, with its rights and the name by which it owns tasks. Absent if callers are
 	// not identified, so that everyone may do everything.
-	Caller        *Principal `protobuf:"bytes,16,opt,name=caller,proto3" json:"caller,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Caller *Principal `protobuf:"bytes,16,opt,name=caller,proto3" json:"caller,omitempty"`
+	// The versions of the contract that the balancer serves, as protobuf packages, oldest
+	// first: "reparto.v1". Within a version, fields and methods are only added. Empty: an
+	// older balancer, which serves "reparto.v1".
+	ContractVersions []string `protobuf:"bytes,17,rep,name=contract_versions,json=contractVersions,proto3" json:"contract_versions,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -1714,6 +1718,13 @@ func (x *GetServerInfoResponse) GetMissingNodes() []string {
 func (x *GetServerInfoResponse) GetCaller() *Principal {
 	if x != nil {
 		return x.Caller
+	}
+	return nil
+}
+
+func (x *GetServerInfoResponse) GetContractVersions() []string {
+	if x != nil {
+		return x.ContractVersions
 	}
 	return nil
 }
@@ -2614,7 +2625,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\xa9\x04\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\xd6\x04\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2634,7 +2645,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"storeError\x12.\n" +
 	"\x04time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12#\n" +
 	"\rmissing_nodes\x18\x0f \x03(\tR\fmissingNodes\x12-\n" +
-	"\x06caller\x18\x10 \x01(\v2\x15.reparto.v1.PrincipalR\x06caller\"\xff\x04\n" +
+	"\x06caller\x18\x10 \x01(\v2\x15.reparto.v1.PrincipalR\x06caller\x12+\n" +
+	"\x11contract_versions\x18\x11 \x03(\tR\x10contractVersions\"\xff\x04\n" +
 	"\fServerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12(\n" +

@@ -77,7 +77,8 @@ const (
 // that and 1 MiB more; for TASK_VIEW_FULL twice the limit and 1 MiB. Send keepalive pings
 // no more often than every 10 s, or the balancer closes the connection with
 // ENHANCE_YOUR_CALM ("too_many_pings"); 20 s is a good interval. UNAUTHENTICATED,
-// PERMISSION_DENIED and UNIMPLEMENTED are final: dialling again does not help. After
+// PERMISSION_DENIED and UNIMPLEMENTED are final: dialling again does not help. But if
+// UNAUTHENTICATED ends a stream that was open, dial again with the current token. After
 // other errors wait 100 ms before dialling again, twice as long after each further
 // failure, up to 10 s, and vary each wait at random by half.
 type TaskServiceClient interface {
@@ -377,7 +378,8 @@ type TaskService_WatchTasksClient = grpc.ServerStreamingClient[WatchTasksRespons
 // that and 1 MiB more; for TASK_VIEW_FULL twice the limit and 1 MiB. Send keepalive pings
 // no more often than every 10 s, or the balancer closes the connection with
 // ENHANCE_YOUR_CALM ("too_many_pings"); 20 s is a good interval. UNAUTHENTICATED,
-// PERMISSION_DENIED and UNIMPLEMENTED are final: dialling again does not help. After
+// PERMISSION_DENIED and UNIMPLEMENTED are final: dialling again does not help. But if
+// UNAUTHENTICATED ends a stream that was open, dial again with the current token. After
 // other errors wait 100 ms before dialling again, twice as long after each further
 // failure, up to 10 s, and vary each wait at random by half.
 type TaskServiceServer interface {

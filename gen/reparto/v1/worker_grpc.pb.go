@@ -78,7 +78,9 @@ type WorkerServiceClient interface {
 	// RECONNECTING. These errors are final, and connecting again does not help:
 	// INVALID_ARGUMENT, UNAUTHENTICATED, PERMISSION_DENIED, UNIMPLEMENTED, and ABORTED ·
 	// SESSION_REPLACED, after which two workers with one worker_id would replace each other
-	// for ever. After any other end of the stream, reconnect:
+	// for ever. But UNAUTHENTICATED is final only before `ack`: a session also ends with it
+	// when its token expires, and the worker may have a new token by then. After that, and
+	// after any other end of the stream, reconnect:
 	//
 	//   - After a session of more than a second, wait at random 0 to 200 ms.
 	//   - Then wait 100 ms, twice as long after each further failure, up to 10 s or half of
@@ -190,7 +192,9 @@ type WorkerServiceServer interface {
 	// RECONNECTING. These errors are final, and connecting again does not help:
 	// INVALID_ARGUMENT, UNAUTHENTICATED, PERMISSION_DENIED, UNIMPLEMENTED, and ABORTED ·
 	// SESSION_REPLACED, after which two workers with one worker_id would replace each other
-	// for ever. After any other end of the stream, reconnect:
+	// for ever. But UNAUTHENTICATED is final only before `ack`: a session also ends with it
+	// when its token expires, and the worker may have a new token by then. After that, and
+	// after any other end of the stream, reconnect:
 	//
 	//   - After a session of more than a second, wait at random 0 to 200 ms.
 	//   - Then wait 100 ms, twice as long after each further failure, up to 10 s or half of

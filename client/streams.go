@@ -185,6 +185,10 @@ func (st *streams) serve(life context.Context) (useful bool, pause time.Duration
 		return false, 0, err // Close ends the tasks in flight
 	}
 	useful = st.afterBreak(s, err)
+	if e := fromStatus(err); e.Code == codes.Unauthenticated {
+		// A stream ends when its token expires; the next one may have a new token.
+		err = &Error{Code: codes.Unavailable, Message: e.Message}
+	}
 	return useful, max(fromStatus(err).RetryAfter, s.retryAfter), err
 }
 

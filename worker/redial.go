@@ -47,6 +47,8 @@ func (d *redial) accepted(ack *pb.Ack) {
 	if claims := milliseconds(ack.GetClaimWindowMs()); claims > 0 {
 		d.longest = min(maxWait, max(claims/2, firstWait))
 	}
+	// Leave room for the jitter, or all workers would wait exactly the longest time.
+	d.backoff.MaxInterval = d.longest * 2 / 3
 	d.reconnectWindow = milliseconds(ack.GetReconnectWindowMs())
 }
 

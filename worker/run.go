@@ -90,7 +90,9 @@ func (r *runner) serve(ctx, base context.Context) error {
 		if r.done(ctx) {
 			return nil
 		}
-		if permanent(end.err) {
+		// A session ends when its token expires; the next one may have a new token.
+		expired := end.registered && status.Code(end.err) == codes.Unauthenticated
+		if permanent(end.err) && !expired {
 			return fmt.Errorf("worker %s: reconnecting can't help: %w", r.opt.ID, end.err)
 		}
 		if end.registered {

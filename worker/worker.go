@@ -93,7 +93,8 @@ func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 //   - an error that wraps the balancer's status if reconnecting can't help:
 //     INVALID_ARGUMENT, UNAUTHENTICATED, PERMISSION_DENIED, UNIMPLEMENTED, or ABORTED
 //     because another worker registered under the same ID. Run first cancels the contexts
-//     of all handlers and waits for them;
+//     of all handlers and waits for them. If UNAUTHENTICATED ends a session that was
+//     accepted, Run first reconnects, since conn may have a new token by then;
 //   - the error that a handler passed to Abandon;
 //   - an error with the number of unanswered tasks, if ctx has ended and DrainTimeout has
 //     passed while handlers still ran or results were undelivered. With a DrainTimeout of

@@ -46,13 +46,15 @@ type Options struct {
 // Options.Limit it returns the last answer, or the last error if there was none; when ctx
 // ends, it returns ctx's error. While the balancer is unreachable, is stopping or can't
 // read its store, Wait tries again; any other error ends it, for example that the task
-// does not exist.
+// does not exist. A call also ends when its token expires, and the next one may have a new
+// token: so only the second TOKEN_EXPIRED in a row ends the wait.
 func Wait(ctx context.Context, call Unary[pb.WaitTaskRequest, pb.WaitTaskResponse], o Options) (*pb.WaitTaskResponse, error) {
 	pauses := backoff.ExponentialBackOff{
 		InitialInterval: firstPause, Multiplier: 2, RandomizationFactor: 0.5, MaxInterval: longestPause,
 	}
 	pauses.Reset()
 	began := time.Now()
+	expired := false // the previous call ended with TOKEN_EXPIRED
 	for {
 		asked := poll
 		if o.Limit > 0 {
@@ -60,12 +62,13 @@ func Wait(ctx context.Context, call Unary[pb.WaitTaskRequest, pb.WaitTaskRespons
 		}
 		sent := time.Now()
 		resp, err := once(ctx, call, o, asked)
+		expired = !expired && reason(err) == pb.Reason_TOKEN_EXPIRED.String()
 		switch {
 		case resp.GetDone():
 			return resp, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case err != nil && !temporary(err), o.Limit > 0 && time.Since(began) >= o.Limit:
+		case err != nil && !temporary(err) && !expired, o.Limit > 0 && time.Since(began) >= o.Limit:
 			return resp, err
 		case err != nil && o.Trouble != nil:
 			o.Trouble(err)

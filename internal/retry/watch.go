@@ -19,10 +19,10 @@ import (
 const maxSilence = 45 * time.Second
 
 // Watch yields the responses of a watch. If the stream breaks, or the balancer ends it
-// because it is stopping or the loop was too slow, Watch opens another one that continues
-// after the last response, and skips outcomes that it has just yielded. Any other error is
-// yielded last, as is that of ctx when it ends. Watch calls trouble with each error that does
-// not end the watch, and modifies req.
+// because it is stopping, the token expired or the loop was too slow, Watch opens another one
+// that continues after the last response, and skips outcomes that it has just yielded. Any
+// other error is yielded last, as is that of ctx when it ends. Watch calls trouble with each
+// error that does not end the watch, and modifies req.
 func Watch(ctx context.Context, tasks pb.TaskServiceClient, req *pb.WatchTasksRequest, trouble func(error)) iter.Seq2[*pb.WatchTasksResponse, error] {
 	return func(yield func(*pb.WatchTasksResponse, error) bool) {
 		pauses := backoff.ExponentialBackOff{
@@ -43,6 +43,7 @@ func Watch(ctx context.Context, tasks pb.TaskServiceClient, req *pb.WatchTasksRe
 				return
 			case err == nil: // all tasks have finished
 				return
+			case came && reason(err) == pb.Reason_TOKEN_EXPIRED.String(): // the next call may have a new token
 			case !temporary(err) && retryAfter(err) == 0:
 				yield(nil, err)
 				return

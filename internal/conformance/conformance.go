@@ -117,7 +117,7 @@ func Run(ctx context.Context, command []string, rows []Row, o Options) (Report, 
 func (r Row) run(ctx context.Context, command []string, o Options) Result {
 	began := time.Now()
 	var err error
-	for _, stretch := range []int64{1, 3, 9} {
+	for _, stretch := range []int64{1, 3, 7} {
 		if err = newScene(ctx, o.Timeout, stretch).play(command, r.play); err == nil || r.traits&timed == 0 {
 			break
 		}

@@ -32,6 +32,18 @@ var accessRows = []Row{
 		x.call("enqueue", "", script.Call{})
 		equal(x, "authorization of Enqueue", next(x, "Enqueue", &x.balancer.enqueues).authorization, header)
 	}},
+	{"token/expires-in-wait", "After TOKEN_EXPIRED a wait continues with the current token. If that is refused too, the wait fails.", must, func(x *scene) {
+		expired := x.refusal(codes.Unauthenticated, "TOKEN_EXPIRED")
+		x.setToken("old")
+		x.connect()
+		c, call := x.call("wait", "a", script.Call{}), x.waitCall("a")
+		header := x.setToken("renewed")
+		call.end(expired)
+		call = x.waitCall("a")
+		equal(x, "authorization", call.authorization, header)
+		call.end(expired)
+		x.refused(c, codes.Unauthenticated, "TOKEN_EXPIRED")
+	}},
 	{"tls/worker", "A worker connects with a private CA and a client certificate.", must, func(x *scene) {
 		ca := securetest.NewCA("exam")
 		x.useTLS(ca, ca.Issue(securetest.Leaf{Name: "balancer"}))

@@ -149,6 +149,9 @@ func TestIncurableErrorsEndRun(t *testing.T) {
 				k.assign("g", 1)
 				<-g.entered
 				k.end <- refusal
+				if status.Code(refusal) == codes.Unauthenticated { // the worker may have a new token
+					b.awaitRegistration(t).end <- refusal
+				}
 				err := w.result() // returns only if the handler's context was cancelled
 				if status.Code(err) != status.Code(refusal) || !strings.Contains(err.Error(), "w1") {
 					t.Errorf("Run returned %v", err)

@@ -1,0 +1,159 @@
+"""Lets `conform` examine this SDK; docs/sdk-drivers.md describes the protocol."""
+
+import asyncio
+import contextlib
+import json
+import logging
+import os
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import Any, Callable
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+import reparto
+
+Op = dict[str, Any]
+
+releases: dict[str, Callable[[], object]] = {}
+
+
+def emit(event: str, **fields: object) -> None:
+    print(json.dumps({"ev": event, **fields}), flush=True)
+
+
+def follow(apply: Callable[[Op], object]) -> None:
+    """Apply each further operation, and end the process after the last."""
+    for line in sys.stdin:
+        apply(json.loads(line))
+    os._exit(0)
+
+
+def options(op: Op, *names: str) -> Op:
+    """Return those of the named fields that are set, with milliseconds as seconds."""
+    durations = {name: op[f"{name}_ms"] / 1000 for name in names if op.get(f"{name}_ms")}
+    return {name: op[name] for name in names if op.get(name)} | durations
+
+
+def credentials(op: Op) -> Op:
+    files = options(op, "ca_file", "cert_file", "key_file")
+    return {"tls": bool(files) and reparto.TLS(**files), "token_file": op.get("token_file")}
+
+
+async def handle(ctx: reparto.Context, order: Op) -> str:
+    loop, released = asyncio.get_running_loop(), asyncio.Event()
+    releases[ctx.task_id] = lambda: loop.call_soon_threadsafe(released.set)
+    emit("begin", task=ctx.task_id, attempt=ctx.attempt)
+    try:
+        return await obey(ctx, order, released)
+    finally:
+        releases.pop(ctx.task_id, None)
+        emit("end", task=ctx.task_id, cause=ctx.cancel_reason)
+
+
+async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
+    message, n = order.get("message", ""), int(order.get("n", 0))
+    match order["do"]:
+        case "big":
+            return "x" * n
+        case "echo_metadata":
+            return json.dumps(ctx.metadata)
+        case "fail":
+            raise reparto.Fail(message, **options(order, "reason"))
+        case "retry":
+            raise reparto.Retry(message, **options(order, "after"))
+        case "panic":
+            raise RuntimeError(message)
+        case "bad_text":
+            raise RuntimeError("bad \udcff text")
+        case "hang":
+            await released.wait()
+        case "progress":
+            ctx.progress(n, message)
+            await released.wait()
+        case "ignore_cancel":
+            while not released.is_set():
+                with contextlib.suppress(asyncio.CancelledError):
+                    await released.wait()
+        case "block":
+            while not os.path.exists(order["file"]):
+                time.sleep(0.01)
+    return str(order.get("value", ""))
+
+
+def run_worker(start: Op) -> None:
+    settings = options(start, "id", "slots", "prefetch", "drain_timeout", "stall_timeout")
+    worker = reparto.Worker(start["balancer"], **settings, **credentials(start))
+    for function in start["functions"]:
+        worker.task(function)(handle)
+
+    def apply(op: Op) -> None:
+        if op["op"] == "stop":
+            worker.stop()
+        elif release := releases.get(op["task"]):
+            release()
+
+    threading.Thread(target=follow, args=[apply], daemon=True).start()
+    try:
+        worker.run()
+        emit("exit", error=None)
+    except reparto.WorkerError as error:
+        emit("exit", error=str(error))
+
+
+async def perform(client: reparto.Client, op: Op) -> Op:
+    if op["op"] == "wait":
+        return {"result": await client.wait(op["id"], returns=str)}
+    function, payload = op["function"], op.get("payload", "")
+    given = options(op, "id", "metadata", "priority", "max_attempts")
+    if op["op"] == "enqueue":
+        return {"task": await client.enqueue(function, payload, **given, **options(op, "delay"))}
+    given |= options(op, "timeout", "idempotent")
+    return {"result": await client.submit(function, payload, returns=str, **given)}
+
+
+def outcome(call: asyncio.Task[Op]) -> Op:
+    try:
+        return call.result()
+    except asyncio.CancelledError:
+        return {"kind": "cancelled"}
+    except reparto.TaskFailed as error:
+        return {"kind": "failed", "reason": error.reason, "message": error.message}
+    except reparto.TaskFateUnknown:
+        return {"kind": "fate_unknown"}
+    except reparto.NoVerdict as error:
+        return {
+            "kind": "no_verdict",
+            "code": error.code,
+            "reason": error.reason,
+            "message": error.message,
+            "retry_after_ms": round((error.retry_after or 0) * 1000),
+        }
+
+
+async def run_client(connect: Op) -> None:
+    loop = asyncio.get_running_loop()
+    calls: dict[int, asyncio.Task[Op]] = {}
+
+    def apply(op: Op) -> None:
+        number = op.get("call", 0)
+        if op["op"] == "cancel":
+            calls[number].cancel()
+        else:
+            calls[number] = loop.create_task(perform(client, op))
+            calls[number].add_done_callback(lambda call: emit("done", call=number, **outcome(call)))
+
+    async with reparto.Client(connect["balancer"], **credentials(connect)) as client:
+        await asyncio.to_thread(follow, lambda op: loop.call_soon_threadsafe(apply, op))
+
+
+if __name__ == "__main__":
+    logging.basicConfig()
+    emit("hello", sdk="Python")
+    match json.loads(sys.stdin.readline() or "{}"):
+        case {"op": "start"} as first:
+            run_worker(first)
+        case {"op": "connect"} as first:
+            asyncio.run(run_client(first))

@@ -1,0 +1,68 @@
+"""Clients and workers for the Reparto task balancer.
+
+A worker offers functions::
+
+    worker = Worker("localhost:9090")
+
+    @worker.task("sum")
+    async def add(numbers: list[int]) -> int:
+        return sum(numbers)
+
+    worker.run()
+
+A client calls them::
+
+    async with Client("localhost:9090") as client:
+        total = await client.submit("sum", [1, 2, 3], returns=int)
+
+The SDK logs to the logger "reparto".
+"""
+
+from ._client import Client
+from ._codecs import Codec
+from ._context import Context, current_context
+from ._endpoint import TLS
+from ._errors import (
+    Code,
+    Fail,
+    NoVerdict,
+    RepartoError,
+    Retry,
+    TaskFailed,
+    TaskFateUnknown,
+    WorkerError,
+)
+from ._info import Attempt, State, TaskInfo
+from ._options import Backoff, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from ._sync import SyncClient
+from ._time import Duration
+from ._worker import Worker
+
+__version__ = "0.1.0"
+
+__all__ = [
+    "Attempt",
+    "Backoff",
+    "Client",
+    "ClientOptions",
+    "Code",
+    "Codec",
+    "Context",
+    "Duration",
+    "EnqueueOptions",
+    "Fail",
+    "NoVerdict",
+    "RepartoError",
+    "Retry",
+    "State",
+    "SubmitOptions",
+    "SyncClient",
+    "TLS",
+    "TaskFailed",
+    "TaskFateUnknown",
+    "TaskInfo",
+    "TaskOptions",
+    "Worker",
+    "WorkerError",
+    "current_context",
+]

@@ -1,0 +1,80 @@
+"""Keeps a worker's answers until the balancer has acknowledged them."""
+
+from typing import Callable, Iterable, Iterator
+
+from .v1 import worker_pb2 as pb
+from .v1.task_pb2 import Failure
+
+
+def encode(task: pb.AssignTask | pb.TaskResult, failure: Failure | None, ref: str = "") -> bytes:
+    """Encode a frame with a failure, or with the reference to an uploaded result."""
+    answer = pb.TaskResult(
+        task_id=task.task_id,
+        attempt=task.attempt,
+        token=task.token,
+        failure=failure,
+        result_ref=ref,
+    )
+    return bytes(pb.WorkRequest(task_results=[answer]).SerializeToString())
+
+
+def too_large(size: int, most: int) -> str:
+    return f"the result has {size} bytes; at most {most} are allowed"
+
+
+class Answers:
+    """Encoded answers by token, across the sessions of a worker."""
+
+    def __init__(self) -> None:
+        self._frames: dict[int, bytes] = {}
+        self._send: Callable[[bytes], None] | None = None
+        self._keep = True
+        # The limits of the last session, in bytes.
+        self.max_result = 3 << 20
+        self.max_message = 4 << 20
+        self.min_blob = 0
+
+    def __len__(self) -> int:
+        return len(self._frames)
+
+    def add(self, token: int, frame: bytes) -> None:
+        """Send an answer now, or in the next session."""
+        if self._send:
+            if len(frame) > self.max_result:
+                frame = self._fit(frame)
+            self._send(frame)
+        if self._keep:
+            self._frames[token] = frame
+
+    def acknowledge(self, tokens: Iterable[int]) -> None:
+        for token in tokens:
+            self._frames.pop(token, None)
+
+    def attach(self, send: Callable[[bytes], None], ack: pb.Ack) -> None:
+        """Begin a session, and send all answers that are not acknowledged."""
+        self.max_message = ack.limits.max_message_bytes or 4 << 20
+        self.max_result = min(ack.limits.max_payload_bytes or 3 << 20, self.max_message)
+        self.min_blob = ack.limits.min_blob_bytes
+        self._send, self._keep = send, ack.acknowledges_results
+        frames, self._frames = self._frames, {}
+        for token, frame in frames.items():
+            self.add(token, frame)
+
+    def detach(self) -> None:
+        self._send, self._keep = None, True
+
+    def claims(self) -> Iterator[pb.RunningTask]:
+        for token, frame in self._frames.items():
+            task = pb.WorkRequest.FromString(frame).task_results[0]
+            yield pb.RunningTask(
+                task_id=task.task_id, attempt=task.attempt, token=token, finished=True
+            )
+
+    def _fit(self, frame: bytes) -> bytes:
+        """Replace a result that is too large for this balancer with a failure."""
+        answer = pb.WorkRequest.FromString(frame).task_results[0]
+        size = len(answer.result)
+        most = max(0, min(self.max_result, self.max_message - (len(frame) - size)))
+        if size <= most:
+            return frame
+        return encode(answer, Failure(reason="RESULT_TOO_LARGE", message=too_large(size, most)))

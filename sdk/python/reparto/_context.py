@@ -1,0 +1,124 @@
+"""What a handler knows about its task."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import threading
+import time
+from typing import Callable
+
+from .v1 import worker_pb2 as pb
+
+current: contextvars.ContextVar[Context] = contextvars.ContextVar("reparto.context")
+
+_wakeup_lock = threading.Lock()
+
+
+def current_context() -> Context | None:
+    """Return the context of the running handler, for a log filter for example; None outside."""
+    return current.get(None)
+
+
+class Context:
+    """One attempt at a task. A handler gets it as its first argument; any thread may use it."""
+
+    __slots__ = ("_assignment", "_received", "_report", "_reason", "_interruptible", "_wakeup")
+
+    def __init__(
+        self, assignment: pb.AssignTask, received: float, report: Callable[[pb.Progress], None]
+    ) -> None:
+        """Only the SDK makes contexts. In tests, use `reparto.testing.call`."""
+        self._assignment = assignment
+        self._received = received
+        self._report = report
+        self._reason: str | None = None
+        self._interruptible = False  # its asyncio task has begun, and waits for no handler thread
+        self._wakeup: threading.Event | None = None
+
+    def __repr__(self) -> str:
+        return f"<Context of {self.function} task {self.task_id}, attempt {self.attempt}>"
+
+    @property
+    def task_id(self) -> str:
+        """The task's ID. It is the same in all attempts, so it suits as an idempotency key."""
+        return self._assignment.task_id
+
+    @property
+    def function(self) -> str:
+        """The name under which the task was submitted."""
+        return self._assignment.function
+
+    @property
+    def attempt(self) -> int:
+        """The number of this attempt, from 1."""
+        return self._assignment.attempt
+
+    @property
+    def metadata(self) -> dict[str, str]:
+        """A copy of the metadata that the client has set."""
+        return dict(self._assignment.metadata)
+
+    @property
+    def time_remaining(self) -> float:
+        """Seconds until the task or this attempt times out; never negative."""
+        total = self._assignment.time_remaining_ms
+        limit = min(total, self._assignment.attempt_remaining_ms or total) + 1  # was rounded down
+        return max(0.0, self._received + limit / 1000 - time.monotonic())
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the handler should stop. It keeps its slot until it does."""
+        return self._reason is not None
+
+    @property
+    def cancel_reason(self) -> str | None:
+        """Why the handler should stop, or None.
+
+        It is a cancellation of reason.proto, such as "CLIENT_GONE", "DEADLINE" or
+        "ATTEMPT_TIMEOUT"; or "WORKER_STOPPING", after which another worker gets the task.
+        """
+        return self._reason
+
+    def raise_if_cancelled(self) -> None:
+        """Raise `asyncio.CancelledError` if the handler should stop.
+
+        Call it now and then in a plain `def`. An `async def` gets that error at its next `await`.
+        """
+        if self._reason is not None:
+            raise asyncio.CancelledError(self._reason)
+
+    def sleep(self, seconds: float) -> None:
+        """Block like `time.sleep`, but raise `asyncio.CancelledError` once the task is cancelled.
+
+        Use it only in a plain `def`.
+        """
+        with _wakeup_lock:
+            self._wakeup = self._wakeup or threading.Event()
+        self.raise_if_cancelled()
+        self._wakeup.wait(seconds)
+        self.raise_if_cancelled()
+
+    def progress(self, percent: float, message: str = "") -> None:
+        """Show operators how far the task is: 0 to 100, with a message that is cut at 1 KiB.
+
+        It never blocks. The worker sends the latest report, ten times a second at most.
+        """
+        percent = min(100, max(0, percent))
+        token = self._assignment.token
+        self._report(pb.Progress(token=token, percent=percent, message=clip(message, 1024)))
+
+    def _cancel(self, reason: str) -> None:
+        self._reason = reason
+        if self._wakeup:
+            self._wakeup.set()
+
+    def _timeout_reason(self) -> str:
+        task = self._assignment
+        attempt_first = 0 < task.attempt_remaining_ms < task.time_remaining_ms
+        return "ATTEMPT_TIMEOUT" if attempt_first else "DEADLINE"
+
+
+def clip(text: str, most: int) -> str:
+    """Return a text that is valid UTF-8 of at most `most` bytes."""
+    return text[:most].encode(errors="backslashreplace")[:most].decode(errors="ignore")

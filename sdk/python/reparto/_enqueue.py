@@ -1,0 +1,116 @@
+"""Joins concurrent calls of `enqueue` into batches."""
+
+import asyncio
+import time
+from collections import deque
+from typing import NamedTuple
+
+from . import _status
+from ._errors import Code, NoVerdict
+from ._threads import resolve
+from ._time import backoff
+from ._unary import Unary, is_temporary
+from .v1 import task_pb2 as pb
+
+_BATCH_TASKS = 1000
+_BATCH_BYTES = 1 << 20
+_SENDERS = 2
+
+
+class _Entry(NamedTuple):
+    task: pb.EnqueueTask
+    stored: asyncio.Future[None]
+    since: float
+
+    def fail(self, error: NoVerdict) -> None:
+        if not self.stored.done():
+            self.stored.set_exception(_status.for_task(error, self.task.task_id))
+
+
+class Enqueuer:
+    """Sends the tasks that are ready, and never waits for more."""
+
+    def __init__(self, unary: Unary) -> None:
+        self._unary = unary
+        self._waiting: deque[_Entry] = deque()
+        self._senders: list[asyncio.Task[None]] = []
+        self._answered_at = 0.0
+
+    async def enqueue(self, task: pb.EnqueueTask) -> None:
+        """Return when the task is stored. It must have an ID, so that it can be sent again."""
+        entry = _Entry(task, asyncio.Future(), time.monotonic())
+        self._waiting.append(entry)
+        self._senders = [sender for sender in self._senders if not sender.done()]
+        if len(self._senders) < _SENDERS:
+            self._senders.append(asyncio.create_task(self._send_all()))
+        await entry.stored
+
+    async def close(self) -> None:
+        while self._waiting:
+            self._waiting.popleft().fail(_status.closed())
+        for sender in self._senders:
+            sender.cancel()
+        await asyncio.gather(*self._senders, return_exceptions=True)
+
+    async def _send_all(self) -> None:
+        while batch := self._take():
+            problem = _status.closed()
+            try:
+                await self._send(batch)
+            except Exception as error:
+                problem = NoVerdict(Code.INTERNAL, "", f"invalid response to Enqueue: {error}")
+            finally:
+                for entry in batch:
+                    entry.fail(problem)  # only those that have no answer
+
+    def _take(self) -> list[_Entry]:
+        batch: list[_Entry] = []
+        size = 0
+        while self._waiting and len(batch) < _BATCH_TASKS:
+            size += self._waiting[0].task.ByteSize()
+            if batch and size > _BATCH_BYTES:
+                break
+            batch.append(self._waiting.popleft())
+        return batch
+
+    async def _send(self, batch: list[_Entry]) -> None:
+        """Repeat the call until each task has its answer or its connect timeout has passed."""
+        waits, may_be_stored = backoff(2), False
+        while batch := [entry for entry in batch if not entry.stored.done()]:
+            if not (error := await self._try(batch)):
+                continue
+            may_be_stored = may_be_stored or _status.may_have_arrived(error)
+            wait = max(next(waits), min(error.retry_after or 0, 2))
+            too_early = time.monotonic() + wait - self._unary.connect_timeout
+            error = _status.no_connection(self._unary.endpoint.address, error)
+            for entry in batch:
+                entry.task.fresh_id = False
+                if max(entry.since, self._answered_at) < too_early:
+                    entry.fail(_status.fate_unknown(error) if may_be_stored else error)
+            await asyncio.sleep(wait)
+
+    async def _try(self, batch: list[_Entry]) -> NoVerdict | None:
+        """Send a batch once. If some tasks must be sent again, return why."""
+        request = pb.EnqueueRequest(tasks=[entry.task for entry in batch])
+        try:
+            response = await self._unary.once("TaskService/Enqueue", request, pb.EnqueueResponse)
+        except NoVerdict as error:
+            if is_temporary(error):
+                return error
+            if error.code == Code.RESOURCE_EXHAUSTED and not error.reason and len(batch) > 1:
+                await self._send(batch[: len(batch) // 2])  # the message was too large
+                return None
+            for entry in batch:
+                entry.fail(error)
+            return None
+        draining = None
+        for entry, result in zip(batch, response.results, strict=True):
+            if not result.HasField("error"):
+                resolve(entry.stored, None)
+            elif result.error.reason == "DRAINING":
+                draining = _status.from_message(result.error, "")
+            else:
+                entry.fail(_status.from_message(result.error, ""))
+        if not draining:
+            self._answered_at = time.monotonic()
+        return draining

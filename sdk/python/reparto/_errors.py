@@ -1,0 +1,135 @@
+"""Exceptions: those that the SDK raises, and those that handlers raise."""
+
+from __future__ import annotations
+
+import enum
+from typing import Mapping
+
+from ._time import Duration, seconds
+
+
+class Code(enum.IntEnum):
+    """A status code of gRPC."""
+
+    CANCELLED = 1
+    UNKNOWN = 2
+    INVALID_ARGUMENT = 3
+    DEADLINE_EXCEEDED = 4
+    NOT_FOUND = 5
+    ALREADY_EXISTS = 6
+    PERMISSION_DENIED = 7
+    RESOURCE_EXHAUSTED = 8
+    FAILED_PRECONDITION = 9
+    ABORTED = 10
+    OUT_OF_RANGE = 11
+    UNIMPLEMENTED = 12
+    INTERNAL = 13
+    UNAVAILABLE = 14
+    DATA_LOSS = 15
+    UNAUTHENTICATED = 16
+
+    @classmethod
+    def _missing_(cls, value: object) -> Code:
+        return cls.UNKNOWN
+
+
+class RepartoError(Exception):
+    """The base of the errors that clients and workers raise."""
+
+
+class TaskFailed(RepartoError):
+    """The task has failed: its handler raised an exception, or no attempts are left.
+
+    Attributes:
+        reason: The handler's own reason, or one of reason.proto such as "PANIC".
+        message: A text for people.
+        task_id: The ID of the task.
+        attempt: The number of the last attempt, from 1.
+        worker_id: The worker of that attempt, if any.
+    """
+
+    def __init__(
+        self, reason: str, message: str, task_id: str = "", attempt: int = 0, worker_id: str = ""
+    ) -> None:
+        super().__init__(reason, message)
+        self.reason = reason
+        self.message = message
+        self.task_id = task_id
+        self.attempt = attempt
+        self.worker_id = worker_id
+
+    def __str__(self) -> str:
+        return f"task {self.task_id} failed: {self.reason}: {self.message}"
+
+
+class NoVerdict(RepartoError):
+    """There is neither a result nor a failure: the task was refused or expired, for example.
+
+    Attributes:
+        code: The gRPC status.
+        reason: One of reason.proto, such as "QUEUE_FULL"; empty for an error of the transport.
+        message: A text for people.
+        retry_after: Seconds after which another try may succeed, if the balancer named them.
+        task_id: The ID of the task, if it has one.
+        metadata: Details, as reason.proto describes them for each reason.
+    """
+
+    def __init__(
+        self,
+        code: Code,
+        reason: str,
+        message: str,
+        *,
+        retry_after: float | None = None,
+        task_id: str = "",
+        metadata: Mapping[str, str] | None = None,
+    ) -> None:
+        super().__init__(code, reason, message)
+        self.code = code
+        self.reason = reason
+        self.message = message
+        self.retry_after = retry_after
+        self.task_id = task_id
+        self.metadata = dict(metadata or {})
+
+    def __str__(self) -> str:
+        return f"{self.reason or self.code.name}: {self.message}"
+
+
+class TaskFateUnknown(NoVerdict):
+    """The connection broke after the task was sent, so the task may have run, or not.
+
+    To avoid this error, submit with `idempotent=True`, or use `Client.run`. After `enqueue`,
+    it is safe to enqueue the task again with `id=error.task_id`.
+    """
+
+
+class WorkerError(RepartoError):
+    """A worker has ended because the balancer refused it, or has left tasks unanswered."""
+
+
+class Fail(Exception):
+    """Raise this in a handler to fail the task, without another attempt.
+
+    The client gets `TaskFailed` with this message and reason. By convention a reason is in
+    capitals. The SDK cuts the reason at 128 bytes and the message at 8 KiB.
+    """
+
+    def __init__(self, message: str = "", *, reason: str = "HANDLER_ERROR") -> None:
+        super().__init__(message)
+        self.reason = reason
+
+
+class Retry(Exception):
+    """Raise this in a handler to ask for another attempt.
+
+    That attempt begins `after` this time, or by default after the balancer's backoff. If the
+    task has no attempts left, it fails as with `Fail`.
+    """
+
+    def __init__(
+        self, message: str = "", *, after: Duration = 0, reason: str = "HANDLER_ERROR"
+    ) -> None:
+        super().__init__(message)
+        self.after = seconds("after", after)
+        self.reason = reason

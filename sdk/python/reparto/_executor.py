@@ -1,0 +1,108 @@
+"""Runs one task: fetches its payload, calls its handler, and stores its result."""
+
+import asyncio
+import contextlib
+from typing import Any, Mapping
+
+from ._answers import Answers, too_large
+from ._blobs import Blobs
+from ._codecs import Content
+from ._context import Context
+from ._errors import Code, Fail, NoVerdict, Retry
+from ._handler import Handler
+from ._settings import Settings
+from ._threads import Threads
+from ._unary import Unary
+from .v1.payload_pb2 import PrepareUploadRequest
+
+
+class Executor:
+    """Owns the threads of plain handlers, and the connection for blobs."""
+
+    def __init__(
+        self, settings: Settings, handlers: Mapping[str, Handler], limits: Answers
+    ) -> None:
+        self._settings = settings
+        self._limits = limits
+        self._unary = Unary(settings.endpoint, connect_timeout=60)
+        self._blobs = Blobs(self._unary)
+        self._pools = {
+            handler: (Threads(name), asyncio.Semaphore(handler.threads or settings.slots))
+            for name, handler in handlers.items()
+            if not handler.is_async
+        }
+
+    def close(self) -> None:
+        for threads, _ in self._pools.values():
+            threads.close()
+        self._blobs.close()
+        self._unary.close()
+
+    async def run(self, handler: Handler, ctx: Context) -> bytes | str:
+        """Return the result, or the reference to its upload."""
+        with contextlib.ExitStack() as cleanup:
+            if self._settings.tracing:
+                cleanup.enter_context(self._settings.tracing.process(ctx, self._settings.id))
+            if ctx._assignment.HasField("payload_download"):
+                payload = await self._download(handler, ctx)
+            else:
+                payload = handler.decode(ctx._assignment.payload)
+            if handler.takes_file:
+                cleanup.enter_context(payload)
+            if handler.is_async:
+                result = await handler.call(ctx, payload)
+            else:
+                result = await self._call_in_thread(handler, ctx, payload)
+            stored = await self.store(handler.encode(result), ctx)
+        return stored
+
+    async def store(self, result: Content, ctx: Context) -> bytes | str:
+        """Upload a result if it is large and may be uploaded. Close it if it is a file."""
+        least = self._limits.min_blob if ctx._assignment.upload_result else 0
+        if isinstance(result, bytes) and not 0 < least <= len(result):
+            return result
+        try:
+            ctx.raise_if_cancelled()
+            async with self._blobs.source(result) as source:
+                if 0 < least <= source.size:
+                    request = PrepareUploadRequest(
+                        function=ctx.function, task_id=ctx.task_id, result=True
+                    )
+                    return await self._blobs.upload(source, request)
+                if source.size > (most := self._limits.max_result):
+                    raise Fail(too_large(source.size, most), reason="RESULT_TOO_LARGE")
+                return await self._blobs.read(source)
+        except NoVerdict as error:
+            if error.code == Code.INVALID_ARGUMENT:
+                raise Fail(error.message, reason="RESULT_TOO_LARGE") from error
+            raise _transfer_failed("result", error) from error
+        finally:
+            if not isinstance(result, bytes):
+                result.close()
+
+    async def _download(self, handler: Handler, ctx: Context) -> Any:
+        blob, most = ctx._assignment.payload_download, self._settings.max_in_memory
+        try:
+            if handler.takes_file:
+                return await self._blobs.download_file(blob)
+            if blob.size_bytes > most:
+                message = f"the payload has {blob.size_bytes} bytes; {handler.name} accepts {most}"
+                raise Fail(message, reason="PAYLOAD_TOO_LARGE_FOR_WORKER")
+            return handler.decode(await self._blobs.download_bytes(blob))
+        except NoVerdict as error:
+            raise _transfer_failed("payload", error) from error
+
+    async def _call_in_thread(self, handler: Handler, ctx: Context, payload: object) -> object:
+        threads, free = self._pools[handler]
+        async with free:
+            ctx._interruptible = False  # the slot is occupied until the function returns
+            try:
+                return await threads.run(handler.call, ctx, payload)
+            finally:
+                ctx._interruptible = True
+
+
+def _transfer_failed(what: str, error: NoVerdict) -> Retry:
+    """Fail the attempt if the blob is missing. Otherwise give the task back, which is free."""
+    reason = "BLOB_MISSING" if error.reason == "BLOB_MISSING" else "CANCELLED"
+    return Retry(f"transfer the {what}: {error.message}", reason=reason)

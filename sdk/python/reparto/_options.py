@@ -1,0 +1,200 @@
+"""The keyword arguments of clients and tasks, and their conversion to messages."""
+
+from __future__ import annotations
+
+import os
+import time
+import uuid
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Callable, Mapping, TypedDict
+
+from google.protobuf import duration_pb2, timestamp_pb2
+
+from ._endpoint import TLS
+from ._time import Duration, milliseconds, seconds
+from .v1 import task_pb2 as pb
+
+
+class ClientOptions(TypedDict, total=False):
+    """The keyword arguments of `Client` and `Client.sync`."""
+
+    tls: TLS | bool
+    """True for TLS with public authorities, or the files to use. Default: no encryption."""
+    token: str | Callable[[], str] | None
+    """A token, or a function that returns the current one and does not block."""
+    token_file: str | os.PathLike[str] | None
+    """A file with the token. It is read again for each stream and each unary call."""
+    insecure: bool
+    """Allows a token to travel to another machine without TLS."""
+    connect_timeout: Duration
+    """How long a call waits for a balancer before it fails with NO_CONNECTION. Default: 20 s."""
+    tracer_provider: object
+    """An OpenTelemetry TracerProvider, for a span around each task. Default: no spans."""
+
+
+class TaskOptions(TypedDict, total=False):
+    """The keyword arguments that all tasks have. None selects the default."""
+
+    id: str | None
+    """An idempotency key of 1 to 128 letters, digits and ._:- (default: a new UUID).
+
+    The same ID with the same content joins the existing task. With other content, the task is
+    refused with TASK_ID_CONFLICT.
+    """
+    metadata: Mapping[str, str] | None
+    """Passed to the handler; at most 64 entries and 16 KiB."""
+    priority: int | None
+    """1 (urgent) to 5 (idle). Default: 3."""
+    max_attempts: int | None
+    """How many attempts may time out or raise `Retry`, 1 to 100. Default: the balancer's (3)."""
+    attempt_timeout: Duration | None
+    """The time limit of one attempt. Default: none."""
+
+
+class SubmitOptions(TaskOptions, total=False):
+    """The keyword arguments of `Client.submit`."""
+
+    timeout: Duration | None
+    """The time limit with queueing and retries, up to 24 h. Default: the balancer's (5 min)."""
+    idempotent: bool
+    """The task may run twice, so the client submits it again if the connection breaks."""
+    fail_fast: bool
+    """Fail with NO_WORKER instead of waiting if no worker offers the function."""
+
+
+class EnqueueOptions(TaskOptions, total=False):
+    """The keyword arguments of `Client.enqueue` and `Client.run`."""
+
+    delay: Duration | None
+    """The task does not run before this time has passed."""
+    run_at: datetime | None
+    """Instead of `delay`: the task does not run before this time, which needs a time zone."""
+    time_to_live: Duration | None
+    """The task expires so long after it may first run. Default: the balancer's (7 days)."""
+    retention: Duration | None
+    """How long the outcome is kept. Default: the balancer's (24 h)."""
+    backoff: Backoff | None
+    """The waits between attempts. Default: the balancer's."""
+
+
+@dataclass(frozen=True)
+class Backoff:
+    """The waits between the attempts at a task. A field that is 0 has the balancer's default.
+
+    Attributes:
+        initial: The first wait (100 ms).
+        multiplier: The factor for each further wait, 1 to 100 (2).
+        maximum: The longest wait (10 s).
+        jitter: How much each wait varies, 0 to 1.
+    """
+
+    initial: Duration = 0
+    multiplier: float = 0
+    maximum: Duration = 0
+    jitter: float = 0
+
+
+def check_names(options: Mapping[str, object], allowed: type) -> None:
+    for name in options:
+        if name not in allowed.__annotations__:
+            names = ", ".join(allowed.__annotations__)
+            raise TypeError(f"unexpected keyword argument {name!r}: the options are {names}")
+
+
+def new_id() -> str:
+    """Return a UUIDv7."""
+    data = bytearray((time.time_ns() // 1_000_000).to_bytes(6, "big") + os.urandom(10))
+    data[6] = data[6] & 0x0F | 0x70
+    data[8] = data[8] & 0x3F | 0x80
+    return str(uuid.UUID(bytes=bytes(data)))
+
+
+def stream_task(function: str, options: SubmitOptions) -> pb.StreamTask:
+    check_names(options, SubmitOptions)
+    task = pb.StreamTask(function=function, **_common(options))
+    if options.get("idempotent") and not task.task_id:
+        task.task_id = new_id()
+    if options.get("fail_fast"):
+        task.fail_fast = True
+    if (timeout := options.get("timeout")) is not None:
+        task.timeout_ms = max(1, milliseconds(seconds("timeout", timeout)))
+    if limit := options.get("attempt_timeout"):
+        task.attempt_timeout_ms = milliseconds(seconds("attempt_timeout", limit))
+    return task
+
+
+def submit_request(task: pb.StreamTask) -> pb.SubmitRequest:
+    return pb.SubmitRequest(
+        function=task.function,
+        task_id=task.task_id or new_id(),
+        metadata=dict(task.metadata),
+        priority=task.priority,
+        max_attempts=task.max_attempts,
+        fail_fast=task.fail_fast,
+        timeout=_duration("timeout", task.timeout_ms / 1000),
+        attempt_timeout=_duration("attempt_timeout", task.attempt_timeout_ms / 1000),
+        download_result=True,
+    )
+
+
+def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
+    check_names(options, EnqueueOptions)
+    task = pb.EnqueueTask(
+        function=function,
+        delay=_duration("delay", options.get("delay")),
+        run_at=_timestamp("run_at", options.get("run_at")),
+        attempt_timeout=_duration("attempt_timeout", options.get("attempt_timeout")),
+        time_to_live=_duration("time_to_live", options.get("time_to_live")),
+        retention=_duration("retention", options.get("retention")),
+        backoff=_backoff(options.get("backoff")),
+        **_common(options),
+    )
+    if not task.task_id:
+        task.task_id, task.fresh_id = new_id(), True
+    return task
+
+
+def _common(options: TaskOptions) -> dict[str, Any]:
+    fields: dict[str, Any] = {}
+    if task_id := options.get("id"):
+        fields["task_id"] = task_id
+    if priority := options.get("priority"):
+        fields["priority"] = priority
+    if max_attempts := options.get("max_attempts"):
+        fields["max_attempts"] = max_attempts
+    if metadata := options.get("metadata"):
+        for key, value in metadata.items():
+            if not isinstance(key, str) or not isinstance(value, str):
+                raise TypeError(f"invalid metadata entry {key!r}: key and value must be strings")
+        fields["metadata"] = dict(metadata)
+    return fields
+
+
+def _backoff(backoff: Backoff | None) -> pb.Backoff | None:
+    if not backoff:
+        return None
+    return pb.Backoff(
+        initial=_duration("backoff.initial", backoff.initial),
+        multiplier=backoff.multiplier,
+        maximum=_duration("backoff.maximum", backoff.maximum),
+        jitter=backoff.jitter,
+    )
+
+
+def _duration(name: str, value: Duration | None) -> duration_pb2.Duration | None:
+    if not value:
+        return None
+    message = duration_pb2.Duration()
+    message.FromMilliseconds(milliseconds(seconds(name, value)))
+    return message
+
+
+def _timestamp(name: str, value: datetime | None) -> timestamp_pb2.Timestamp | None:
+    if value is None:
+        return None
+    if not isinstance(value, datetime) or value.utcoffset() is None:
+        raise ValueError(f"invalid {name} {value!r}: give a datetime with a time zone")
+    message = timestamp_pb2.Timestamp()
+    message.FromDatetime(value)
+    return message

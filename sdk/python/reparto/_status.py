@@ -1,0 +1,92 @@
+"""Converts the errors of gRPC and of the contract to exceptions, and classifies them."""
+
+import contextlib
+import copy
+
+import grpc
+from google.protobuf.message import DecodeError
+
+from ._errors import Code, NoVerdict, TaskFateUnknown
+from ._status_pb2 import ErrorInfo, RetryInfo, Status
+from .v1 import task_pb2
+
+_FINAL = {Code.INVALID_ARGUMENT, Code.UNAUTHENTICATED, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED}
+
+
+def from_rpc(rpc: grpc.RpcError) -> NoVerdict:
+    info, retry = ErrorInfo(), RetryInfo()
+    encoded = dict(rpc.trailing_metadata() or ()).get("grpc-status-details-bin", b"")
+    with contextlib.suppress(DecodeError):  # code and message are still of use
+        for detail in Status.FromString(encoded).details:
+            if detail.type_url.endswith("/google.rpc.ErrorInfo"):
+                info.ParseFromString(detail.value)
+            elif detail.type_url.endswith("/google.rpc.RetryInfo"):
+                retry.ParseFromString(detail.value)
+    return NoVerdict(
+        Code(rpc.code().value[0]),
+        info.reason if info.domain == "reparto" else "",
+        rpc.details() or "",
+        retry_after=retry.retry_delay.ToNanoseconds() / 1e9 or None,
+        metadata=info.metadata,
+    )
+
+
+def from_message(error: task_pb2.Error, task_id: str) -> NoVerdict:
+    return NoVerdict(
+        Code(error.code),
+        error.reason,
+        error.message,
+        retry_after=error.retry_after_ms / 1000 or None,
+        task_id=task_id,
+        metadata=error.metadata,
+    )
+
+
+def for_task(error: NoVerdict, task_id: str) -> NoVerdict:
+    """Copy an error that affects several tasks: each caller needs a traceback of its own."""
+    own = copy.copy(error)
+    own.task_id = task_id
+    return own
+
+
+def broken(message: str) -> NoVerdict:
+    return NoVerdict(Code.UNAVAILABLE, "", message)
+
+
+def closed() -> NoVerdict:
+    return NoVerdict(Code.CANCELLED, "CLIENT_CLOSED", "the client is closed")
+
+
+def no_connection(address: str, last: NoVerdict | None) -> NoVerdict:
+    message = f"no balancer at {address} accepted the call in time ({last or 'no answer'})"
+    return NoVerdict(Code.UNAVAILABLE, "NO_CONNECTION", message)
+
+
+def fate_unknown(cause: NoVerdict) -> TaskFateUnknown:
+    message = f"the task may or may not have reached a worker ({cause})"
+    return TaskFateUnknown(Code.UNAVAILABLE, "FATE_UNKNOWN", message)
+
+
+def is_final(error: NoVerdict, accepted: bool) -> bool:
+    """Report whether another stream would end with the same error."""
+    if accepted and error.code == Code.UNAUTHENTICATED:
+        return False  # the token has expired meanwhile, and there may be a new one
+    return error.code in _FINAL or error.reason == "SESSION_REPLACED"
+
+
+def is_break(error: NoVerdict) -> bool:
+    """Report whether the error comes from the network or a proxy, not from the balancer."""
+    codes = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED, Code.INTERNAL, Code.UNKNOWN)
+    return not error.reason and error.code in codes
+
+
+def may_move(error: NoVerdict, idempotent: bool) -> bool:
+    """Report whether a stopping balancer has refused a task that the next one may run."""
+    return error.reason == "DRAINING" and (idempotent or error.metadata.get("attempts", "0") == "0")
+
+
+def may_have_arrived(error: NoVerdict) -> bool:
+    """Report whether the balancer may have received a unary call that got no answer."""
+    # gRPC has only its message to say that there was no connection. If that changes, callers get
+    # the more careful error.
+    return is_break(error) and not error.message.startswith(("failed to connect", "DNS resolution"))

@@ -1,0 +1,280 @@
+"""Carries the submitted tasks of a client on a SubmitStream; see task.proto."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import sys
+import time
+from collections import deque
+
+from . import _status, _wire
+from ._endpoint import Endpoint
+from ._errors import Code, NoVerdict
+from ._info import failure_in
+from ._stream import Stream
+from ._time import backoff, milliseconds
+from .v1 import task_pb2 as pb
+
+log = logging.getLogger("reparto")
+
+_TICK = 0.1
+_EXPIRY_GRACE = 2.0  # seconds for the balancer's own, more detailed report of a timeout
+_SLOWEST_LINK = 16 << 10  # bytes a second
+
+
+class Call:
+    """A submitted task. `fields` is its encoded StreamTask, without number and payload."""
+
+    task_id = ""
+    idempotent = False
+    deadline = math.inf
+    waiting_since = 0.0
+    number = 0  # on its current stream
+    frame = b""
+
+    def __init__(self, result: asyncio.Future[bytes], fields: bytes, payload: bytes) -> None:
+        self.result = result
+        self.fields = fields
+        self.payload = payload
+
+    def fail(self, error: NoVerdict) -> None:
+        if not self.result.done():
+            self.result.set_exception(_status.for_task(error, error.task_id or self.task_id))
+
+
+class Submitter:
+    """Opens a stream when tasks need one, and holds those that no stream accepts yet."""
+
+    def __init__(self, endpoint: Endpoint, connect_timeout: float) -> None:
+        self.endpoint = endpoint
+        self.connect_timeout = connect_timeout
+        self.numbers = _wire.numbers()
+        self._loop = asyncio.get_running_loop()
+        self._waiting: deque[Call] = deque()
+        self._current: Session | None = None  # for new tasks; it may still be connecting
+        self._sessions: set[Session] = set()  # also those that only finish their tasks
+        self._timer: asyncio.TimerHandle | None = None
+        self._waits = backoff(2)
+        self._dial_at = 0.0
+        self._worked_at = 0.0  # when the last useful stream was lost
+        self._last_error: NoVerdict | None = None
+        self._closed = False
+
+    def submit(self, call: Call) -> None:
+        session = self._current
+        if session and len(session.calls) < session.capacity and not self._waiting:
+            session.send(call)
+        elif self._closed:
+            call.fail(_status.closed())
+        else:
+            self.queue(call)
+            self.flush()
+
+    def cancel(self, call: Call) -> None:
+        for session in self._sessions:
+            if call.number in session.calls:
+                frame = pb.SubmitStreamRequest(cancel_numbers=[call.number])
+                session.stream.send(frame.SerializeToString())
+
+    async def close(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self._fail_waiting(_status.closed())
+        self._current, self._closed = None, True
+        for session in self._sessions:
+            while session.calls:
+                session.calls.popitem()[1].fail(_status.closed())
+            session.stream.abort("the client is closed")
+        if self._sessions:
+            await asyncio.wait([session.stream.ended for session in self._sessions])
+
+    def queue(self, call: Call) -> None:
+        call.waiting_since = call.waiting_since or time.monotonic()
+        self._waiting.append(call)
+
+    def flush(self) -> None:
+        """Send waiting tasks as far as the stream has room, or open a stream for them."""
+        if not self._waiting:
+            return
+        now = time.monotonic()
+        self._timer = self._timer or self._loop.call_later(_TICK, self._tick)
+        if not self._current and now >= self._dial_at:
+            self._dial()
+        session = self._current
+        while session and self._waiting and len(session.calls) < session.capacity:
+            call = self._waiting.popleft()
+            if call.deadline <= now:
+                call.fail(_expired())
+            elif call.deadline != math.inf:  # of two values for a field, the last one counts
+                rest = pb.StreamTask(timeout_ms=milliseconds(call.deadline - now))
+                call.fields += rest.SerializeToString()
+            if not call.result.done():
+                session.send(call)
+
+    def retire(self, session: Session, why: NoVerdict) -> None:
+        """Send no more tasks on a stream."""
+        if session is not self._current:
+            return
+        self._current, session.retired = None, True
+        if session.useful:
+            self._waits, self._worked_at = backoff(2), time.monotonic()
+        self._back_off(why)
+
+    def remove(self, session: Session, error: NoVerdict) -> None:
+        """Forget a stream that has ended."""
+        if session is self._current and _status.is_final(error, accepted=session.capacity > 0):
+            self._fail_waiting(error)
+        self.retire(session, error)
+        self._sessions.discard(session)
+
+    def _dial(self) -> None:
+        try:
+            self._current = Session(self)
+            self._sessions.add(self._current)
+        except NoVerdict as error:
+            self._back_off(error)
+
+    def _back_off(self, error: NoVerdict) -> None:
+        log.info("no stream to %s: %s", self.endpoint.address, error)
+        wait = min(max(next(self._waits), error.retry_after or 0), self.connect_timeout / 2)
+        self._last_error, self._dial_at = error, time.monotonic() + wait
+
+    def _fail_waiting(self, error: NoVerdict) -> None:
+        while self._waiting:
+            self._waiting.popleft().fail(error)
+
+    def _tick(self) -> None:
+        now = time.monotonic()
+        for session in self._sessions:
+            session.tick(now)
+        connected = self._current and self._current.capacity
+        too_early = -math.inf if connected else now - self.connect_timeout
+        for call in self._waiting:
+            if connected and call.deadline <= now:
+                call.fail(_expired())
+            elif call.deadline <= now or max(call.waiting_since, self._worked_at) < too_early:
+                call.fail(_status.no_connection(self.endpoint.address, self._last_error))
+        self._waiting = deque(call for call in self._waiting if not call.result.done())
+        self._timer = self._loop.call_later(_TICK, self._tick) if self._sessions else None
+        self.flush()
+
+
+class Session:
+    """One SubmitStream and the tasks in flight on it."""
+
+    def __init__(self, owner: Submitter) -> None:
+        self.calls: dict[int, Call] = {}
+        self.capacity = 0  # until the limits arrive
+        self.useful = False  # it has brought an outcome, or has lasted
+        self.retired = False
+        self._owner = owner
+        self._began = time.monotonic()
+        self._max_payload = self._max_message = sys.maxsize
+        self._interval = 0.0
+        self.stream = Stream(
+            owner.endpoint,
+            "/reparto.v1.TaskService/SubmitStream",
+            self._receive,
+            lambda: b"" if self.calls else None,
+        )
+        self.stream.ended.add_done_callback(lambda ended: self._end(ended.result()))
+
+    def send(self, call: Call) -> None:
+        number, field = next(self._owner.numbers)
+        frame = _wire.task_frame(field, call.fields, call.payload)
+        if len(call.payload) > self._max_payload:
+            call.fail(_too_large("payload", len(call.payload), self._max_payload))
+        elif len(frame) > self._max_message:
+            call.fail(_too_large("task", len(frame), self._max_message))
+        else:
+            call.number, call.frame = number, frame
+            self.calls[number] = call
+            self.stream.send(frame)
+
+    def tick(self, now: float) -> None:
+        """Check the time limits and the connection."""
+        stream, owner = self.stream, self._owner
+        stream.silence += _TICK
+        if not self.capacity:
+            if stream.silence > owner.connect_timeout:
+                stream.abort("the balancer did not answer")
+            return
+        self.useful = self.useful or now - self._began > owner.connect_timeout
+        if not self.retired and stream.going_away():
+            owner.retire(self, _status.broken("the connection is ending"))
+        if not self.calls:
+            if not self.retired:
+                stream.silence = 0  # an idle stream has no heartbeats
+            elif stream.silence > owner.connect_timeout:
+                stream.abort("the balancer did not end the stream")
+            else:
+                stream.close_send()
+        elif self._interval and (excess := stream.silence - _TICK - 3 * self._interval) > 0:
+            # The balancer's heartbeats begin only when the first task has arrived.
+            if excess > len(next(iter(self.calls.values())).frame) / _SLOWEST_LINK:
+                stream.abort(f"the balancer has been silent for {stream.silence:.1f} s")
+        overdue = now - _EXPIRY_GRACE
+        for call in self.calls.values():
+            if call.deadline < overdue and not call.result.done():
+                call.fail(_expired())
+                owner.cancel(call)
+
+    def _receive(self, encoded: bytes) -> None:
+        frame = pb.SubmitStreamResponse.FromString(encoded)
+        if not self.capacity:
+            if not frame.HasField("limits"):
+                raise ValueError("the first frame has no limits")
+            self._begin(frame.limits)
+        for outcome in frame.outcomes:
+            call = self.calls.pop(outcome.number, None)
+            if call is None or call.result.done():
+                continue
+            result = outcome.result
+            if not result and outcome.HasField("error"):
+                self._refused(call, _status.from_message(outcome.error, outcome.task_id))
+                continue
+            self.useful = True
+            if not result and outcome.HasField("failure"):
+                call.result.set_exception(failure_in(outcome))
+            else:
+                call.result.set_result(result)
+        self._owner.flush()
+
+    def _begin(self, limits: pb.ClientLimits) -> None:
+        # At its limit the balancer stops reading, and would not see cancellations.
+        self.capacity = max(1, (limits.max_in_flight or 65536) - 1)
+        self._max_payload = limits.max_payload_bytes or sys.maxsize
+        self._max_message = limits.max_message_bytes or sys.maxsize
+        self._interval = max(0, limits.heartbeat_interval_ms) / 1000
+        self.stream.configure(
+            max_items=limits.max_frame_tasks, max_bytes=self._max_message, idle=self._interval
+        )
+
+    def _refused(self, call: Call, error: NoVerdict) -> None:
+        if _status.may_move(error, call.idempotent):
+            self._owner.retire(self, error)
+            self._owner.queue(call)
+        else:
+            call.fail(error)
+
+    def _end(self, error: NoVerdict) -> None:
+        unsent = self.stream.unsent()
+        for call in self.calls.values():
+            # A balancer that ends with DRAINING has answered all tasks that it accepted.
+            if call.idempotent or error.reason == "DRAINING" or call.frame in unsent:
+                self._owner.queue(call)
+            else:
+                call.fail(_status.fate_unknown(error))
+        self.calls.clear()
+        self._owner.remove(self, error)
+
+
+def _expired() -> NoVerdict:
+    return NoVerdict(Code.DEADLINE_EXCEEDED, "TASK_EXPIRED", "the task's timeout has passed")
+
+
+def _too_large(what: str, size: int, most: int) -> NoVerdict:
+    message = f"the {what} has {size} bytes, and the balancer accepts at most {most}"
+    return NoVerdict(Code.INVALID_ARGUMENT, "PAYLOAD_TOO_LARGE", message)

@@ -1,0 +1,157 @@
+"""The blocking client."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from typing import TYPE_CHECKING, Any, Callable, Coroutine, TypeVar, overload
+
+from . import _status
+from ._client import Client
+from ._codecs import Codec
+from ._endpoint import refuse_fork
+from ._info import TaskInfo
+from ._options import ClientOptions, EnqueueOptions, SubmitOptions
+from ._time import Duration
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+T = TypeVar("T")
+
+
+class SyncClient:
+    """A `Client` whose methods block. Any number of threads may share it.
+
+    Its first call starts an event loop in a background thread. So it may be made before a fork,
+    as long as only the children use it. Ctrl-C cancels a call. End it with `with` or `close`.
+    """
+
+    def __init__(self, address: str = "localhost:9090", **options: Unpack[ClientOptions]) -> None:
+        self._client = Client(address, **options)
+        self._lock = threading.Lock()
+        self._background: tuple[asyncio.AbstractEventLoop, threading.Thread] | None = None
+        self._closed = False
+
+    @overload
+    def submit(
+        self, function: str, payload: object = b"", **options: Unpack[SubmitOptions]
+    ) -> bytes:
+        ...
+
+    @overload
+    def submit(
+        self,
+        function: str,
+        payload: object = b"",
+        *,
+        returns: type[T] | Codec[T],
+        **options: Unpack[SubmitOptions],
+    ) -> T:
+        ...
+
+    def submit(
+        self,
+        function: str,
+        payload: object = b"",
+        *,
+        returns: Any = bytes,
+        **options: Unpack[SubmitOptions],
+    ) -> Any:
+        """Run a task and return its result; see `Client.submit`."""
+        submit = self._client.submit
+        return self._block(lambda: submit(function, payload, returns=returns, **options))
+
+    def enqueue(
+        self, function: str, payload: object = b"", **options: Unpack[EnqueueOptions]
+    ) -> str:
+        """Store a task and return its ID; see `Client.enqueue`."""
+        return self._block(lambda: self._client.enqueue(function, payload, **options))
+
+    @overload
+    def wait(self, id: str, *, timeout: Duration | None = None) -> bytes:
+        ...
+
+    @overload
+    def wait(self, id: str, *, returns: type[T] | Codec[T], timeout: Duration | None = None) -> T:
+        ...
+
+    def wait(self, id: str, *, returns: Any = bytes, timeout: Duration | None = None) -> Any:
+        """Wait for an enqueued task and return its result; see `Client.wait`."""
+        return self._block(lambda: self._client.wait(id, returns=returns, timeout=timeout))
+
+    @overload
+    def run(self, function: str, payload: object = b"", **options: Unpack[EnqueueOptions]) -> bytes:
+        ...
+
+    @overload
+    def run(
+        self,
+        function: str,
+        payload: object = b"",
+        *,
+        returns: type[T] | Codec[T],
+        **options: Unpack[EnqueueOptions],
+    ) -> T:
+        ...
+
+    def run(
+        self,
+        function: str,
+        payload: object = b"",
+        *,
+        returns: Any = bytes,
+        **options: Unpack[EnqueueOptions],
+    ) -> Any:
+        """Store a task and return its result; see `Client.run`."""
+        return self._block(lambda: self._client.run(function, payload, returns=returns, **options))
+
+    def get(self, id: str) -> TaskInfo:
+        """Return the state of an enqueued task; see `Client.get`."""
+        return self._block(lambda: self._client.get(id))
+
+    def cancel(self, id: str) -> TaskInfo:
+        """Cancel an enqueued task; see `Client.cancel`."""
+        return self._block(lambda: self._client.cancel(id))
+
+    def retry(self, id: str) -> TaskInfo:
+        """Queue a failed, cancelled or expired task again; see `Client.retry`."""
+        return self._block(lambda: self._client.retry(id))
+
+    def close(self) -> None:
+        """Disconnect and end the background thread; see `Client.close`."""
+        with self._lock:
+            background, self._background, self._closed = self._background, None, True
+        if background and background[1].is_alive():  # it is not after a fork
+            loop, thread = background
+            asyncio.run_coroutine_threadsafe(self._finish(), loop).result()
+            loop.call_soon_threadsafe(loop.stop)
+            thread.join()
+            loop.close()
+
+    def __enter__(self) -> SyncClient:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def _block(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        refuse_fork()
+        with self._lock:
+            if self._closed:
+                raise _status.closed()
+            if not self._background:
+                loop = asyncio.new_event_loop()
+                thread = threading.Thread(target=loop.run_forever, name="reparto", daemon=True)
+                thread.start()
+                self._background = loop, thread
+            future = asyncio.run_coroutine_threadsafe(call(), self._background[0])
+        try:
+            return future.result()
+        finally:
+            future.cancel()
+
+    async def _finish(self) -> None:
+        await self._client.close()
+        if calls := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait(calls)  # their threads must get an answer before the loop stops

@@ -1,0 +1,75 @@
+"""Runs blocking functions for an event loop."""
+
+import asyncio
+import contextvars
+import queue
+import threading
+from typing import Any, Callable, TypeVar
+
+T = TypeVar("T")
+
+
+def post(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args: object) -> None:
+    """Call `callback` on the loop, from any thread. Do nothing if the loop is closed."""
+    try:
+        loop.call_soon_threadsafe(callback, *args)
+    except RuntimeError:
+        pass
+
+
+def resolve(future: asyncio.Future[T], value: T) -> None:
+    """Set a result, unless the future has one or was cancelled."""
+    if not future.done():
+        future.set_result(value)
+
+
+class Threads:
+    """A pool with as many threads as there have been concurrent calls.
+
+    Unlike those of ThreadPoolExecutor they are daemons, so a handler that never returns does not
+    keep the process alive.
+    """
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._started = 0
+        self._busy = 0
+
+    async def run(self, function: Callable[..., T], *args: object) -> T:
+        """Call `function` with the caller's context variables. Cancelling does not stop it."""
+        loop, variables = asyncio.get_running_loop(), contextvars.copy_context()
+        # The exception is part of the result, since a future rejects StopIteration.
+        outcome: asyncio.Future[tuple[T, BaseException | None]] = loop.create_future()
+
+        def call() -> None:
+            try:
+                post(loop, self._finish, outcome, variables.run(function, *args), None)
+            except BaseException as error:
+                post(loop, self._finish, outcome, None, error)
+
+        if self._busy >= self._started:
+            name = f"reparto-{self._name}-{self._started}"
+            threading.Thread(target=self._work, name=name, daemon=True).start()
+            self._started += 1
+        self._busy += 1
+        self._calls.put(call)
+        result, error = await outcome
+        if error is not None:
+            raise error
+        return result
+
+    def close(self) -> None:
+        """End each thread once it is idle."""
+        for _ in range(self._started):
+            self._calls.put(None)
+        self._started = 0
+
+    def _finish(self, outcome: asyncio.Future[Any], result: object, error: object) -> None:
+        self._busy -= 1
+        resolve(outcome, (result, error))
+
+    def _work(self) -> None:
+        while call := self._calls.get():
+            call()
+            del call  # an idle thread keeps no payload in memory

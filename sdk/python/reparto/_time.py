@@ -1,0 +1,42 @@
+"""Durations, and the waits between attempts."""
+
+import math
+import random
+import re
+from datetime import timedelta
+from typing import Iterator, Union
+
+Duration = Union[float, timedelta, str]
+"""A number of seconds, a timedelta, or a text such as "250ms" or "1h30m" (ms, s, m, h, d)."""
+
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+_LONGEST = 100 * 365 * 86400
+
+
+def seconds(name: str, value: Duration) -> float:
+    """Convert the argument `name` to seconds, or raise ValueError."""
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
+    elif isinstance(value, str) and re.fullmatch(f"(?:{_PART})+", value):
+        value = sum(float(n) * _UNITS[unit] for n, unit in re.findall(_PART, value))
+    if isinstance(value, (int, float)) and 0 <= value <= _LONGEST:
+        return value
+    raise ValueError(
+        f"invalid {name} {value!r}: give 0 to 100 years as seconds, as a timedelta, "
+        'or as a text such as "1h30m"'
+    )
+
+
+def milliseconds(duration: float) -> int:
+    """Convert seconds, rounding up: in the contract, 0 selects a default."""
+    return math.ceil(round(duration * 1000, 6))
+
+
+def backoff(longest: float) -> Iterator[float]:
+    """Yield waits that double from 100 ms and vary by half, up to `longest` seconds."""
+    wait = 0.1
+    while True:
+        wait = min(wait, longest / 1.5)
+        yield wait * random.uniform(0.5, 1.5)
+        wait *= 2

@@ -1,0 +1,61 @@
+"""OpenTelemetry spans, with the names and attributes of the Go SDK."""
+
+import contextlib
+from typing import Any, ContextManager, Iterator, Mapping
+
+from ._context import Context
+from ._options import TaskOptions
+
+
+class Tracing:
+    """Makes spans. OpenTelemetry is imported only if a program asks for them."""
+
+    def __init__(self, provider: Any, scope: str) -> None:
+        from opentelemetry import context, trace
+        from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+        self._api = trace
+        self._root = context.Context()
+        self._w3c = TraceContextTextMapPropagator()
+        self._tracer = provider.get_tracer(scope)
+
+    @contextlib.contextmanager
+    def send(self, verb: str, function: str, options: TaskOptions) -> Iterator[None]:
+        """Trace a submit or an enqueue, and add the span to the metadata in `options`."""
+        kind = self._api.SpanKind.CLIENT if verb == "submit" else self._api.SpanKind.PRODUCER
+        with self._span(verb, function, {"messaging.operation.type": "send"}, kind=kind):
+            options["metadata"] = carrier = dict(options.get("metadata") or {})
+            self._w3c.inject(carrier)
+            yield
+
+    def process(self, ctx: Context, worker_id: str) -> ContextManager[None]:
+        """Trace a handler, as a child of the span in the task's metadata."""
+        attributes = {
+            "messaging.operation.type": "process",
+            "messaging.message.id": ctx.task_id,
+            "reparto.attempt": ctx.attempt,
+            "reparto.worker_id": worker_id,
+        }
+        parent = self._w3c.extract(ctx.metadata, self._root)
+        kind = self._api.SpanKind.CONSUMER
+        return self._span("process", ctx.function, attributes, kind=kind, context=parent)
+
+    @contextlib.contextmanager
+    def _span(
+        self, verb: str, function: str, attributes: Mapping[str, Any], **options: object
+    ) -> Iterator[None]:
+        common = {"messaging.system": "reparto", "messaging.destination.name": function}
+        with self._tracer.start_as_current_span(
+            f"{verb} {function}",
+            attributes={**common, **attributes},
+            record_exception=False,  # its text may quote the payload
+            set_status_on_exception=False,
+            **options,
+        ) as span:
+            try:
+                yield
+            except BaseException as error:
+                reason = str(getattr(error, "reason", "") or type(error).__name__)
+                span.set_attribute("error.type", reason)
+                span.set_status(self._api.Status(self._api.StatusCode.ERROR, reason))
+                raise

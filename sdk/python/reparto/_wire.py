@@ -1,0 +1,63 @@
+"""Encodes the two messages that are sent once for each task.
+
+Protobuf merges messages that are concatenated. So each task and each result is encoded as a frame
+of its own, and a stream joins those that are ready. Building them with the generated classes
+takes four times as long; the tests compare both ways.
+"""
+
+import functools
+import itertools
+import struct
+from typing import Iterator
+
+from .v1 import task_pb2
+
+
+class _Varints(dict[int, bytes]):
+    """Maps numbers to their encodings, and caches those of up to two bytes."""
+
+    def __missing__(self, n: int) -> bytes:
+        encoded = bytes([n]) if n < 0x80 else bytes([n & 0x7F | 0x80]) + self[n >> 7]
+        if n < 1 << 14:
+            self[n] = encoded
+        return encoded
+
+
+_VARINT = _Varints()
+_fixed64 = struct.Struct("<Q").pack
+
+
+def numbers() -> Iterator[tuple[int, bytes]]:
+    """Yield distinct values of StreamTask.number, each with its encoded field."""
+    heads = [bytes([0x08, low | 0x80]) for low in range(0x80)]
+    for high in itertools.count(1):
+        tail = _VARINT[high]
+        yield from enumerate([head + tail for head in heads], high << 7)
+
+
+@functools.lru_cache(maxsize=1024)
+def function_field(function: str) -> bytes:
+    """Encode a StreamTask that has only its function."""
+    if not isinstance(function, str):
+        raise TypeError(f"invalid function {function!r}: give its name")
+    return bytes(task_pb2.StreamTask(function=function).SerializeToString())
+
+
+def task_frame(number: bytes, fields: bytes, payload: bytes) -> bytes:
+    """Encode a SubmitStreamRequest with one task. `fields` is an encoded StreamTask."""
+    task = b"".join((number, fields, b"\x1a", _VARINT[len(payload)], payload))
+    return b"\x0a" + _VARINT[len(task)] + task
+
+
+def result_frame(task_id: str, attempt: int, token: int, result: bytes) -> bytes:
+    """Encode a WorkRequest with one result."""
+    name = task_id.encode()
+    # fmt: off
+    answer = b"".join((
+        b"\x0a", _VARINT[len(name)], name,
+        b"\x10", _VARINT[attempt],
+        b"\x19", _fixed64(token),
+        b"\x22", _VARINT[len(result)], result,
+    ))
+    # fmt: on
+    return b"\x12" + _VARINT[len(answer)] + answer

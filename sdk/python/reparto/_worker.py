@@ -1,0 +1,244 @@
+"""The public Worker."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import os
+import re
+import signal
+import threading
+from typing import Any, Callable, Iterator, Mapping, TypeVar
+
+from ._codecs import Codec
+from ._endpoint import TLS, Endpoint, refuse_fork
+from ._errors import WorkerError
+from ._handler import Handler
+from ._runner import Runner
+from ._settings import MAX_SLOTS, Settings, check_range, random_id
+from ._threads import post
+from ._time import Duration, seconds
+from ._tracing import Tracing
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+class Worker:
+    """Runs tasks for a balancer.
+
+    Add handlers with `task`. Then call `run` if the worker is the whole program, or use
+    `async with worker:` next to other work. The worker reconnects by itself, and keeps its tasks
+    and results meanwhile. A task may still run more than once, if its worker is lost.
+
+    Args:
+        address: Host and port of the balancer.
+        id: A unique name; a second worker with this name replaces the first. By default, the
+            host's name with a random suffix that is new for each run.
+        slots: How many handlers run at once, 1 to 65,536.
+        prefetch: How many further tasks wait in this worker. No other worker can run them, so use
+            it only for very short tasks. Together with `slots` at most 65,536.
+        drain_timeout: How long a stopping worker continues with its tasks. Then it cancels them,
+            gives them back to the balancer, and ends about a second later. None: no limit.
+        stall_timeout: How long the worker keeps its tasks while the event loop is blocked. Then
+            its heartbeats stop. The log names the blocking code after one second.
+        max_payload: The largest payload in bytes; larger ones go to other workers. By default,
+            64 MiB from the blob store, and any size for a handler that takes a file.
+        labels: Shown to operators; at most 64 entries and 16 KiB.
+        build: The program's version, shown to operators.
+        tls, token, token_file, insecure, tracer_provider: See `ClientOptions`.
+
+    Raises:
+        ValueError: An argument is invalid.
+        OSError: A file can't be read.
+    """
+
+    def __init__(
+        self,
+        address: str = "localhost:9090",
+        *,
+        id: str | None = None,
+        slots: int = 64,
+        prefetch: int = 0,
+        drain_timeout: Duration | None = 25,
+        stall_timeout: Duration = 60,
+        max_payload: int | None = None,
+        labels: Mapping[str, str] | None = None,
+        build: str = "",
+        tls: TLS | bool = False,
+        token: str | Callable[[], str] | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        insecure: bool = False,
+        tracer_provider: object = None,
+    ) -> None:
+        drain = None if drain_timeout is None else seconds("drain_timeout", drain_timeout)
+        self._settings = Settings(
+            Endpoint(address, tls=tls, token=token, token_file=token_file, insecure=insecure),
+            id=id or "",
+            slots=slots,
+            prefetch=prefetch,
+            labels=dict(labels or {}),
+            build=build,
+            max_payload=max_payload or 0,
+            drain_timeout=drain,
+            stall_timeout=seconds("stall_timeout", stall_timeout),
+            tracing=Tracing(tracer_provider, "reparto/worker") if tracer_provider else None,
+        )
+        self._handlers: dict[str, Handler] = {}
+        self._runner: Runner | None = None
+        self._stop_early = False
+
+    def task(
+        self, function: str, *, threads: int | None = None, codec: Codec[Any] | None = None
+    ) -> Callable[[F], F]:
+        """Return a decorator that adds the handler for `function` and leaves it unchanged.
+
+        A handler takes `(payload)` or `(ctx: Context, payload)`; it may omit the payload. An
+        `async def` runs on the worker's event loop, a plain `def` in a thread pool of its own.
+
+        Annotations select the formats of payload and result: `bytes` (the default), `str` for
+        UTF-8, `BinaryIO` for a file of any size, a protobuf message, and JSON for other types. A
+        payload that does not match fails the task with reason INVALID_PAYLOAD.
+
+        A handler may raise `Fail` or `Retry`. Any other exception is logged with its traceback,
+        and fails the task with reason PANIC.
+
+        Args:
+            function: 1 to 128 letters, digits and ._/- that don't begin with _.
+            threads: How many calls of a plain `def` run at once; by default `slots`. A task that
+                waits for a thread occupies a slot.
+            codec: The format of payload and result, instead of the annotations.
+
+        Raises:
+            TypeError: The handler has other parameters, or a type that can't be decoded.
+            ValueError: The name is invalid or has a handler already.
+            RuntimeError: The worker is running.
+        """
+        if not isinstance(function, str):
+            raise TypeError('task needs the name of the function: write @worker.task("name")')
+        if not re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", function):
+            raise ValueError(
+                f"invalid function {function!r}: give 1 to 128 letters, digits and ._/- "
+                "that don't begin with _"
+            )
+        if threads is not None:
+            check_range("threads", threads, 1, MAX_SLOTS)
+
+        def add(handler: F) -> F:
+            if self._running():
+                raise RuntimeError("the worker is running: add all handlers before it starts")
+            if function in self._handlers:
+                raise ValueError(f"the function {function!r} has a handler already")
+            self._handlers[function] = Handler(handler, codec, threads)
+            return handler
+
+        return add
+
+    def run(self) -> None:
+        """Work on a new event loop, and block until the worker has stopped.
+
+        In the main thread, SIGINT or SIGTERM drains the worker, and a second signal ends the
+        process at once. Errors are those of `serve`.
+        """
+        refuse_fork()
+        if asyncio._get_running_loop():
+            raise RuntimeError("run would block the running event loop: use `await worker.serve()`")
+        # Not asyncio.run, which would wait for ever for a handler that ignores cancellation.
+        with contextlib.closing(asyncio.new_event_loop()) as loop, _signals(self.stop):
+            try:
+                loop.run_until_complete(self.serve())
+            finally:
+                if left := asyncio.all_tasks(loop):
+                    for task in left:
+                        task.cancel()
+                    loop.run_until_complete(asyncio.wait(left, timeout=1))
+                loop.run_until_complete(loop.shutdown_asyncgens())
+
+    async def serve(self) -> None:
+        """Work until `stop` is called or an operator drains the worker. Signals are not handled.
+
+        Cancelling this call drains the worker; cancelling it again ends the drain.
+
+        Raises:
+            WorkerError: The balancer refused the worker, for its credentials for example; or
+                tasks were left unanswered after the drain timeout.
+            RuntimeError: The worker has no handlers or is running, or the process was forked.
+        """
+        async with self:
+            await asyncio.wait([self._started().task])
+
+    async def __aenter__(self) -> Worker:
+        """Start to work in the background, without waiting for a connection; see `ready`."""
+        refuse_fork()
+        if self._running():
+            raise RuntimeError("the worker is running already: make one for each event loop")
+        if not self._handlers:
+            raise RuntimeError('the worker has no handlers: add one with @worker.task("name")')
+        settings = dataclasses.replace(self._settings, id=self._settings.id or random_id())
+        self._runner = Runner(settings, self._handlers)
+        if self._stop_early:
+            self._stop_early = False
+            self._runner.stop()
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        """Drain the worker and wait for it. Errors are those of `serve`."""
+        runner = self._started()
+        runner.stop()
+        await runner.task
+
+    async def ready(self) -> None:
+        """Wait, without a time limit, until a balancer has accepted the started worker once.
+
+        Raises:
+            WorkerError: The worker has ended first.
+        """
+        runner = self._started()
+        await asyncio.wait([runner.registered, runner.task], return_when=asyncio.FIRST_COMPLETED)
+        if not runner.registered.done():
+            await runner.task
+            raise WorkerError("the worker has stopped before a balancer accepted it")
+
+    @property
+    def connected(self) -> bool:
+        """Whether the worker is registered at this moment; for health checks."""
+        return bool(self._runner and self._runner.connected)
+
+    def stop(self) -> None:
+        """Begin to drain: accept no new tasks, and finish the others within the drain timeout.
+
+        It does not block, and any thread may call it. If the worker has never started, its first
+        run ends at once.
+        """
+        refuse_fork()
+        self._stop_early = True  # first, since another thread may be starting the worker
+        if runner := self._runner:
+            self._stop_early = False
+            post(runner.loop, runner.stop)
+
+    def _running(self) -> bool:
+        return bool(self._runner and not self._runner.task.done())
+
+    def _started(self) -> Runner:
+        if not self._runner:
+            raise RuntimeError("the worker has not started: use `async with worker:`")
+        return self._runner
+
+
+@contextlib.contextmanager
+def _signals(stop: Callable[[], None]) -> Iterator[None]:
+    """Handle signals outside the event loop, so that they work while it is blocked."""
+    pid, stopping = os.getpid(), False
+
+    def handle(number: int, frame: object) -> None:
+        nonlocal stopping
+        if stopping or os.getpid() != pid:  # a forked child has no worker to drain
+            os._exit(128 + number)
+        stopping = True
+        stop()
+
+    with contextlib.ExitStack() as restore:
+        if threading.current_thread() is threading.main_thread():
+            for number in signal.SIGINT, signal.SIGTERM:
+                restore.callback(signal.signal, number, signal.signal(number, handle))
+        yield

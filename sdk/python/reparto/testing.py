@@ -1,0 +1,134 @@
+"""Test handlers without a network, and programs with a real balancer."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Callable, Iterator, Mapping
+
+from . import _codecs
+from ._context import Context, current
+from ._handler import Handler
+from .v1 import worker_pb2
+
+__all__ = ["Balancer", "acall", "balancer", "call"]
+
+
+def call(handler: Callable[..., Any], payload: object = b"", **options: Any) -> Any:
+    """Like `acall`, for tests without an event loop. It blocks until the handler returns."""
+    return asyncio.run(acall(handler, payload, **options))
+
+
+async def acall(
+    handler: Callable[..., Any],
+    payload: object = b"",
+    *,
+    task_id: str = "test",
+    attempt: int = 1,
+    metadata: Mapping[str, str] | None = None,
+    cancelled: bool = False,
+    on_progress: Callable[[float, str], object] = lambda percent, message: None,
+    codec: _codecs.Codec[Any] | None = None,
+) -> Any:
+    """Call a handler as a worker would, and return its result as its annotated type.
+
+    Payload and result are encoded and decoded, so a value that can't travel fails here too. The
+    handler's exceptions, `Fail` and `Retry` among them, are raised unchanged.
+
+    Args:
+        handler: An `async def` or a plain `def`; it need not belong to a worker.
+        payload: As in `Client.submit`.
+        task_id, attempt, metadata, cancelled: What the handler's `Context` reports.
+        on_progress: Called for each `Context.progress`.
+        codec: As in `Worker.task`.
+    """
+    target = Handler(handler, codec)
+    task = worker_pb2.AssignTask(
+        task_id=task_id,
+        function=target.name,
+        attempt=attempt,
+        metadata=metadata,
+        time_remaining_ms=300_000,
+    )
+
+    def report(progress: worker_pb2.Progress) -> None:
+        on_progress(progress.percent, progress.message)
+
+    ctx = Context(task, time.monotonic(), report)
+    if cancelled:
+        ctx._cancel("CANCELLED")
+    content = _codecs.encode(payload)
+    value = target.decode(content if isinstance(content, bytes) else content.read())
+    before = current.set(ctx)
+    try:
+        if target.is_async:
+            result = target.encode(await target.call(ctx, value))
+        else:
+            result = target.encode(await asyncio.to_thread(target.call, ctx, value))
+    finally:
+        current.reset(before)
+    if not isinstance(result, bytes):
+        with result as file:
+            result = file.read()
+    return _codecs.decoder(target.returns)(result)
+
+
+@dataclass(frozen=True)
+class Balancer:
+    """A running balancer.
+
+    Attributes:
+        address: The address for `Client` and `Worker`.
+        addresses: Those of all open ports: "grpc", "http", "legacy_clients", "legacy_workers".
+        process: The process, for tests that kill it.
+    """
+
+    address: str
+    addresses: Mapping[str, str]
+    process: subprocess.Popen[bytes]
+
+
+@contextlib.contextmanager
+def balancer(*flags: str, binary: str | None = None, timeout: float = 60) -> Iterator[Balancer]:
+    """Run a real balancer on a free port, with its store in memory, for a `with` block.
+
+    Args:
+        flags: Further arguments for the balancer, which override these defaults.
+        binary: The program. Default: $REPARTO_BALANCER_BINARY, or `balancer` on the PATH.
+        timeout: How many seconds to block until it listens.
+
+    Raises:
+        FileNotFoundError: There is no such program.
+        RuntimeError: It did not start; the message has its log.
+    """
+    name = binary or os.environ.get("REPARTO_BALANCER_BINARY") or "balancer"
+    if not (program := shutil.which(name)):
+        raise FileNotFoundError(f"no program {name!r}: set REPARTO_BALANCER_BINARY to its path")
+    # The developer's own settings must not connect a test to a real store.
+    env = {key: value for key, value in os.environ.items() if not key.startswith("REPARTO_")}
+    with tempfile.TemporaryDirectory(prefix="reparto-") as directory:
+        ready, log = Path(directory, "ready.json"), Path(directory, "log")
+        command = [program, "--grpc=127.0.0.1:0", "--store=memory:", f"--ready-file={ready}"]
+        command += ["--http=", "--legacy-clients=", "--legacy-workers=", *flags]
+        with log.open("wb") as output:
+            process = subprocess.Popen(command, stdout=output, stderr=output, env=env)
+        try:
+            give_up = time.monotonic() + timeout
+            while not ready.exists():
+                if process.poll() is not None or time.monotonic() > give_up:
+                    raise RuntimeError(f"the balancer did not start:\n{log.read_text()}")
+                time.sleep(0.01)
+            addresses = json.loads(ready.read_text())
+            del addresses["pid"]
+            yield Balancer(addresses["grpc"], addresses, process)
+        finally:
+            process.kill()
+            process.wait()

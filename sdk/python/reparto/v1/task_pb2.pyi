@@ -1,0 +1,608 @@
+from google.protobuf import duration_pb2 as _duration_pb2
+from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from reparto.v1 import payload_pb2 as _payload_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+TASK_STATE_CANCELLED: TaskState
+TASK_STATE_EXPIRED: TaskState
+TASK_STATE_FAILED: TaskState
+TASK_STATE_QUEUED: TaskState
+TASK_STATE_RUNNING: TaskState
+TASK_STATE_SCHEDULED: TaskState
+TASK_STATE_SUCCEEDED: TaskState
+TASK_STATE_UNSPECIFIED: TaskState
+TASK_VIEW_FULL: TaskView
+TASK_VIEW_UNSPECIFIED: TaskView
+
+class Attempt(_message.Message):
+    __slots__ = ["attempt", "end_time", "failure", "start_time", "worker_id"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    END_TIME_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    START_TIME_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    end_time: _timestamp_pb2.Timestamp
+    failure: Failure
+    start_time: _timestamp_pb2.Timestamp
+    worker_id: str
+    def __init__(self, attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+
+class Backoff(_message.Message):
+    __slots__ = ["initial", "jitter", "maximum", "multiplier"]
+    INITIAL_FIELD_NUMBER: _ClassVar[int]
+    JITTER_FIELD_NUMBER: _ClassVar[int]
+    MAXIMUM_FIELD_NUMBER: _ClassVar[int]
+    MULTIPLIER_FIELD_NUMBER: _ClassVar[int]
+    initial: _duration_pb2.Duration
+    jitter: float
+    maximum: _duration_pb2.Duration
+    multiplier: float
+    def __init__(self, initial: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., multiplier: _Optional[float] = ..., maximum: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., jitter: _Optional[float] = ...) -> None: ...
+
+class CancelTaskRequest(_message.Message):
+    __slots__ = ["task_id"]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ...) -> None: ...
+
+class CancelTaskResponse(_message.Message):
+    __slots__ = ["task"]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
+class CancelTasksRequest(_message.Message):
+    __slots__ = ["dry_run", "filter", "page_token"]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    filter: TaskFilter
+    page_token: str
+    def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class CancelTasksResponse(_message.Message):
+    __slots__ = ["changed", "matched", "next_page_token"]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    MATCHED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    changed: int
+    matched: int
+    next_page_token: str
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
+class ClientLimits(_message.Message):
+    __slots__ = ["heartbeat_interval_ms", "max_frame_tasks", "max_in_flight", "max_message_bytes", "max_payload_bytes", "max_timeout_ms", "server_id"]
+    HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_FRAME_TASKS_FIELD_NUMBER: _ClassVar[int]
+    MAX_IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
+    MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    SERVER_ID_FIELD_NUMBER: _ClassVar[int]
+    heartbeat_interval_ms: int
+    max_frame_tasks: int
+    max_in_flight: int
+    max_message_bytes: int
+    max_payload_bytes: int
+    max_timeout_ms: int
+    server_id: str
+    def __init__(self, max_payload_bytes: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., max_frame_tasks: _Optional[int] = ..., max_in_flight: _Optional[int] = ..., server_id: _Optional[str] = ..., max_timeout_ms: _Optional[int] = ..., heartbeat_interval_ms: _Optional[int] = ...) -> None: ...
+
+class EnqueueRequest(_message.Message):
+    __slots__ = ["tasks"]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    tasks: _containers.RepeatedCompositeFieldContainer[EnqueueTask]
+    def __init__(self, tasks: _Optional[_Iterable[_Union[EnqueueTask, _Mapping]]] = ...) -> None: ...
+
+class EnqueueResponse(_message.Message):
+    __slots__ = ["results"]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[Enqueued]
+    def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
+
+class EnqueueTask(_message.Message):
+    __slots__ = ["attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "max_attempts", "metadata", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ATTEMPT_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    BACKOFF_FIELD_NUMBER: _ClassVar[int]
+    DELAY_FIELD_NUMBER: _ClassVar[int]
+    EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
+    FRESH_ID_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_REF_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    RETENTION_FIELD_NUMBER: _ClassVar[int]
+    RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    TIME_TO_LIVE_FIELD_NUMBER: _ClassVar[int]
+    attempt_timeout: _duration_pb2.Duration
+    backoff: Backoff
+    delay: _duration_pb2.Duration
+    expire_time: _timestamp_pb2.Timestamp
+    fresh_id: bool
+    function: str
+    max_attempts: int
+    metadata: _containers.ScalarMap[str, str]
+    payload: bytes
+    payload_ref: str
+    priority: int
+    retention: _duration_pb2.Duration
+    run_at: _timestamp_pb2.Timestamp
+    task_id: str
+    text: str
+    time_to_live: _duration_pb2.Duration
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ...) -> None: ...
+
+class Enqueued(_message.Message):
+    __slots__ = ["error", "existed", "run_at", "state", "task_id"]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    EXISTED_FIELD_NUMBER: _ClassVar[int]
+    RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    error: Error
+    existed: bool
+    run_at: _timestamp_pb2.Timestamp
+    state: TaskState
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ..., existed: bool = ..., error: _Optional[_Union[Error, _Mapping]] = ..., state: _Optional[_Union[TaskState, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+
+class Error(_message.Message):
+    __slots__ = ["code", "message", "metadata", "reason", "retry_after_ms"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    code: int
+    message: str
+    metadata: _containers.ScalarMap[str, str]
+    reason: str
+    retry_after_ms: int
+    def __init__(self, code: _Optional[int] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class ExplainTaskRequest(_message.Message):
+    __slots__ = ["task_id"]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ...) -> None: ...
+
+class ExplainTaskResponse(_message.Message):
+    __slots__ = ["attempt", "explanation", "free_slots", "last_heard_ago", "paused", "position", "run_at", "running_for", "slots", "state", "task_id", "worker_id", "workers"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    EXPLANATION_FIELD_NUMBER: _ClassVar[int]
+    FREE_SLOTS_FIELD_NUMBER: _ClassVar[int]
+    LAST_HEARD_AGO_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_FOR_FIELD_NUMBER: _ClassVar[int]
+    RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    WORKERS_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    explanation: str
+    free_slots: int
+    last_heard_ago: _duration_pb2.Duration
+    paused: bool
+    position: int
+    run_at: _timestamp_pb2.Timestamp
+    running_for: _duration_pb2.Duration
+    slots: int
+    state: TaskState
+    task_id: str
+    worker_id: str
+    workers: int
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ...) -> None: ...
+
+class Failure(_message.Message):
+    __slots__ = ["message", "reason", "retry", "retry_after_ms"]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    RETRY_FIELD_NUMBER: _ClassVar[int]
+    message: str
+    reason: str
+    retry: bool
+    retry_after_ms: int
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ...) -> None: ...
+
+class FailureReason(_message.Message):
+    __slots__ = ["function", "last_message", "last_task_id", "last_time", "reason", "tasks"]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    LAST_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    LAST_TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_TIME_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    function: str
+    last_message: str
+    last_task_id: str
+    last_time: _timestamp_pb2.Timestamp
+    reason: str
+    tasks: int
+    def __init__(self, function: _Optional[str] = ..., reason: _Optional[str] = ..., tasks: _Optional[int] = ..., last_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_task_id: _Optional[str] = ..., last_message: _Optional[str] = ...) -> None: ...
+
+class GetTaskRequest(_message.Message):
+    __slots__ = ["blobs", "task_id", "view"]
+    BLOBS_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    VIEW_FIELD_NUMBER: _ClassVar[int]
+    blobs: bool
+    task_id: str
+    view: TaskView
+    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ...) -> None: ...
+
+class GetTaskResponse(_message.Message):
+    __slots__ = ["task"]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
+class ListFailureReasonsRequest(_message.Message):
+    __slots__ = ["filter", "page_token"]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    filter: TaskFilter
+    page_token: str
+    def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class ListFailureReasonsResponse(_message.Message):
+    __slots__ = ["next_page_token", "other_tasks", "reasons"]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    OTHER_TASKS_FIELD_NUMBER: _ClassVar[int]
+    REASONS_FIELD_NUMBER: _ClassVar[int]
+    next_page_token: str
+    other_tasks: int
+    reasons: _containers.RepeatedCompositeFieldContainer[FailureReason]
+    def __init__(self, reasons: _Optional[_Iterable[_Union[FailureReason, _Mapping]]] = ..., other_tasks: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
+class ListTasksRequest(_message.Message):
+    __slots__ = ["filter", "function", "page_size", "page_token", "state"]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    filter: TaskFilter
+    function: str
+    page_size: int
+    page_token: str
+    state: TaskState
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., filter: _Optional[_Union[TaskFilter, _Mapping]] = ...) -> None: ...
+
+class ListTasksResponse(_message.Message):
+    __slots__ = ["next_page_token", "tasks"]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    next_page_token: str
+    tasks: _containers.RepeatedCompositeFieldContainer[Task]
+    def __init__(self, tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
+class RetryTaskRequest(_message.Message):
+    __slots__ = ["task_id"]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ...) -> None: ...
+
+class RetryTaskResponse(_message.Message):
+    __slots__ = ["task"]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
+class RetryTasksRequest(_message.Message):
+    __slots__ = ["dry_run", "filter", "page_token"]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    filter: TaskFilter
+    page_token: str
+    def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class RetryTasksResponse(_message.Message):
+    __slots__ = ["changed", "matched", "next_page_token"]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    MATCHED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    changed: int
+    matched: int
+    next_page_token: str
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
+class RunTaskRequest(_message.Message):
+    __slots__ = ["task", "wait"]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
+    task: EnqueueTask
+    wait: _duration_pb2.Duration
+    def __init__(self, task: _Optional[_Union[EnqueueTask, _Mapping]] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class RunTaskResponse(_message.Message):
+    __slots__ = ["done", "existed", "task"]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    EXISTED_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    done: bool
+    existed: bool
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., done: bool = ..., existed: bool = ...) -> None: ...
+
+class StreamOutcome(_message.Message):
+    __slots__ = ["attempt", "error", "failure", "number", "result", "task_id", "text", "worker_id"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    error: Error
+    failure: Failure
+    number: int
+    result: bytes
+    task_id: str
+    text: str
+    worker_id: str
+    def __init__(self, number: _Optional[int] = ..., task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., error: _Optional[_Union[Error, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ...) -> None: ...
+
+class StreamTask(_message.Message):
+    __slots__ = ["attempt_timeout_ms", "fail_fast", "function", "linger_ms", "max_attempts", "metadata", "number", "payload", "priority", "task_id", "text", "timeout_ms"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ATTEMPT_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    FAIL_FAST_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    LINGER_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    attempt_timeout_ms: int
+    fail_fast: bool
+    function: str
+    linger_ms: int
+    max_attempts: int
+    metadata: _containers.ScalarMap[str, str]
+    number: int
+    payload: bytes
+    priority: int
+    task_id: str
+    text: str
+    timeout_ms: int
+    def __init__(self, number: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout_ms: _Optional[int] = ..., attempt_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., linger_ms: _Optional[int] = ...) -> None: ...
+
+class SubmitRequest(_message.Message):
+    __slots__ = ["attempt_timeout", "download_result", "fail_fast", "function", "linger", "max_attempts", "metadata", "payload", "payload_ref", "priority", "task_id", "text", "timeout"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ATTEMPT_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    DOWNLOAD_RESULT_FIELD_NUMBER: _ClassVar[int]
+    FAIL_FAST_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    LINGER_FIELD_NUMBER: _ClassVar[int]
+    MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_REF_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    attempt_timeout: _duration_pb2.Duration
+    download_result: bool
+    fail_fast: bool
+    function: str
+    linger: _duration_pb2.Duration
+    max_attempts: int
+    metadata: _containers.ScalarMap[str, str]
+    payload: bytes
+    payload_ref: str
+    priority: int
+    task_id: str
+    text: str
+    timeout: _duration_pb2.Duration
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., payload_ref: _Optional[str] = ..., download_result: bool = ..., linger: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class SubmitResponse(_message.Message):
+    __slots__ = ["attempt", "failure", "result", "result_download", "task_id", "text", "worker_id"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    RESULT_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    failure: Failure
+    result: bytes
+    result_download: _payload_pb2.Download
+    task_id: str
+    text: str
+    worker_id: str
+    def __init__(self, task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ...) -> None: ...
+
+class SubmitStreamRequest(_message.Message):
+    __slots__ = ["cancel_numbers", "tasks"]
+    CANCEL_NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    cancel_numbers: _containers.RepeatedScalarFieldContainer[int]
+    tasks: _containers.RepeatedCompositeFieldContainer[StreamTask]
+    def __init__(self, tasks: _Optional[_Iterable[_Union[StreamTask, _Mapping]]] = ..., cancel_numbers: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class SubmitStreamResponse(_message.Message):
+    __slots__ = ["limits", "outcomes"]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    limits: ClientLimits
+    outcomes: _containers.RepeatedCompositeFieldContainer[StreamOutcome]
+    def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
+
+class Task(_message.Message):
+    __slots__ = ["attempts", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "lost_attempts", "max_attempts", "metadata", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_WITHHELD_FIELD_NUMBER: _ClassVar[int]
+    ENQUEUE_TIME_FIELD_NUMBER: _ClassVar[int]
+    EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
+    FAILED_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    FINISH_TIME_FIELD_NUMBER: _ClassVar[int]
+    FORGET_TIME_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    LOST_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_BLOB_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    RESULT_BLOB_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    attempts: _containers.RepeatedCompositeFieldContainer[Attempt]
+    content_withheld: bool
+    enqueue_time: _timestamp_pb2.Timestamp
+    expire_time: _timestamp_pb2.Timestamp
+    failed_attempts: int
+    failure: Failure
+    finish_time: _timestamp_pb2.Timestamp
+    forget_time: _timestamp_pb2.Timestamp
+    function: str
+    lost_attempts: int
+    max_attempts: int
+    metadata: _containers.ScalarMap[str, str]
+    owner: str
+    payload: bytes
+    payload_blob: _payload_pb2.Blob
+    priority: int
+    result: bytes
+    result_blob: _payload_pb2.Blob
+    run_at: _timestamp_pb2.Timestamp
+    state: TaskState
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ...) -> None: ...
+
+class TaskFilter(_message.Message):
+    __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "metadata", "owner", "reason", "state", "worker_id"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ENQUEUED_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    ENQUEUED_FROM_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    ID_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    enqueued_before: _timestamp_pb2.Timestamp
+    enqueued_from: _timestamp_pb2.Timestamp
+    function: str
+    id_prefix: str
+    metadata: _containers.ScalarMap[str, str]
+    owner: str
+    reason: str
+    state: TaskState
+    worker_id: str
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class WaitTaskRequest(_message.Message):
+    __slots__ = ["blobs", "task_id", "timeout", "view"]
+    BLOBS_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    VIEW_FIELD_NUMBER: _ClassVar[int]
+    blobs: bool
+    task_id: str
+    timeout: _duration_pb2.Duration
+    view: TaskView
+    def __init__(self, task_id: _Optional[str] = ..., timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ...) -> None: ...
+
+class WaitTaskResponse(_message.Message):
+    __slots__ = ["done", "task"]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    done: bool
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., done: bool = ...) -> None: ...
+
+class WatchTasksRequest(_message.Message):
+    __slots__ = ["after_seq", "all", "task_ids"]
+    AFTER_SEQ_FIELD_NUMBER: _ClassVar[int]
+    ALL_FIELD_NUMBER: _ClassVar[int]
+    TASK_IDS_FIELD_NUMBER: _ClassVar[int]
+    after_seq: int
+    all: bool
+    task_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, task_ids: _Optional[_Iterable[str]] = ..., all: bool = ..., after_seq: _Optional[int] = ...) -> None: ...
+
+class WatchTasksResponse(_message.Message):
+    __slots__ = ["seq", "task"]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    seq: int
+    task: Task
+    def __init__(self, seq: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
+class TaskState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class TaskView(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []

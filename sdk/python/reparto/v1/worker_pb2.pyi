@@ -1,0 +1,192 @@
+from reparto.v1 import payload_pb2 as _payload_pb2
+from reparto.v1 import task_pb2 as _task_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Ack(_message.Message):
+    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "limits", "reconnect_window_ms", "server_id", "session_id", "worker_id"]
+    ACKNOWLEDGES_RESULTS_FIELD_NUMBER: _ClassVar[int]
+    CLAIM_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    RECONNECT_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
+    SERVER_ID_FIELD_NUMBER: _ClassVar[int]
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    acknowledges_results: bool
+    claim_window_ms: int
+    heartbeat_interval_ms: int
+    limits: WorkerLimits
+    reconnect_window_ms: int
+    server_id: str
+    session_id: str
+    worker_id: str
+    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ...) -> None: ...
+
+class AssignTask(_message.Message):
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "metadata", "payload", "payload_download", "task_id", "time_remaining_ms", "token", "upload_result"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TIME_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    UPLOAD_RESULT_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    attempt_remaining_ms: int
+    function: str
+    metadata: _containers.ScalarMap[str, str]
+    payload: bytes
+    payload_download: _payload_pb2.Download
+    task_id: str
+    time_remaining_ms: int
+    token: int
+    upload_result: bool
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ...) -> None: ...
+
+class CancelTask(_message.Message):
+    __slots__ = ["reason", "task_id", "token"]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    reason: str
+    task_id: str
+    token: int
+    def __init__(self, task_id: _Optional[str] = ..., token: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class Drain(_message.Message):
+    __slots__ = ["leave", "reconnect_after_ms"]
+    LEAVE_FIELD_NUMBER: _ClassVar[int]
+    RECONNECT_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    leave: bool
+    reconnect_after_ms: int
+    def __init__(self, reconnect_after_ms: _Optional[int] = ..., leave: bool = ...) -> None: ...
+
+class Heartbeat(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class Progress(_message.Message):
+    __slots__ = ["message", "percent", "token"]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    PERCENT_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    message: str
+    percent: float
+    token: int
+    def __init__(self, token: _Optional[int] = ..., percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
+
+class Register(_message.Message):
+    __slots__ = ["blobs", "build", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "running", "slots", "text", "worker_id"]
+    class LabelsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    BLOBS_FIELD_NUMBER: _ClassVar[int]
+    BUILD_FIELD_NUMBER: _ClassVar[int]
+    FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    MAX_BLOB_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_FIELD_NUMBER: _ClassVar[int]
+    SLOTS_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    blobs: bool
+    build: str
+    functions: _containers.RepeatedScalarFieldContainer[str]
+    labels: _containers.ScalarMap[str, str]
+    max_blob_bytes: int
+    max_payload_bytes: int
+    running: _containers.RepeatedCompositeFieldContainer[RunningTask]
+    slots: int
+    text: bool
+    worker_id: str
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ...) -> None: ...
+
+class RunningTask(_message.Message):
+    __slots__ = ["attempt", "finished", "task_id", "token"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    FINISHED_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    finished: bool
+    task_id: str
+    token: int
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
+
+class TaskResult(_message.Message):
+    __slots__ = ["attempt", "failure", "result", "result_ref", "task_id", "token"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    RESULT_REF_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    failure: _task_pb2.Failure
+    result: bytes
+    result_ref: str
+    task_id: str
+    token: int
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ...) -> None: ...
+
+class WorkRequest(_message.Message):
+    __slots__ = ["drain", "heartbeat", "progress", "register", "task_results"]
+    DRAIN_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    REGISTER_FIELD_NUMBER: _ClassVar[int]
+    TASK_RESULTS_FIELD_NUMBER: _ClassVar[int]
+    drain: Drain
+    heartbeat: Heartbeat
+    progress: _containers.RepeatedCompositeFieldContainer[Progress]
+    register: Register
+    task_results: _containers.RepeatedCompositeFieldContainer[TaskResult]
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ...) -> None: ...
+
+class WorkResponse(_message.Message):
+    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat"]
+    ACKED_TOKENS_FIELD_NUMBER: _ClassVar[int]
+    ACK_FIELD_NUMBER: _ClassVar[int]
+    ASSIGN_TASKS_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_TASKS_FIELD_NUMBER: _ClassVar[int]
+    DRAIN_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    ack: Ack
+    acked_tokens: _containers.RepeatedScalarFieldContainer[int]
+    assign_tasks: _containers.RepeatedCompositeFieldContainer[AssignTask]
+    cancel_tasks: _containers.RepeatedCompositeFieldContainer[CancelTask]
+    drain: Drain
+    heartbeat: Heartbeat
+    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class WorkerLimits(_message.Message):
+    __slots__ = ["max_frame_tasks", "max_message_bytes", "max_payload_bytes", "min_blob_bytes"]
+    MAX_FRAME_TASKS_FIELD_NUMBER: _ClassVar[int]
+    MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MIN_BLOB_BYTES_FIELD_NUMBER: _ClassVar[int]
+    max_frame_tasks: int
+    max_message_bytes: int
+    max_payload_bytes: int
+    min_blob_bytes: int
+    def __init__(self, max_payload_bytes: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., max_frame_tasks: _Optional[int] = ..., min_blob_bytes: _Optional[int] = ...) -> None: ...

@@ -70,7 +70,7 @@ class Blobs:
 
     def __init__(self, unary: Unary) -> None:
         self._unary = unary
-        self._threads = Threads("blobs")
+        self._threads = Threads("blobs", 32)
 
     def close(self) -> None:
         self._threads.close()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 from contextlib import nullcontext
+from threading import get_ident
 from typing import TYPE_CHECKING, Any, ContextManager, TypeVar, overload
 
 from . import _codecs, _options, _status, _wire
@@ -110,7 +111,7 @@ class Client:
             ValueError: The result is not of the type `returns`.
         """
         connection = self._connect()
-        content = _codecs.encode(payload)
+        content = payload if type(payload) is bytes else _codecs.encode(payload)
         decode = None if returns is bytes else _codecs.decoder(returns)
         special = options or self._tracing or decode is io.BytesIO
         if special or not isinstance(content, bytes) or len(content) > INLINE:
@@ -246,10 +247,11 @@ class Client:
         await self.close()
 
     def _connect(self) -> Connection:
-        connection = self._connection
-        if connection and connection.loop is asyncio._get_running_loop():  # None after a fork
-            return connection
         refuse_fork()
+        connection = self._connection
+        # Cheaper than asyncio.get_running_loop, which makes a system call before Python 3.12.
+        if connection and connection.thread == get_ident() and connection.loop.is_running():
+            return connection
         if self._closed:
             raise _status.closed()
         if connection:

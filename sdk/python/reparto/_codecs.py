@@ -2,7 +2,20 @@
 
 import functools
 import io
-from typing import IO, Any, BinaryIO, Callable, Protocol, TypeVar, Union, cast
+import types
+from typing import (
+    IO,
+    Any,
+    BinaryIO,
+    Callable,
+    Literal,
+    Protocol,
+    TypeVar,
+    Union,
+    cast,
+    get_args,
+    get_origin,
+)
 
 from google.protobuf.message import Message
 
@@ -49,14 +62,6 @@ def encode(value: object) -> Content:
     return _json.encode(value)
 
 
-def encoder(annotation: Any) -> Callable[[Any], Content]:
-    """Return the encoder whose output `decoder(annotation)` reads."""
-    if annotation in (bytes, str):
-        return encode
-    # As one of several types, as in `str | None`, a text needs the quotes of JSON.
-    return lambda value: _json.encode(value) if isinstance(value, str) else encode(value)
-
-
 def decoder(kind: Any) -> Callable[[bytes], Any]:
     """Return the decoder for an annotation or a Codec. Raise TypeError if there is none."""
     return getattr(kind, "loads", None) or _decoder(kind)
@@ -70,4 +75,20 @@ def _decoder(annotation: Any) -> Callable[[bytes], Any]:
         return bytes.decode
     if is_file(annotation):
         return io.BytesIO
+    if _is_text(annotation):
+        convert = _json.decoder(annotation)
+        optional = type(None) in get_args(annotation)
+        return lambda data: None if optional and not data else convert(_json.encode(data.decode()))
     return getattr(annotation, "FromString", None) or _json.decoder(annotation)
+
+
+def _is_text(annotation: Any) -> bool:
+    """Report whether the values of a type are strings, which `encode` writes without quotes."""
+    if get_origin(annotation) is Literal:
+        return all(isinstance(value, str) for value in get_args(annotation))
+    if get_origin(annotation) in (Union, types.UnionType):
+        texts = {_is_text(arg) for arg in get_args(annotation) if arg is not type(None)}
+        if len(texts) > 1:
+            raise TypeError(f"can't tell text from JSON in {annotation!r}: put it into a dataclass")
+        return texts.pop()
+    return str in getattr(getattr(annotation, "__supertype__", annotation), "__mro__", ())

@@ -1,6 +1,7 @@
 """The parts of a client that belong to its event loop, and its calls with large content."""
 
 import asyncio
+import threading
 import time
 from typing import Any
 
@@ -27,6 +28,7 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint, connect_timeout: float) -> None:
         self.loop = asyncio.get_running_loop()
+        self.thread = threading.get_ident()
         self.submitter = Submitter(endpoint, connect_timeout)
         self.unary = Unary(endpoint, connect_timeout)
         self._enqueuer = Enqueuer(self.unary)

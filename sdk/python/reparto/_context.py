@@ -33,7 +33,7 @@ class Context:
         self._received = received
         self._report = report
         self._reason: str | None = None
-        self._interruptible = False  # its asyncio task has begun, and waits for no handler thread
+        self._interruptible = False  # its asyncio task has begun, and no thread runs its handler
         self._wakeup: threading.Event | None = None
 
     def __repr__(self) -> str:

@@ -23,12 +23,22 @@ _CHANNEL_OPTIONS = [
     ("grpc.enable_retries", 0),
 ]
 
-_connected_pid: int | None = None
+_connected = False
+_forked = False
+
+
+def _after_fork() -> None:
+    global _forked
+    _forked = _connected
+
+
+if hasattr(os, "register_at_fork"):  # not on Windows
+    os.register_at_fork(after_in_child=_after_fork)
 
 
 def refuse_fork() -> None:
     """Raise RuntimeError if a parent process has connected; gRPC could hang in this one."""
-    if _connected_pid not in (None, os.getpid()):
+    if _forked:
         raise RuntimeError(
             "this process was forked after reparto had connected, and gRPC does not survive a "
             'fork: connect only after forking, or use multiprocessing.get_context("spawn")'
@@ -85,9 +95,9 @@ class Endpoint:
 
     def open(self) -> grpc.Channel:
         """Return a new channel, which the caller must close."""
-        global _connected_pid
+        global _connected
         refuse_fork()
-        _connected_pid = os.getpid()
+        _connected = True
         if not self.tls:
             return grpc.insecure_channel(self.address, _CHANNEL_OPTIONS)
         credentials = grpc.ssl_channel_credentials(*self.certificates())

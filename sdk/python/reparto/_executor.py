@@ -1,6 +1,5 @@
 """Runs one task: fetches its payload, calls its handler, and stores its result."""
 
-import asyncio
 import contextlib
 from typing import Any, Mapping
 
@@ -27,13 +26,13 @@ class Executor:
         self._unary = Unary(settings.endpoint, connect_timeout=60)
         self._blobs = Blobs(self._unary)
         self._pools = {
-            handler: (Threads(name), asyncio.Semaphore(handler.threads or settings.slots))
+            handler: Threads(name, handler.threads or settings.slots)
             for name, handler in handlers.items()
             if not handler.is_async
         }
 
     def close(self) -> None:
-        for threads, _ in self._pools.values():
+        for threads in self._pools.values():
             threads.close()
         self._blobs.close()
         self._unary.close()
@@ -52,7 +51,8 @@ class Executor:
             if handler.is_async:
                 result = await handler.call(ctx, payload)
             else:
-                result = await self._call_in_thread(handler, ctx, payload)
+                result = await self._pools[handler].run(_call_in_thread, handler, ctx, payload)
+                ctx._interruptible = True
             stored = await self.store(handler.encode(result), ctx)
         return stored
 
@@ -92,14 +92,13 @@ class Executor:
         except NoVerdict as error:
             raise _transfer_failed("payload", error) from error
 
-    async def _call_in_thread(self, handler: Handler, ctx: Context, payload: object) -> object:
-        threads, free = self._pools[handler]
-        async with free:
-            ctx._interruptible = False  # the slot is occupied until the function returns
-            try:
-                return await threads.run(handler.call, ctx, payload)
-            finally:
-                ctx._interruptible = True
+
+def _call_in_thread(handler: Handler, ctx: Context, payload: object) -> object:
+    # Pool.cancel does these two steps in the opposite order. So either the handler does not begin,
+    # or its slot stays occupied until it returns.
+    ctx._interruptible = False
+    ctx.raise_if_cancelled()
+    return handler.call(ctx, payload)
 
 
 def _transfer_failed(what: str, error: NoVerdict) -> Retry:

@@ -53,7 +53,7 @@ class Handler:
         self.takes_file = _codecs.is_file(self.takes)
         self.returns: Any = codec or self._resolve(signature.return_annotation, body)
         self._decode = _codecs.decoder(self.takes)
-        self.encode: Callable[[Any], _codecs.Content] = _codecs.encoder(self.returns)
+        self.encode: Callable[[Any], _codecs.Content] = _codecs.encode
         if codec:
             dumps = codec.dumps
             self.encode = lambda value: _codecs.encode(dumps(value))

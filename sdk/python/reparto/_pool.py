@@ -105,7 +105,7 @@ class Pool:
     def _admit(self, tasks: Sequence[pb.AssignTask]) -> None:
         now, report, slots = time.monotonic(), self._report, self._settings.slots
         running, waiting, loop = self._running, self._waiting, self._loop
-        for task in tasks:
+        for task in tasks[:]:
             token, ctx = task.token, Context(task, now, report)
             if token in running or token in waiting:
                 raise ValueError(f"it assigned the token {token} twice")
@@ -144,11 +144,9 @@ class Pool:
                 answers.add(token, result_frame(task.task_id, task.attempt, token, result))
             else:
                 answers.add(token, _answers.encode(task, None, ref=result))
-        except GeneratorExit:  # the loop was closed while the handler ran
-            raise
         except BaseException as error:
             answers.add(token, _answers.encode(task, failure_of(error, ctx)))
-            if isinstance(error, KeyboardInterrupt):
+            if isinstance(error, KeyboardInterrupt) or self._loop.is_closed():
                 raise
         finally:
             del self._running[token]

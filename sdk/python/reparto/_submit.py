@@ -27,17 +27,16 @@ _SLOWEST_LINK = 16 << 10  # bytes a second
 class Call:
     """A submitted task. `fields` is its encoded StreamTask, without number and payload."""
 
-    task_id = ""
-    idempotent = False
-    deadline = math.inf
-    waiting_since = 0.0
-    number = 0  # on its current stream
-    frame = b""
-
     def __init__(self, result: asyncio.Future[bytes], fields: bytes, payload: bytes) -> None:
         self.result = result
         self.fields = fields
         self.payload = payload
+        self.task_id = ""
+        self.idempotent = False
+        self.deadline = math.inf
+        self.waiting_since = 0.0
+        self.number = 0  # on its current stream
+        self.frame = b""
 
     def fail(self, error: NoVerdict) -> None:
         if not self.result.done():
@@ -227,7 +226,7 @@ class Session:
             if not frame.HasField("limits"):
                 raise ValueError("the first frame has no limits")
             self._begin(frame.limits)
-        for outcome in frame.outcomes:
+        for outcome in frame.outcomes[:]:  # a slice is faster to iterate
             call = self.calls.pop(outcome.number, None)
             if call is None or call.result.done():
                 continue

@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import queue
 import threading
+from collections import deque
 from typing import Any, Callable, TypeVar
 
 T = TypeVar("T")
@@ -24,31 +25,37 @@ def resolve(future: asyncio.Future[T], value: T) -> None:
 
 
 class Threads:
-    """A pool with as many threads as there have been concurrent calls.
+    """A pool with as many threads as there have been concurrent calls, up to `most`.
 
     Unlike those of ThreadPoolExecutor they are daemons, so a handler that never returns does not
     keep the process alive.
     """
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, most: int) -> None:
+        self._most = most
         self._name = name
         self._calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._started = 0
         self._busy = 0
+        self._finished: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
+        self._posted = False  # the loop will collect what has finished
 
     async def run(self, function: Callable[..., T], *args: object) -> T:
         """Call `function` with the caller's context variables. Cancelling does not stop it."""
         loop, variables = asyncio.get_running_loop(), contextvars.copy_context()
-        # The exception is part of the result, since a future rejects StopIteration.
+        # The exception is part of the result, since asyncio treats some exceptions specially.
         outcome: asyncio.Future[tuple[T, BaseException | None]] = loop.create_future()
 
         def call() -> None:
             try:
-                post(loop, self._finish, outcome, variables.run(function, *args), None)
+                self._finished.append((outcome, variables.run(function, *args), None))
             except BaseException as error:
-                post(loop, self._finish, outcome, None, error)
+                self._finished.append((outcome, None, error))
+            if not self._posted:
+                self._posted = True
+                post(loop, self._collect)
 
-        if self._busy >= self._started:
+        if self._busy >= self._started and self._started < self._most:
             name = f"reparto-{self._name}-{self._started}"
             threading.Thread(target=self._work, name=name, daemon=True).start()
             self._started += 1
@@ -65,9 +72,12 @@ class Threads:
             self._calls.put(None)
         self._started = 0
 
-    def _finish(self, outcome: asyncio.Future[Any], result: object, error: object) -> None:
-        self._busy -= 1
-        resolve(outcome, (result, error))
+    def _collect(self) -> None:
+        self._posted = False
+        while self._finished:
+            outcome, result, error = self._finished.popleft()
+            self._busy -= 1
+            resolve(outcome, (result, error))
 
     def _work(self) -> None:
         while call := self._calls.get():

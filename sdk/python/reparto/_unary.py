@@ -37,11 +37,15 @@ class Unary:
     ) -> M:
         """Make a call that is safe to repeat, until the connect timeout passes, or `forever`."""
         give_up = time.monotonic() + self.connect_timeout
-        waits = backoff(2)
+        waits, expired = backoff(2), False
         while True:
             try:
                 return await self.once(method, request, response)
             except NoVerdict as error:
+                # A token may expire during a call. The next call reads it again.
+                expired_before, expired = expired, error.reason == "TOKEN_EXPIRED"
+                if expired and not expired_before:
+                    continue
                 if not is_temporary(error):
                     raise
                 wait = max(next(waits), min(error.retry_after or 0, 2))

@@ -1,0 +1,152 @@
+"""The programs that compare.py measures. Usage: contenders.py NAME ADDRESS IN_FLIGHT SECONDS
+
+Each prints its tasks per second and its CPU microseconds per task. With 0 seconds it runs on.
+"""
+
+import asyncio
+import itertools
+import os
+import sys
+import threading
+import time
+from collections import deque
+
+import grpc
+
+import reparto
+from reparto.v1 import task_pb2, worker_pb2
+
+PAYLOAD = b"1,2,3,4,5"
+
+done = 0
+
+
+def stream(channel, method, request, response):
+    path = f"/reparto.v1.{method}"
+    return channel.stream_stream(path, request.SerializeToString, response.FromString)()
+
+
+async def bare_client(address, in_flight):
+    """Send a new task for each outcome. No coroutine waits for a task."""
+    global done
+    request, response = task_pb2.SubmitStreamRequest, task_pb2.SubmitStreamResponse
+    async with grpc.aio.insecure_channel(address) as channel:
+        call = stream(channel, "TaskService/SubmitStream", request, response)
+        await call.read()
+        numbers, free = itertools.count(1), in_flight
+        while True:
+            while free:
+                frame = request()
+                add = frame.tasks.add
+                for number in itertools.islice(numbers, min(free, 256)):
+                    add(number=number, function="echo", payload=PAYLOAD)
+                free -= len(frame.tasks)
+                await call.write(frame)
+            for outcome in (await call.read()).outcomes:
+                assert outcome.result == PAYLOAD
+                free += 1
+            done += free
+
+
+async def sdk_client(address, in_flight):
+    async def submit():
+        global done
+        while True:
+            result = await client.submit("echo", PAYLOAD)
+            assert result == PAYLOAD
+            done += 1
+
+    async with reparto.Client(address) as client:
+        await asyncio.gather(*(submit() for _ in range(in_flight)))
+
+
+async def bare_worker(address, in_flight):
+    """Answer each frame with its payloads. There is no handler, and nothing is kept."""
+    global done
+    request, response = worker_pb2.WorkRequest, worker_pb2.WorkResponse
+    async with grpc.aio.insecure_channel(address) as channel:
+        call = stream(channel, "WorkerService/Work", request, response)
+        await call.write(request(register={"functions": ["echo"], "slots": in_flight}))
+        while True:
+            if tasks := (await call.read()).assign_tasks:
+                frame = request()
+                add = frame.task_results.add
+                for t in tasks:
+                    add(task_id=t.task_id, attempt=t.attempt, token=t.token, result=t.payload)
+                await call.write(frame)
+                done += len(tasks)
+
+
+async def sdk_worker(address, in_flight):
+    worker = reparto.Worker(address, slots=in_flight)
+
+    @worker.task("echo")
+    async def echo(ctx: reparto.Context, payload: bytes) -> bytes:
+        global done
+        done += 1
+        return payload
+
+    await worker.serve()
+
+
+async def sdk_thread_worker(address, in_flight):
+    worker = reparto.Worker(address, slots=in_flight)
+
+    @worker.task("echo", threads=8)
+    def echo(ctx: reparto.Context, payload: bytes) -> bytes:
+        global done
+        done += 1
+        return payload
+
+    await worker.serve()
+
+
+def celery_echo(address):
+    import celery
+
+    app = celery.Celery(broker=address, backend=address)
+
+    @app.task(name="echo")
+    def echo(payload):
+        return payload
+
+    return app, echo
+
+
+def celery_client(address, in_flight):
+    global done
+    _, echo = celery_echo(address)
+    text = PAYLOAD.decode()
+    calls = deque(echo.delay(text) for _ in range(in_flight))
+    while True:
+        result = calls.popleft().get()
+        assert result == text
+        calls.append(echo.delay(text))
+        done += 1
+
+
+def celery_worker(address, in_flight):
+    """Run tasks in the worker's own process, which is fastest for such short ones."""
+    app, _ = celery_echo(address)
+    flags = ["--pool=solo", "--prefetch-multiplier=0", "--without-mingle", "--without-gossip"]
+    app.worker_main(["--quiet", "worker", *flags])
+
+
+def report(seconds):
+    while not done:
+        time.sleep(0.01)
+    time.sleep(seconds / 5)
+    count, wall, cpu = done, time.perf_counter(), time.process_time()
+    while done == count or time.perf_counter() < wall + seconds:
+        time.sleep(seconds)
+    count, wall, cpu = done - count, time.perf_counter() - wall, time.process_time() - cpu
+    print(count / wall, cpu / count * 1e6, flush=True)
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    name, address, in_flight, seconds = sys.argv[1:]
+    if float(seconds):
+        threading.Thread(target=report, args=[float(seconds)], daemon=True).start()
+    if coroutine := globals()[name](address, int(in_flight)):
+        asyncio.run(coroutine)

@@ -1,0 +1,125 @@
+"""The tests use a real balancer. The protocol's details are left to the exam, `conform`."""
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from reparto import Client, Worker, testing
+
+SDK = Path(__file__).resolve().parent.parent
+PATIENCE = 60
+
+
+async def until(condition):
+    give_up = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < give_up, "the condition did not come true"
+        await asyncio.sleep(0.01)
+
+
+@pytest.fixture(autouse=True)
+def time_limit():
+    """Fail a test that hangs."""
+
+    def fail(*_):
+        raise KeyboardInterrupt("the test hangs")  # asyncio would swallow other exceptions
+
+    signal.signal(signal.SIGALRM, fail)
+    signal.alarm(3 * PATIENCE)
+    yield
+    signal.alarm(0)
+
+
+@pytest.fixture
+def flags():
+    return []
+
+
+@pytest.fixture
+def balancer(flags):
+    with testing.balancer(*flags) as running:
+        yield running
+
+
+@pytest.fixture
+async def client(balancer):
+    async with Client(balancer.address, connect_timeout=PATIENCE) as client:
+        yield client
+
+
+@pytest.fixture
+def worker(balancer):
+    """A worker that offers "echo", and has not started."""
+    worker = Worker(balancer.address)
+    worker.task("echo")(echo)
+    return worker
+
+
+async def echo(payload):
+    return payload
+
+
+@pytest.fixture
+def python():
+    """Start Python programs, and end them after the test."""
+    started = []
+
+    def start(*args, cwd=SDK, path=SDK):
+        env, command = os.environ | {"PYTHONPATH": str(path)}, [sys.executable, "-u", *args]
+        started.append(
+            subprocess.Popen(command, cwd=cwd, env=env, stdout=subprocess.PIPE, text=True)
+        )
+        return started[-1]
+
+    yield start
+    for process in started:
+        process.kill()
+        process.wait()
+
+
+def output(process):
+    text, _ = process.communicate(timeout=2 * PATIENCE)
+    assert process.returncode == 0
+    return text
+
+
+class Proxy:
+    """Forwards connections to `target`. So a restarted balancer needs no fixed port."""
+
+    def __init__(self):
+        self.target = None
+        self.address = None
+        self._writers = []
+
+    async def forward(self, reader, writer):
+        self._writers.append(writer)
+        with contextlib.suppress(OSError), contextlib.closing(writer):
+            if self.target:
+                far_reader, far_writer = await asyncio.open_connection(*self.target.split(":"))
+                await asyncio.gather(self._copy(reader, far_writer), self._copy(far_reader, writer))
+
+    def cut(self):
+        while self._writers:
+            self._writers.pop().transport.abort()
+
+    async def _copy(self, reader, writer):
+        with contextlib.suppress(OSError), contextlib.closing(writer):
+            while data := await reader.read(1 << 16):
+                writer.write(data)
+
+
+@pytest.fixture
+async def proxy():
+    proxy = Proxy()
+    async with await asyncio.start_server(proxy.forward, "127.0.0.1", 0) as server:
+        proxy.address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        yield proxy
+        proxy.cut()
+    await until(lambda: len(asyncio.all_tasks()) == 1)

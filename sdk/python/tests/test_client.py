@@ -1,0 +1,139 @@
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from conftest import until
+
+from reparto import TLS, Backoff, Client, Code, NoVerdict, Retry, State, TaskFailed
+
+
+async def test_concurrent_calls_get_their_own_results(client, worker):
+    async with worker:
+        for call, count in (client.submit, 2000), (client.run, 20):
+            results = await asyncio.gather(*(call("echo", n, returns=int) for n in range(count)))
+            assert results == list(range(count))
+
+
+async def test_refusal_has_code_and_reason(client):
+    with pytest.raises(NoVerdict) as raised:
+        await client.submit("absent", fail_fast=True)
+    assert (raised.value.code, raised.value.reason) == (Code.UNAVAILABLE, "NO_WORKER")
+    with pytest.raises(NoVerdict, match="TASK_EXPIRED"):
+        await client.submit("absent", timeout=0)
+    with pytest.raises(NoVerdict, match="PAYLOAD_TOO_LARGE"):
+        await client.submit("absent", bytes(5 << 20))
+    with pytest.raises(NoVerdict, match="TASK_NOT_FOUND") as raised:
+        await client.wait("unknown")
+    assert raised.value.task_id == "unknown"
+
+
+async def test_enqueued_task_can_be_cancelled_and_retried(client, worker):
+    tomorrow = datetime.now(timezone(timedelta(hours=2))).replace(microsecond=0) + timedelta(1)
+    assert await client.enqueue("echo", "x", id="a", run_at=tomorrow, priority=2) == "a"
+    info = await client.get("a")
+    assert (info.state, info.run_at, info.priority) == (State.SCHEDULED, tomorrow, 2)
+    with pytest.raises(TimeoutError):
+        await client.wait("a", timeout="10ms")
+    assert not info.done and (await client.cancel("a")).done
+    with pytest.raises(NoVerdict, match="TASK_CANCELLED"):
+        await client.wait("a")
+    await client.retry("a")
+    async with worker:
+        assert await client.wait("a") == b"x"
+
+
+async def test_task_fails_after_its_attempts(client, worker):
+    @worker.task("busy")
+    def busy():
+        raise Retry("later", reason="BUSY")
+
+    async with worker:
+        with pytest.raises(TaskFailed, match="BUSY: later"):
+            await client.run("busy", id="a", max_attempts=2, backoff=Backoff(initial="1ms"))
+    assert [attempt.reason for attempt in (await client.get("a")).attempts] == ["BUSY", "BUSY"]
+
+
+@pytest.mark.parametrize("flags", [["--max-payload=1000"]])
+async def test_refused_task_does_not_affect_its_batch(client):
+    calls = (client.enqueue("f", bytes(1001 if n == 7 else 1000)) for n in range(1200))
+    results = await asyncio.gather(*calls, return_exceptions=True)
+    assert [n for n, result in enumerate(results) if not isinstance(result, str)] == [7]
+
+
+@pytest.mark.parametrize("method", ["submit", "enqueue", "get"])
+async def test_call_without_a_balancer_fails(method, tmp_path):
+    async with Client(f"unix:{tmp_path}/absent", connect_timeout=0.1) as client:
+        with pytest.raises(NoVerdict, match="^NO_CONNECTION.*absent"):
+            await getattr(client, method)("f")
+
+
+async def test_close_ends_calls_and_threads(client, worker):
+    before = set(threading.enumerate())
+    worker.task("plain")(lambda: None)
+    async with worker:
+        task_id = await client.enqueue("absent")
+        calls = asyncio.gather(
+            client.submit("absent"), client.wait(task_id), return_exceptions=True
+        )
+        await client.submit("plain")
+    await client.close()
+    assert [error.reason for error in await calls] == ["CLIENT_CLOSED"] * 2
+    with pytest.raises(NoVerdict, match="CLIENT_CLOSED"):
+        await client.submit("echo")
+    await until(lambda: set(threading.enumerate()) <= before)
+
+
+async def test_each_event_loop_needs_its_own_client(balancer, client, worker):
+    async def elsewhere():
+        with pytest.raises(RuntimeError, match="another event loop"):
+            await client.submit("echo")
+        with pytest.raises(RuntimeError, match="running already"):
+            await worker.serve()
+        async with Client(balancer.address) as own:
+            return await own.submit("echo", "there")
+
+    async with worker:
+        assert await client.submit("echo", "here") == b"here"
+        assert await asyncio.to_thread(asyncio.run, elsewhere()) == b"there"
+
+
+def test_threads_share_a_sync_client(balancer, worker):
+    with ThreadPoolExecutor(8) as threads, Client.sync(balancer.address) as client:
+        working = threads.submit(worker.run)
+        pending = threads.submit(client.submit, "absent")
+        try:
+            results = threads.map(lambda n: client.submit("echo", n, returns=int), range(50))
+            assert list(results) == list(range(50))
+            assert client.run("echo", "x", returns=str) == "x"
+            task_id = client.enqueue("echo", "y", delay="1h")
+            assert client.cancel(task_id).state is client.get(task_id).state is State.CANCELLED
+            assert client.wait(client.retry(task_id).id) == b"y"
+        finally:
+            worker.stop()
+        working.result()
+    assert pending.exception().reason == "CLIENT_CLOSED"
+
+
+@pytest.mark.parametrize(
+    "mistake, message",
+    [
+        (lambda: Client("http://host:1"), "give host and port"),
+        (lambda: Client("host:1", token="secret"), "unencrypted"),
+        (lambda: Client(token="two\nlines"), "invalid token"),
+        (lambda: Client(token_file="absent"), "No such file"),
+        (lambda: Client(tls=TLS(ca_file=__file__)), "give a PEM file"),
+        (lambda: TLS(cert_file="a.pem"), "key_file"),
+        (lambda: Client().submit("f", delay=1), "unexpected keyword argument 'delay'"),
+        (lambda: Client().submit(print), "give its name"),
+        (lambda: Client().submit("f", object()), "can't encode object"),
+        (lambda: Client().submit("f", metadata={"a": 1}), "must be strings"),
+        (lambda: Client().run("f", returns=complex), "can't decode"),
+        (lambda: Client().submit("f", returns=str | int), "can't tell text from JSON"),
+        (lambda: Client().enqueue("f", run_at=datetime.now()), "time zone"),
+    ],
+)
+async def test_mistake_gets_a_clear_error(mistake, message):
+    with pytest.raises((TypeError, ValueError, OSError), match=message):
+        await mistake()

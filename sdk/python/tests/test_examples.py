@@ -1,0 +1,65 @@
+import re
+import shutil
+
+import pytest
+from conftest import SDK, output
+
+
+def test_examples_run_with_the_installed_package(balancer, python, tmp_path):
+    source, site = tmp_path / "source", tmp_path / "site"
+    shutil.copytree(SDK, source, ignore=shutil.ignore_patterns(".*", "__pycache__"))
+    offline = "--no-index", "--no-deps", "--no-build-isolation", "--no-compile"
+    output(python("-m", "pip", "install", *offline, "--target", site, source))
+    assert (site / "reparto/py.typed").exists() and (site / "reparto/v1/task_pb2.pyi").exists()
+
+    worker = python("examples/worker.py", balancer.address, path=site)
+    assert output(python("examples/client.py", balancer.address, path=site)).splitlines() == [
+        "submit: 6",
+        "at once: [0, 2, 4, 6]",
+        "enqueue and wait: 9",
+        "failed: invalid payload for add_slowly: $[1]: expected int, got str",
+        "without asyncio: 30",
+    ]
+    worker.terminate()
+    output(worker)
+
+
+@pytest.mark.parametrize(
+    "flags", [["--legacy-clients=127.0.0.1:0", "--legacy-workers=127.0.0.1:0"]]
+)
+def test_old_and_new_programs_work_together(balancer, python):
+    def start(age, role, *tasks):
+        port = "grpc" if age == "new" else f"legacy_{role}s"
+        return python(f"examples/moving/{age}_{role}.py", balancer.addresses[port], *tasks)
+
+    for worker_age in "old", "new":
+        worker = start(worker_age, "worker")
+        for client_age in "old", "new":
+            printed = output(start(client_age, "client", "1,2,3,4,5", "1,abc"))
+            assert printed == "15\nERROR: invalid literal for int() with base 10: 'abc'\n"
+        worker.terminate()
+        worker.wait()
+
+
+def snippets(path):
+    found = re.findall(r"```python\n(.*?)```", path.read_text(), re.DOTALL)
+    assert found
+    return found
+
+
+def test_moving_guide_quotes_the_examples():
+    programs = "".join(path.read_text() for path in SDK.glob("examples/moving/*.py"))
+    for snippet in snippets(SDK / "../../docs/moving.md"):
+        assert snippet in programs
+
+
+def test_readme_runs(balancer, python, tmp_path):
+    (tmp_path / "notes.txt").write_text("some notes")
+    worker, client, *others = (
+        snippet.replace("localhost:9090", balancer.address)
+        for snippet in snippets(SDK / "README.md")
+    )
+    serving = python("-c", worker)
+    assert output(python("-c", client)) == "6\n9\n30\n"
+    serving.terminate()
+    output(python("-c", "\n".join([worker.replace("worker.run()", ""), *others]), cwd=tmp_path))

@@ -1,0 +1,116 @@
+import asyncio
+import signal
+
+import pytest
+from conftest import PATIENCE, output, until
+
+from reparto import Client, Context, TaskFateUnknown, Worker, testing
+
+
+def holding_worker(address):
+    """Return a worker whose handler waits for an event, the IDs that it began, and the event."""
+    worker, begun, release = Worker(address), [], asyncio.Event()
+
+    @worker.task("hold")
+    async def hold(ctx: Context) -> str:
+        begun.append(ctx.task_id)
+        await release.wait()
+        return ctx.task_id
+
+    return worker, begun, release
+
+
+async def test_killed_balancer_loses_no_stored_task(proxy, tmp_path):
+    flags = f"--store=file:{tmp_path}", "--claim-window=1m"
+    worker, begun, release = holding_worker(proxy.address)
+    async with worker, Client(proxy.address, connect_timeout=PATIENCE) as client:
+        with testing.balancer(*flags) as first:
+            proxy.target = first.address
+            stored = asyncio.create_task(client.run("hold", id="stored"))
+            repeated = asyncio.create_task(client.submit("hold", id="repeated", idempotent=True))
+            lost = asyncio.create_task(client.submit("hold", id="lost"))
+            await until(lambda: len(begun) == 3)
+            proxy.target = None
+            first.process.kill()
+        with pytest.raises(TaskFateUnknown):
+            await lost
+        release.set()
+        with testing.balancer(*flags) as second:
+            proxy.target = second.address
+            assert (await stored, await repeated) == (b"stored", b"repeated")
+            worker.stop()
+            await until(lambda: not worker.connected)
+    assert begun.count("stored") == begun.count("lost") == 1
+
+
+@pytest.mark.parametrize("flags", [["--reconnect-window=1m"]])
+async def test_cut_stream_runs_no_task_twice(proxy, balancer, client):
+    proxy.target = balancer.address
+    worker, begun, release = holding_worker(proxy.address)
+    async with worker:
+        call = asyncio.create_task(client.submit("hold", id="a"))
+        await until(lambda: begun)
+        proxy.cut()
+        release.set()
+        assert await call == b"a"
+    assert begun == ["a"]
+
+
+STUCK = """
+import sys, time, reparto
+worker = reparto.Worker(sys.argv[1], drain_timeout=0)
+
+@worker.task("stuck")
+{}def stuck():
+    print("begun")
+    time.sleep(3600)
+
+try:
+    worker.run()
+except reparto.WorkerError as error:
+    print(error)
+"""
+
+
+async def test_stuck_thread_does_not_keep_the_process(balancer, client, python):
+    await client.enqueue("stuck")
+    process = python("-c", STUCK.format(""), balancer.address)
+    assert process.stdout.readline() == "begun\n"
+    process.terminate()
+    assert "1 handlers still run" in output(process)
+
+
+async def test_second_signal_ends_a_blocked_loop(balancer, client, python):
+    await client.enqueue("stuck")
+    process = python("-c", STUCK.format("async "), balancer.address)
+    assert process.stdout.readline() == "begun\n"
+    await until(lambda: process.terminate() or process.poll() is not None)
+    assert process.returncode == 128 + signal.SIGTERM
+
+
+FORK = """
+import os, sys, reparto
+client = reparto.Client.sync(sys.argv[1])
+
+def in_child(action):
+    if not os.fork():
+        try:
+            print(action())
+        except RuntimeError as error:
+            print(error)
+        client.close()
+        os._exit(0)
+    os.wait()
+
+in_child(lambda: client.enqueue("f", id="before"))
+client.enqueue("f")
+in_child(lambda: client.enqueue("f"))
+in_child(reparto.Worker().run)
+print(client.enqueue("f", id="parent"))
+"""
+
+
+def test_fork_after_connecting_gets_a_clear_error(balancer, python):
+    before, *after, parent = output(python("-c", FORK, balancer.address)).splitlines()
+    assert (before, parent) == ("before", "parent")
+    assert ["was forked" in line for line in after] == [True, True]

@@ -1,0 +1,11 @@
+import { Fail, text, Worker } from "@reparto/sdk/node";
+
+const worker = new Worker({ balancer: process.argv[2] ?? "http://localhost:9090", logger: console });
+
+worker.task("sum", async (task) => {
+  const numbers = task.text().split(",").map(Number);
+  if (numbers.some(Number.isNaN)) throw new Fail("NOT_A_NUMBER", "pass numbers such as 1,2,3");
+  return text(numbers.reduce((a, b) => a + b));
+});
+
+await worker.run({ signals: true }); // Ctrl-C lets running tasks finish

@@ -1,0 +1,10 @@
+#!/bin/sh
+# Generates the code of the contract into src/gen, or into the given directory.
+# Needs Debian's protobuf-compiler and libprotobuf-dev.
+set -eu
+cd "$(dirname "$0")"
+out=${1:-src/gen}
+mkdir -p "$out"
+protoc -I ../../proto -I proto --plugin=node_modules/.bin/protoc-gen-es \
+  --es_out="$out" --es_opt=target=ts,import_extension=js error_details.proto \
+  reparto/v1/payload.proto reparto/v1/reason.proto reparto/v1/task.proto reparto/v1/worker.proto

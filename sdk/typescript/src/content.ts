@@ -1,0 +1,98 @@
+/**
+ * A payload or a result. Strings are sent as UTF-8. Don't change bytes after passing them. A Blob,
+ * such as a File or the result of `fs.openAsBlob`, may have any size if the balancer has a blob store.
+ */
+export type Data = string | Uint8Array | Blob;
+
+/** Formats a value as text, for a payload or a result. */
+export function text(value: string | number | bigint | boolean): string {
+  return String(value);
+}
+
+/** Formats a value as JSON, for a payload or a result. `undefined` becomes `null`. */
+export function json(value: unknown): string {
+  return JSON.stringify(value) ?? "null";
+}
+
+/** A function whose payloads and results are JSON; see {@link defineFunction}. */
+export interface TypedFunction<In, Out> {
+  readonly name: string;
+  /** Checks the payload in `task.json()`. If it throws, the task fails with INVALID_PAYLOAD. */
+  readonly input?: (value: unknown) => In;
+  /** Checks the result in `result.json()`. */
+  readonly output?: (value: unknown) => Out;
+}
+
+/**
+ * Declares the types of a function, for clients and workers to share. Pass it instead of a name:
+ * then the SDK encodes payloads and results as JSON, and `json()` has the declared type.
+ *
+ * ```ts
+ * const sum = defineFunction<number[], number>("sum"); // checked by the compiler
+ * const resize = defineFunction("resize", { input: Order.parse, output: Image.parse }); // and at run time
+ * ```
+ */
+export function defineFunction<In, Out>(
+  name: string,
+  parsers?: Omit<TypedFunction<In, Out>, "name">,
+): TypedFunction<In, Out> {
+  return { ...parsers, name };
+}
+
+export const EMPTY: Uint8Array = new Uint8Array();
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+// For short strings, Node's Buffer is several times faster than its TextEncoder.
+const NodeBuffer = globalThis.Buffer as typeof Buffer | undefined;
+
+export function encode(what: "payload" | "result", data: unknown): Uint8Array | Blob {
+  if (typeof data === "string") return NodeBuffer ? NodeBuffer.from(data) : encoder.encode(data);
+  if (data === undefined) return EMPTY;
+  if (data instanceof Uint8Array || data instanceof Blob) return data;
+  throw new TypeError(
+    `invalid ${what} of type ${typeof data}: use a string, a Uint8Array, a Blob or json(value)`,
+  );
+}
+
+/** Bytes in memory, or an object in the blob store that is too large for that. */
+export type Source = Uint8Array | { size: number; chunks(): AsyncIterable<Uint8Array> };
+
+/** A received payload or result. It can be read any number of times. */
+export class Content<T = unknown> {
+  readonly #source: Source;
+  readonly #parse?: (value: unknown) => T;
+
+  constructor(source: Source, parse?: (value: unknown) => T) {
+    this.#source = source;
+    this.#parse = parse;
+  }
+
+  /** The number of bytes. */
+  get size(): number {
+    return this.#source instanceof Uint8Array ? this.#source.length : this.#source.size;
+  }
+
+  /** Returns the bytes. Like `text` and `json`, it throws for a blob above the option `maxInMemory`. */
+  bytes(): Uint8Array {
+    if (this.#source instanceof Uint8Array) return this.#source;
+    throw new RangeError(
+      `${this.size} bytes exceed maxInMemory: read them with stream(), or raise the option`,
+    );
+  }
+
+  /** Decodes the bytes. Throws if they are not UTF-8. */
+  text(): string {
+    return decoder.decode(this.bytes());
+  }
+
+  /** Parses the text. Throws if it is not JSON, or if the parser of a typed function rejects it. */
+  json(): T {
+    const value = JSON.parse(this.text());
+    return this.#parse ? this.#parse(value) : value;
+  }
+
+  /** Yields content of any size. Only an end without an error proves that it was complete and undamaged. */
+  async *stream(): AsyncIterable<Uint8Array> {
+    yield* this.#source instanceof Uint8Array ? [this.#source] : this.#source.chunks();
+  }
+}

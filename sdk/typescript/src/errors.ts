@@ -1,0 +1,119 @@
+import { durationMs } from "@bufbuild/protobuf/wkt";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { ErrorInfoSchema, RetryInfoSchema } from "./gen/error_details_pb.js";
+import type { Reason as KnownReason } from "./gen/reparto/v1/reason_pb.js";
+import type { Error as FrameError } from "./gen/reparto/v1/task_pb.js";
+
+/** A reason of `reason.proto`, or one of a worker or a newer balancer. */
+export type Reason = keyof typeof KnownReason | (string & {});
+
+/** The task has failed: its handler threw, or the balancer stopped retrying. */
+export class TaskFailed extends Error {
+  override name = "TaskFailed";
+  /** Such as `HANDLER_ERROR`, `WORKER_LOST`, or the reason of the handler's `Fail`. */
+  readonly reason: Reason;
+  /** The handler asked for another attempt, but none was left. */
+  readonly retry: boolean;
+
+  constructor(
+    failure: { reason: Reason; message: string; retry?: boolean },
+    readonly taskId: string,
+  ) {
+    super(failure.message || failure.reason);
+    this.reason = failure.reason;
+    this.retry = failure.retry ?? false;
+  }
+}
+
+type Details = Partial<Pick<NoVerdict, "taskId" | "retryAfter" | "metadata" | "cause">>;
+
+/** There is neither a result nor a failure: the call was refused, expired, or found no balancer. */
+export class NoVerdict extends Error {
+  override name = "NoVerdict";
+  /** Empty if the task has no ID yet. */
+  readonly taskId: string;
+  /** Milliseconds to wait before another try. 0: the balancer has not suggested one. */
+  readonly retryAfter: number;
+  readonly metadata: Readonly<Record<string, string>>;
+
+  constructor(
+    /** The gRPC status. */
+    readonly code: Code,
+    /** Such as `QUEUE_FULL`, `TASK_EXPIRED` or `NO_CONNECTION`. Empty for errors of proxies. */
+    readonly reason: Reason,
+    message: string,
+    details: Details = {},
+  ) {
+    super(message || reason, details.cause ? { cause: details.cause } : {});
+    this.taskId = details.taskId ?? "";
+    this.retryAfter = details.retryAfter ?? 0;
+    this.metadata = details.metadata ?? {};
+  }
+}
+
+/** The task was sent and no answer came, so it may or may not have run, or been enqueued. */
+export class TaskFateUnknown extends NoVerdict {
+  override name = "TaskFateUnknown";
+}
+
+export function fateUnknown(cause: Error, taskId: string): TaskFateUnknown {
+  const message = `no answer after the task was sent (${cause.message}): it may or may not run`;
+  return new TaskFateUnknown(Code.Unavailable, "FATE_UNKNOWN", message, { taskId, cause });
+}
+
+export function noConnection(message: string, details?: Details): NoVerdict {
+  return new NoVerdict(Code.Unavailable, "NO_CONNECTION", message, details);
+}
+
+/** Converts an error that came as part of a message. */
+export function fromFrame(error: FrameError, taskId: string): NoVerdict {
+  const details = { taskId, retryAfter: Number(error.retryAfterMs), metadata: error.metadata };
+  return new NoVerdict(error.code || Code.Unknown, error.reason, error.message, details);
+}
+
+/** Converts the error of a call or a stream. The reason is NO_CONNECTION only if nothing was sent. */
+export function fromCall(thrown: unknown, taskId = ""): NoVerdict {
+  for (let e = thrown; e instanceof Error; e = e.cause) {
+    if (e instanceof NoVerdict)
+      return new NoVerdict(e.code, e.reason, e.message, { ...e, taskId, cause: e.cause });
+    if ("code" in e && e.code === "ECONNREFUSED") return noConnection(messageOf(e), { taskId });
+  }
+  const error = ConnectError.from(thrown);
+  const info = error.findDetails(ErrorInfoSchema).find(({ domain }) => domain === "reparto");
+  const delay = error.findDetails(RetryInfoSchema)[0]?.retryDelay;
+  // Connect gives broken connections many codes, even InvalidArgument for half a message.
+  // Only a code that came with headers is the peer's.
+  const answered = info || [...error.metadata].length > 0;
+  return new NoVerdict(answered ? error.code : Code.Unavailable, info?.reason ?? "", error.rawMessage, {
+    taskId,
+    retryAfter: delay && durationMs(delay),
+    metadata: info?.metadata,
+    cause: error.cause,
+  });
+}
+
+/** Reports whether the network or a proxy ended the call, so that the balancer may have received it. */
+export function isBreak({ code, reason }: NoVerdict): boolean {
+  return !reason && [Code.Unavailable, Code.Internal, Code.Canceled, Code.DeadlineExceeded].includes(code);
+}
+
+/** Reports whether another connection would end with the same error. */
+export function isFinal({ code }: NoVerdict): boolean {
+  return [Code.Unauthenticated, Code.PermissionDenied, Code.Unimplemented].includes(code);
+}
+
+/** Reports whether a task that ended with DRAINING was never given to a worker. */
+export function neverRan({ metadata }: NoVerdict): boolean {
+  return !Number(metadata.attempts);
+}
+
+/** Describes any thrown value, and never throws. */
+export function messageOf(thrown: unknown): string {
+  try {
+    if (thrown instanceof ConnectError) return thrown.rawMessage;
+    if (thrown instanceof AggregateError && !thrown.message) return thrown.errors.map(messageOf).join("; ");
+    return String((thrown instanceof Error && thrown.message) || thrown);
+  } catch {
+    return "a value that can't be converted to text was thrown";
+  }
+}

@@ -1,0 +1,94 @@
+import { readFile } from "node:fs/promises";
+import type { ClientHttp2Stream, Http2Session } from "node:http2";
+import type { ConnectionOptions } from "node:tls";
+import { Code, ConnectError, type Transport } from "@connectrpc/connect";
+import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
+import { messageOf, noConnection } from "../errors.js";
+import { after } from "../time.js";
+import { authorize, requireEncryption, type Token } from "../token.js";
+
+const WINDOW_BYTES = 1 << 20;
+const HANDSHAKE_MS = 10_000;
+
+/** How to reach the gRPC port of a balancer. */
+export interface GrpcOptions {
+  /** `http://host:port`, or `https://host:port` for TLS. Default: `http://localhost:9090`. */
+  balancer?: string;
+  token?: Token;
+  /** A file with the token, instead of `token`. It is read again for each request and stream. */
+  tokenFile?: string;
+  /** As for `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate. */
+  tls?: Pick<ConnectionOptions, "ca" | "cert" | "key" | "pfx" | "passphrase" | "servername">;
+  /** Allows a token to travel to another machine without TLS. Default: false. */
+  insecure?: boolean;
+}
+
+/** Checked GrpcOptions. */
+export interface Endpoint extends Pick<GrpcOptions, "token" | "tls"> {
+  url: string;
+}
+
+export function endpointOf(options: GrpcOptions): Endpoint {
+  const { balancer = "localhost:9090", tokenFile, tls } = options;
+  const url = String(balancer).includes("://") ? balancer : `${tls ? "https" : "http"}://${balancer}`;
+  if (!/^https?:/.test(url) || !URL.canParse(url)) {
+    throw new TypeError(`invalid balancer "${balancer}": pass an address such as "http://localhost:9090"`);
+  }
+  if ("baseUrl" in options)
+    throw new TypeError("baseUrl is for the HTTP port: pass the gRPC port as balancer");
+  if (tls && !url.startsWith("https:")) throw new TypeError(`tls has no effect for "${url}": use https`);
+  if (tokenFile && options.token) throw new TypeError("both token and tokenFile are set: pass one of them");
+  const token = tokenFile ? () => readFile(tokenFile, "utf8") : options.token;
+  if (token && !options.insecure) requireEncryption(new URL(url));
+  return { url, token, tls };
+}
+
+/** An HTTP/2 connection that opens with the first call, and again after it has broken. */
+export class Connection extends Http2SessionManager {
+  readonly transport: Transport;
+  readonly #onConnect?: (session: Http2Session) => void;
+  #session?: Http2Session;
+  #closed = false;
+
+  constructor({ url, token, tls }: Endpoint, onConnect?: (session: Http2Session) => void) {
+    // Node resets streams once a session buffers more than maxSessionMemory, 10 MB by default.
+    super(
+      url,
+      { pingIntervalMs: 20_000 },
+      { ...tls, maxSessionMemory: 4096, settings: { initialWindowSize: WINDOW_BYTES } },
+    );
+    this.#onConnect = onConnect;
+    this.transport = createGrpcTransport({
+      baseUrl: url,
+      sessionManager: this,
+      interceptors: [authorize(token)],
+    });
+  }
+
+  override async request(...args: Parameters<Http2SessionManager["request"]>): Promise<ClientHttp2Stream> {
+    if (this.#closed) throw noConnection("the connection was closed");
+    const cancelTimeout = after(HANDSHAKE_MS, () => {
+      if (this.state() === "connecting") this.abort(new Error("the handshake timed out"));
+    });
+    try {
+      const stream = await super.request(...args);
+      if (stream.session && stream.session !== this.#session) {
+        this.#session = stream.session;
+        // The manager removes its listener early, and an error without one ends the process.
+        this.#session.on("error", () => {});
+        this.#session.setLocalWindowSize(WINDOW_BYTES);
+        this.#onConnect?.(this.#session);
+      }
+      return stream;
+    } catch (error) {
+      throw noConnection(messageOf((error as Error).cause ?? error));
+    } finally {
+      cancelTimeout();
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.abort(new ConnectError("the connection was closed", Code.Unavailable));
+  }
+}

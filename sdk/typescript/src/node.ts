@@ -1,0 +1,3 @@
+export { text, json } from "./content.js";
+export { Cancelled, Fail, Retry } from "./worker/handler.js";
+export { Worker } from "./worker/worker.js";

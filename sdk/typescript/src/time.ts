@@ -1,0 +1,27 @@
+const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const LONGEST_DURATION = 36_500 * UNITS.d;
+
+/** A number of milliseconds, or a number with a unit: `"250ms"`, `"25s"`, `"5m"`, `"1.5h"`, `"7d"`. */
+export type Duration = number | `${number}${keyof typeof UNITS}`;
+
+/** Converts the option `name` to whole milliseconds, rounded up. An absent option is 0. */
+export function milliseconds(name: string, value: Duration | undefined): number {
+  if (value === undefined) return 0;
+  const parts = typeof value === "string" && /^([\d.]+)(ms|s|m|h|d)$/.exec(value);
+  const ms = parts ? Number(parts[1]) * UNITS[parts[2] as keyof typeof UNITS] : value;
+  if (typeof ms === "number" && ms >= 0 && ms <= LONGEST_DURATION) return Math.ceil(ms);
+  throw new RangeError(`invalid ${name} "${value}": pass milliseconds, or a time such as "25s" or "1h"`);
+}
+
+/** Like `setTimeout`, which would fire at once for more than 24 days. Returns a function that cancels it. */
+export function after(ms: number, callback: () => void): () => void {
+  const step = Math.min(Math.max(ms, 0), 2 ** 31 - 1);
+  const timer = setTimeout(step < ms ? () => (cancel = after(ms - step, callback)) : callback, step);
+  let cancel = () => clearTimeout(timer);
+  return () => cancel();
+}
+
+/** Returns the wait after that many earlier failures in a row: 100 ms, doubled each time, varied by half. */
+export function backoff(failures: number, longest: number): number {
+  return Math.min(100 * 2 ** failures, longest / 1.5) * (0.5 + Math.random());
+}

@@ -1,0 +1,162 @@
+import { Code } from "@connectrpc/connect";
+import type { Blobs } from "../blobs.js";
+import { encode, json, type Source, type TypedFunction } from "../content.js";
+import { messageOf, NoVerdict } from "../errors.js";
+import type { Download } from "../gen/reparto/v1/payload_pb.js";
+import { failureOf, giveBack, tooLarge } from "./failure.js";
+import { Cancelled, Fail, Retry, Task, type Handler } from "./handler.js";
+import { JobContext, type Job } from "./job.js";
+import type { Settings } from "./options.js";
+import { Pool, type Outcome } from "./pool.js";
+import { guarded } from "./rejections.js";
+import { Watchdog } from "./watchdog.js";
+
+/** A function that the worker offers. */
+export interface Offer {
+  /** Its position among the worker's functions. */
+  index: number;
+  handler: Handler<unknown, unknown>;
+  typed?: TypedFunction<unknown, unknown>;
+}
+
+/** Runs the jobs of its pool: it gets the payload, calls the handler, and stores the result. */
+export class Executor {
+  readonly pool: Pool;
+  readonly watchdog: Watchdog;
+
+  constructor(
+    private readonly settings: Settings,
+    private readonly offers: ReadonlyMap<string, Offer>,
+    private readonly blobs: Blobs,
+  ) {
+    this.pool = new Pool(settings, (job) => this.#run(job));
+    this.watchdog = new Watchdog([...offers.keys()]);
+  }
+
+  // Callbacks instead of `await`: with AsyncLocalStorage, promises are the main cost of a short task.
+  #run(job: Job): void {
+    const { function: name, payload, payloadDownload } = job.assigned;
+    const offer = this.offers.get(name);
+    if (!offer) return this.#fail(job, new Fail("UNKNOWN_FUNCTION", `this worker does not offer "${name}"`));
+    if (!payloadDownload) return this.#call(job, offer, payload);
+    this.#download(job, payloadDownload).then(
+      (source) => this.#call(job, offer, source),
+      (error) => this.#fail(job, error),
+    );
+  }
+
+  #call(job: Job, { index, handler, typed }: Offer, payload: Source): void {
+    const task = new Task(job.assigned, payload, typed?.input);
+    const invoke = () => handler(task, new JobContext(job, this.pool.report));
+    const onThrow = (error: unknown) => {
+      this.watchdog.count(index, -1);
+      if (!job.cancelled) void this.#reportError(error, task);
+      this.#fail(job, error);
+    };
+    const onReturn = (value: unknown) => {
+      try {
+        this.#succeed(job, encode("result", typed ? json(value) : value));
+        this.watchdog.count(index, -1);
+      } catch (error) {
+        onThrow(error);
+      }
+    };
+    this.watchdog.count(index, 1);
+    this.watchdog.current = index;
+    try {
+      const value = this.settings.catchRejections
+        ? guarded(invoke, (error) => this.#crash(job, task, error))
+        : invoke();
+      if (isThenable(value)) Promise.resolve(value).then(onReturn, onThrow);
+      else onReturn(value);
+    } catch (error) {
+      onThrow(error);
+    }
+    this.watchdog.current = -1;
+  }
+
+  #succeed(job: Job, result: Uint8Array | Blob): void {
+    if (result instanceof Uint8Array && !this.#uploads(job, result.length))
+      return this.pool.finish(job, { result });
+    this.#store(job, result instanceof Blob ? result : new Blob([result as BlobPart])).then(
+      (outcome) => this.pool.finish(job, outcome),
+      (error) => this.#fail(job, error),
+    );
+  }
+
+  #fail(job: Job, error: unknown): void {
+    if (performance.now() >= job.deadline) job.expire();
+    this.pool.finish(job, { failure: failureOf(job.cancelled ?? error) });
+  }
+
+  /** Fails the task at once, because its handler may wait for the failed step for ever. */
+  #crash(job: Job, task: Task, error: unknown): void {
+    const effect = job.answer ? "had its outcome already" : "has failed";
+    this.settings.logger.warn(
+      `unhandled rejection in ${task.function}; task ${task.id} ${effect}${trace(error)}`,
+    );
+    void this.#reportError(error, task);
+    if (job.answer) return;
+    this.#fail(job, new Fail("PANIC", `unhandled rejection: ${messageOf(error)}`));
+    job.cancel(new Cancelled("PANIC"));
+  }
+
+  async #reportError(error: unknown, task: Task): Promise<void> {
+    try {
+      await this.settings.onError?.(error, task);
+    } catch (thrown) {
+      this.settings.logger.warn(`onError threw for task ${task.id}${trace(thrown)}`);
+    }
+  }
+
+  #uploads(job: Job, size: number): boolean {
+    return job.assigned.uploadResult && size >= this.pool.limits.minBlob;
+  }
+
+  async #store(job: Job, result: Blob): Promise<Outcome> {
+    if (this.#uploads(job, result.size)) {
+      const task = { function: job.assigned.function, taskId: job.assigned.taskId, result: true };
+      return { resultRef: await this.blobs.upload(result, task, job.signal).catch(transferFailed) };
+    }
+    if (result.size > this.pool.limits.payload) throw tooLarge(result.size, this.pool.limits.payload);
+    return { result: new Uint8Array(await result.arrayBuffer()) };
+  }
+
+  async #download(job: Job, from: Download): Promise<Source> {
+    const source = await this.blobs.open(from, job.signal).catch(transferFailed);
+    if (source instanceof Uint8Array) return source;
+    return {
+      size: source.size,
+      async *chunks() {
+        try {
+          yield* source.chunks();
+        } catch (error) {
+          transferFailed(error);
+        }
+      },
+    };
+  }
+}
+
+/** A missing payload costs an attempt. A store that can't be used is not the task's fault. */
+function transferFailed(error: unknown): never {
+  if (!(error instanceof NoVerdict)) throw error;
+  if (error.reason === "BLOB_MISSING") throw new Retry(error.message, { reason: error.reason });
+  if (error.code === Code.InvalidArgument) throw new Fail("RESULT_TOO_LARGE", error.message);
+  throw giveBack(error.message);
+}
+
+function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as PromiseLike<unknown> | undefined)?.then === "function";
+}
+
+/** Returns the stack without the message, which may quote the payload. */
+function trace(error: unknown): string {
+  return error instanceof Error
+    ? `: ${error.name}${
+        String(error.stack)
+          .match(/\n +at .*/g)
+          ?.join("") ?? ""
+      }`
+    : "";
+}

@@ -1,0 +1,78 @@
+import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
+import { after } from "../time.js";
+import { Cancelled, type Context } from "./handler.js";
+
+/** One assignment, from its arrival until the balancer has acknowledged its answer. */
+export class Job {
+  state: "waiting" | "running" | "finished" | "sent" = "waiting";
+  answer?: TaskResult;
+  cancelled?: Cancelled;
+  /** On the clock of `performance.now`. */
+  readonly deadline: number;
+  readonly #timeoutReason: "DEADLINE" | "ATTEMPT_TIMEOUT";
+  #controller?: AbortController;
+  #cancelTimeout?: () => void;
+
+  constructor(
+    readonly assigned: AssignTask,
+    now: number,
+  ) {
+    const task = Number(assigned.timeRemainingMs);
+    const attempt = Number(assigned.attemptRemainingMs) || Infinity;
+    this.#timeoutReason = attempt < task ? "ATTEMPT_TIMEOUT" : "DEADLINE";
+    // The balancer rounds down, and Node's timers may fire a millisecond early.
+    this.deadline = now + Math.min(task, attempt) + 2;
+  }
+
+  /** Made on demand: a signal and a timer cost more than all the rest of a short task. */
+  get signal(): AbortSignal {
+    if (!this.#controller) {
+      this.#controller = new AbortController();
+      if (this.cancelled) this.#controller.abort(this.cancelled);
+      else if (!this.answer)
+        this.#cancelTimeout = after(this.deadline - performance.now(), () => this.expire());
+    }
+    return this.#controller.signal;
+  }
+
+  expire(): void {
+    this.cancel(new Cancelled(this.#timeoutReason));
+  }
+
+  cancel(cause: Cancelled): void {
+    this.cancelled ??= cause;
+    this.#cancelTimeout?.();
+    this.#controller?.abort(cause);
+  }
+
+  finish(answer: TaskResult): void {
+    this.state = "finished";
+    this.answer = answer;
+    this.#cancelTimeout?.();
+  }
+}
+
+type Report = (job: Job, percent: number, message?: string) => void;
+
+/** The part of a job that its handler sees. */
+export class JobContext implements Context {
+  readonly #job: Job;
+  readonly #report: Report;
+
+  constructor(job: Job, report: Report) {
+    this.#job = job;
+    this.#report = report;
+  }
+
+  get signal(): AbortSignal {
+    return this.#job.signal;
+  }
+
+  get deadline(): Date {
+    return new Date(Date.now() + this.#job.deadline - performance.now());
+  }
+
+  get progress(): Context["progress"] {
+    return (percent, message) => this.#report(this.#job, percent, message);
+  }
+}

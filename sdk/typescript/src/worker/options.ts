@@ -1,0 +1,80 @@
+import { randomBytes } from "node:crypto";
+import { hostname } from "node:os";
+import type { BlobOptions } from "../blobs.js";
+import { integer, string, strings } from "../check.js";
+import { endpointOf, type GrpcOptions } from "../grpc/connection.js";
+import { defaultLogger, type Logger } from "../log.js";
+import { milliseconds, type Duration } from "../time.js";
+import type { Task } from "./handler.js";
+
+const MAX_SLOTS = 65_536;
+
+export interface WorkerOptions extends GrpcOptions, BlobOptions {
+  /**
+   * `[A-Za-z0-9._:@-]{1,128}`. A second worker with the same ID replaces the first, whose `run`
+   * rejects. Default: the host's name and a random suffix.
+   */
+  id?: string;
+  /** How many handlers run at once, 1 to 65,536. Default: 64. Use 1 for handlers that only compute. */
+  slots?: number;
+  /**
+   * How many tasks may wait here for a slot. Other workers can't run them, so use it only for very
+   * short tasks. At most 65,536 together with `slots`. Default: 0.
+   */
+  prefetch?: number;
+  /** Shown to operators. At most 64 entries and 16 KiB. */
+  labels?: Record<string, string>;
+  /** The version of your program, shown to operators. At most 1024 bytes. */
+  build?: string;
+  /** Tasks with a payload of more bytes go to other workers. Default or 0: the balancer's limits. */
+  maxPayload?: number;
+  /**
+   * How long a stopping worker continues with its tasks. Then it aborts their signals and gives them
+   * back, and a second later `run` settles even if handlers still run. Default or 0: no limit.
+   */
+  drainTimeout?: Duration;
+  /**
+   * How long the event loop may be blocked without the worker losing its tasks. With this option, a
+   * thread holds the stream and sends heartbeats meanwhile. That slows down very short tasks, and the
+   * SDK must not be bundled. Default or 0: no such thread, and the balancer reassigns the tasks after
+   * three missed heartbeats (15 s by default).
+   */
+  stallTimeout?: Duration;
+  /**
+   * If a promise of a handler rejects and nothing awaits it, fail the task with PANIC instead of
+   * ending the process. Other unhandled rejections still end it. Default: true.
+   */
+  catchRejections?: boolean;
+  /** Default: warnings go to the console. A blocked event loop is always reported on stderr. */
+  logger?: Logger;
+  /** Gets the errors of handlers that were not cancelled, e.g. for a tracker. It can't affect the task. */
+  onError?: (error: unknown, task: Task) => unknown;
+}
+
+export type Settings = ReturnType<typeof settingsOf>;
+
+/** Checks the options and fills in the defaults. */
+export function settingsOf(options: WorkerOptions) {
+  const slots = integer("slots", options.slots ?? 64, 1, MAX_SLOTS);
+  const id = string("id", options.id ?? randomId());
+  if (!/^[\w.:@-]+$/.test(id)) throw new TypeError(`invalid id "${id}": use letters, digits and ._:@-`);
+  return {
+    id,
+    slots,
+    capacity: slots + integer("prefetch", options.prefetch ?? 0, 0, MAX_SLOTS - slots),
+    endpoint: endpointOf(options),
+    labels: strings("labels", options.labels),
+    build: string("build", options.build ?? "", 1024),
+    maxPayload: BigInt(integer("maxPayload", options.maxPayload ?? 0, 0, Number.MAX_SAFE_INTEGER)),
+    drainTimeout: milliseconds("drainTimeout", options.drainTimeout),
+    stallTimeout: milliseconds("stallTimeout", options.stallTimeout),
+    catchRejections: options.catchRejections ?? true,
+    logger: options.logger ?? defaultLogger,
+    onError: options.onError,
+  };
+}
+
+function randomId(): string {
+  const host = hostname().replace(/[^\w.-]/g, "");
+  return `${host.slice(0, 100) || "worker"}-${randomBytes(4).toString("hex")}`;
+}

@@ -1,0 +1,240 @@
+import { create } from "@bufbuild/protobuf";
+import { EMPTY } from "../content.js";
+import {
+  ProgressSchema,
+  RunningTaskSchema,
+  TaskResultSchema,
+  type Ack,
+  type AssignTask,
+  type Progress,
+  type RunningTask,
+  type TaskResult,
+  type WorkerLimits,
+  type WorkRequest,
+} from "../gen/reparto/v1/worker_pb.js";
+import { Queue } from "../queue.js";
+import { cut, failureOf, tooLarge } from "./failure.js";
+import { Cancelled } from "./handler.js";
+import { Job } from "./job.js";
+
+const FRAME_BYTES = 1 << 20;
+const MAX_CLAIMS = 131_072;
+/** Room in a registration for everything but claims. */
+const REGISTER_BYTES = 64 << 10;
+/** How long the pool starts handlers before it lets the event loop serve the stream. */
+const TURN_MS = 10;
+
+export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure">>;
+
+/** Holds the jobs of a worker across its sessions, and starts them as slots become free. */
+export class Pool {
+  /** Those of the latest session. */
+  limits = limitsOf(undefined);
+  /** Called when there is something to send. */
+  onChange = () => {};
+  readonly #run: (job: Job) => void;
+  readonly #jobs = new Map<bigint, Job>();
+  readonly #progress = new Map<Job, Progress>();
+  // The queues may hold jobs whose state has changed since. Their readers skip those.
+  readonly #waiting = new Queue<Job>();
+  #finished = new Queue<Job>();
+  #running = 0;
+  #unfinished = 0;
+  #keepsAnswers = true;
+  #turnEndsAt?: number;
+  #starting = false;
+  #stopped?: Cancelled;
+
+  /** `run` starts a job, and must lead to a call of `finish`. */
+  constructor(
+    readonly size: { slots: number; capacity: number },
+    run: (job: Job) => void,
+  ) {
+    this.#run = run;
+  }
+
+  /** The number of jobs, including those whose answers are not acknowledged. */
+  get held(): number {
+    return this.#jobs.size;
+  }
+
+  /** The number of jobs that wait or run. */
+  get unfinished(): number {
+    return this.#unfinished;
+  }
+
+  /** Queues the tasks of a frame. Throws if the balancer violates the protocol. */
+  add(tasks: AssignTask[]): void {
+    const now = performance.now();
+    for (const task of tasks) {
+      const other = this.#jobs.get(task.token);
+      if (other && other.state !== "sent") throw new Error(`the balancer used token ${task.token} twice`);
+      // After a break, the balancer may not know all jobs that are here.
+      if (this.#unfinished >= 2 * this.size.capacity) throw new Error("the balancer assigned too many tasks");
+      const job = new Job(task, now);
+      this.#jobs.set(task.token, job);
+      this.#unfinished++;
+      if (this.#stopped) this.#cancel(job, this.#stopped);
+      else this.#waiting.push(job);
+    }
+  }
+
+  /** Starts waiting jobs while slots are free. */
+  start(): void {
+    if (this.#starting) return; // a synchronous handler has finished inside the loop below
+    this.#starting = true;
+    while (this.#running < this.size.slots && this.#waiting.peek()) {
+      const now = performance.now();
+      if (now > (this.#turnEndsAt ??= this.#beginTurn(now))) break;
+      const job = this.#waiting.shift()!;
+      if (job.state !== "waiting") continue;
+      job.state = "running";
+      this.#running++;
+      if (now >= job.deadline) job.expire();
+      if (job.cancelled) this.finish(job, { failure: failureOf(job.cancelled) });
+      else this.#run(job);
+    }
+    this.#starting = false;
+  }
+
+  #beginTurn(now: number): number {
+    setImmediate(() => {
+      this.#turnEndsAt = undefined;
+      this.start();
+    });
+    return now + TURN_MS;
+  }
+
+  /** Queues the answer of a job and frees its slot. Only the first outcome counts. */
+  finish(job: Job, { result = EMPTY, resultRef, failure }: Outcome): void {
+    if (job.answer) return;
+    const ran = job.state === "running";
+    const { taskId, attempt, token } = job.assigned;
+    job.assigned.payload = EMPTY;
+    job.finish(create(TaskResultSchema, { taskId, attempt, token, result, resultRef, failure }));
+    this.#unfinished--;
+    this.#progress.delete(job);
+    this.#finished.push(job);
+    this.onChange();
+    if (!ran) return;
+    this.#running--;
+    this.start();
+  }
+
+  readonly report = (job: Job, percent: number, message = ""): void => {
+    if (job.state !== "running") return;
+    percent = Math.min(Math.max(percent, 0), 100) || 0;
+    this.#progress.set(
+      job,
+      create(ProgressSchema, { token: job.assigned.token, percent, message: cut(String(message), 1024) }),
+    );
+    this.onChange();
+  };
+
+  cancel(token: bigint, reason: string): void {
+    const job = this.#jobs.get(token);
+    if (job) this.#cancel(job, new Cancelled(reason));
+  }
+
+  /** Cancels all jobs, also those that arrive later, so that the balancer assigns them again. */
+  stop(): void {
+    this.#stopped = new Cancelled("WORKER_STOPPING");
+    for (const job of this.#jobs.values()) this.#cancel(job, this.#stopped);
+  }
+
+  #cancel(job: Job, cause: Cancelled): void {
+    if (job.state === "waiting") this.finish(job, { failure: failureOf(cause) });
+    else if (job.state === "running") job.cancel(cause);
+  }
+
+  /** Drops answers that the balancer has stored, even if they are queued to be sent again. */
+  acknowledge(tokens: bigint[]): void {
+    for (const token of tokens) {
+      const job = this.#jobs.get(token);
+      if (!job?.answer) continue;
+      job.state = "sent";
+      this.#jobs.delete(token);
+    }
+  }
+
+  /** Lists the jobs for a registration, as many as fit. The balancer counts the others as lost. */
+  claims(): RunningTask[] {
+    const claims: RunningTask[] = [];
+    let room = Math.max(this.limits.message - REGISTER_BYTES, this.limits.message / 2);
+    let running = 0;
+    for (const { assigned, answer } of this.#jobs.values()) {
+      if (!answer && ++running > this.size.capacity) continue;
+      const { taskId, attempt, token } = assigned;
+      room -= taskId.length + 34;
+      if (room < 0 || claims.length === MAX_CLAIMS) break;
+      claims.push(create(RunningTaskSchema, { taskId, attempt, token, finished: !!answer }));
+    }
+    return claims;
+  }
+
+  /** Halves the next registration, for a balancer whose limit is lower than that of the last one. */
+  shrinkClaims(): void {
+    this.limits.message = Math.max(this.limits.message / 2, 2 * REGISTER_BYTES);
+  }
+
+  /** Queues all unacknowledged answers again, in the order of their claims. */
+  beginSession(ack: Ack): void {
+    this.limits = limitsOf(ack.limits);
+    this.#keepsAnswers = ack.acknowledgesResults;
+    this.#finished = new Queue();
+    for (const job of this.#jobs.values()) {
+      if (!job.answer) continue;
+      job.state = "finished";
+      this.#finished.push(job);
+    }
+  }
+
+  /** Moves answers into the frame, and then progress reports, as many as fit. */
+  fill({ taskResults, progress }: WorkRequest): void {
+    let room = Math.min(FRAME_BYTES, this.limits.message);
+    for (let job; (job = this.#finished.peek()); this.#finished.shift()) {
+      if (job.state !== "finished") continue;
+      const answer = this.#withinLimits(job.answer!);
+      room -= overhead(answer) + answer.result.length;
+      if (taskResults.length === this.limits.frameTasks || (room < 0 && taskResults.length > 0)) break;
+      taskResults.push(answer);
+      job.state = "sent";
+      if (!this.#keepsAnswers) this.#jobs.delete(answer.token);
+    }
+    for (const [job, report] of this.#progress) {
+      room -= Buffer.byteLength(report.message) + 32;
+      if (room < 0 || progress.length === this.limits.frameTasks) break;
+      progress.push(report);
+      this.#progress.delete(job);
+    }
+  }
+
+  /** Checked on sending, because the limit may change with the balancer. */
+  #withinLimits(answer: TaskResult): TaskResult {
+    const limit = Math.min(this.limits.payload, this.limits.message - overhead(answer));
+    if (answer.failure || answer.result.length <= limit) return answer;
+    return Object.assign(answer, {
+      result: EMPTY,
+      failure: failureOf(tooLarge(answer.result.length, limit)),
+    });
+  }
+}
+
+function limitsOf(limits: WorkerLimits | undefined) {
+  return {
+    payload: Number(limits?.maxPayloadBytes) || 3 << 20,
+    message: Number(limits?.maxMessageBytes) || 4 << 20,
+    minBlob: Number(limits?.minBlobBytes) || Infinity,
+    frameTasks: limits?.maxFrameTasks || 256,
+  };
+}
+
+/** Returns an upper bound of an answer's bytes in a frame, without those of its result. */
+function overhead({ taskId, resultRef, failure }: TaskResult): number {
+  return (
+    48 +
+    taskId.length +
+    resultRef.length +
+    (failure ? 40 + Buffer.byteLength(failure.reason + failure.message) : 0)
+  );
+}

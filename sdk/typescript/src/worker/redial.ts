@@ -1,0 +1,28 @@
+import { backoff } from "../time.js";
+import type { Ending } from "./session.js";
+
+const LONGEST_MS = 10_000;
+/** A session that has lasted this long resets the backoff. */
+const STEADY_MS = 1000;
+
+/** Computes the waits between sessions, as RECONNECTING in worker.proto prescribes. */
+export class Redial {
+  #failures = 0;
+  #longest = LONGEST_MS;
+  #reconnectWindow = 0;
+  #brokeAt = -Infinity;
+
+  next({ ack, drained, lastedMs }: Ending, now: number): number {
+    if (ack) {
+      this.#longest = Math.min(Math.max(Number(ack.claimWindowMs) / 2 || LONGEST_MS, 100), LONGEST_MS);
+      this.#reconnectWindow = Number(ack.reconnectWindowMs);
+    }
+    if (drained || lastedMs >= STEADY_MS) this.#failures = 0;
+    if (!drained && lastedMs >= STEADY_MS) {
+      this.#brokeAt = now;
+      return Math.random() * 200;
+    }
+    const wait = backoff(this.#failures++, this.#longest);
+    return now < this.#brokeAt + this.#reconnectWindow ? Math.min(wait, this.#reconnectWindow / 5) : wait;
+  }
+}

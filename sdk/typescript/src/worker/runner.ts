@@ -1,0 +1,161 @@
+import { create } from "@bufbuild/protobuf";
+import { Code } from "@connectrpc/connect";
+import { pause } from "../abort.js";
+import { isFinal } from "../errors.js";
+import { RegisterSchema, type Ack, type Register } from "../gen/reparto/v1/worker_pb.js";
+import type { Executor } from "./executor.js";
+import type { Settings } from "./options.js";
+import type { Pool } from "./pool.js";
+import { Redial } from "./redial.js";
+import { catchRejections } from "./rejections.js";
+import { Session, type Ending } from "./session.js";
+import { directDialer, heartbeatMs, threadDialer, type Dialer } from "./stream.js";
+import type { Watchdog } from "./watchdog.js";
+
+/** How long cancelled handlers get to end. */
+const GRACE_MS = 1000;
+/** How long a stopping worker without a drainTimeout dials only to deliver results. */
+const DELIVERY_MS = 10_000;
+const STOPPING_REDIAL_MS = 1000;
+
+/** Opens one session after another, until the worker has drained or reconnecting can't help. */
+export class Runner {
+  readonly #pool: Pool;
+  readonly #watchdog: Watchdog;
+  readonly #stopping = new AbortController();
+  readonly #ended = new AbortController();
+  readonly #redial = new Redial();
+  #session?: Session;
+
+  constructor(
+    private readonly settings: Settings,
+    { pool, watchdog }: Executor,
+  ) {
+    this.#pool = pool;
+    this.#watchdog = watchdog;
+  }
+
+  async run(): Promise<void> {
+    const { endpoint, stallTimeout, logger } = this.settings;
+    const advice = stallTimeout
+      ? `After ${stallTimeout} ms (stallTimeout) the worker loses its tasks.`
+      : "After three missed heartbeats the worker loses its tasks: set stallTimeout, or compute on a thread.";
+    const dialer = stallTimeout ? threadDialer(endpoint, stallTimeout) : directDialer(endpoint);
+    const stopWatchdog = this.#watchdog.start(advice, logger);
+    const stopCatching = this.settings.catchRejections ? catchRejections() : undefined;
+    try {
+      await this.#serve(dialer);
+    } finally {
+      await this.#endHandlers();
+      await Promise.all([stopWatchdog(), dialer.close?.()]);
+      stopCatching?.();
+    }
+  }
+
+  drain(): void {
+    if (this.#stopping.signal.aborted || this.#ended.signal.aborted) return;
+    this.#stopping.abort();
+    this.#session?.drain();
+    if (this.settings.drainTimeout) void this.#limitDrain();
+  }
+
+  async #limitDrain(): Promise<void> {
+    await pause(this.settings.drainTimeout, this.#ended.signal);
+    this.#pool.stop();
+    await pause(GRACE_MS, this.#ended.signal);
+    this.#ended.abort();
+    this.#session?.abort("drainTimeout has passed");
+  }
+
+  get #drained(): boolean {
+    return this.#stopping.signal.aborted && this.#pool.held === 0;
+  }
+
+  async #serve(dialer: Dialer): Promise<void> {
+    const stopping = this.#stopping.signal;
+    let deliverBy = Infinity;
+    while (!this.#drained) {
+      if (this.#ended.signal.aborted) throw this.#unanswered("drainTimeout has passed");
+      if (performance.now() > deliverBy) throw this.#unanswered("the balancer can't be reached");
+      this.#session = new Session(this.#pool, {
+        register: () => this.#register(),
+        onAck: (ack) => this.#onAck(ack),
+        onLeave: () => this.drain(),
+      });
+      if (stopping.aborted) this.#session.drain();
+      const ending = await this.#session.run(dialer);
+      if (this.#drained || this.#ended.signal.aborted) continue;
+      if (this.#isIncurable(ending)) throw ending.error;
+      if (ending.error.code === Code.ResourceExhausted && !ending.error.reason && !ending.ack)
+        this.#pool.shrinkClaims();
+      const onlyDelivers = stopping.aborted && this.#pool.unfinished === 0 && !this.settings.drainTimeout;
+      deliverBy =
+        onlyDelivers && !ending.ack ? Math.min(deliverBy, performance.now() + DELIVERY_MS) : Infinity;
+      await this.#pauseAfter(ending);
+    }
+  }
+
+  #isIncurable({ error, ack }: Ending): boolean {
+    // The token of a session has expired or was revoked, and its source may have a new one.
+    if (ack && error.code === Code.Unauthenticated) return false;
+    return isFinal(error) || error.code === Code.InvalidArgument || error.reason === "SESSION_REPLACED";
+  }
+
+  async #pauseAfter(ending: Ending): Promise<void> {
+    const { logger, endpoint } = this.settings;
+    const stopping = this.#stopping.signal;
+    const wait = Math.min(
+      this.#redial.next(ending, performance.now()),
+      stopping.aborted ? STOPPING_REDIAL_MS : Infinity,
+    );
+    const ms = Math.ceil(wait + ending.reconnectAfterMs);
+    const what = ending.ack ? "lost the connection" : "no connection";
+    if (ending.drained) logger.info(`the balancer is stopping; reconnecting in ${ms} ms`);
+    else logger.warn(`${what} to ${endpoint.url}: ${ending.error.message}; retrying in ${ms} ms`);
+    await pause(ms, stopping.aborted ? this.#ended.signal : stopping);
+  }
+
+  #register(): Register {
+    const { id, capacity, labels, build, maxPayload, logger } = this.settings;
+    const running = this.#pool.claims();
+    const omitted = this.#pool.held - running.length;
+    if (omitted > 0) logger.warn(`${omitted} tasks don't fit into the registration and count as lost`);
+    return create(RegisterSchema, {
+      workerId: id,
+      functions: this.#watchdog.names,
+      // A stopping worker asks for no new tasks.
+      slots: this.#stopping.signal.aborted
+        ? running.filter((claim) => !claim.finished).length || 1
+        : capacity,
+      labels,
+      build,
+      running,
+      blobs: true,
+      maxPayloadBytes: maxPayload,
+      maxBlobBytes: maxPayload,
+    });
+  }
+
+  #onAck(ack: Ack): void {
+    const { id, endpoint, logger } = this.settings;
+    this.#watchdog.heartbeatMs = heartbeatMs(ack);
+    logger.info(`worker ${id} is registered at ${endpoint.url} for ${this.#watchdog.names.join(", ")}`);
+  }
+
+  #unanswered(why: string): Error {
+    const { held, unfinished } = this.#pool;
+    return new Error(
+      `worker ${this.settings.id} left ${held} tasks unanswered, ${unfinished} still running: ${why}`,
+    );
+  }
+
+  /** Cancels the handlers that a final error has left, and gives them time to clean up. */
+  async #endHandlers(): Promise<void> {
+    this.#pool.stop();
+    this.#pool.onChange = () => {
+      if (this.#pool.unfinished === 0) this.#ended.abort();
+    };
+    if (this.#pool.unfinished > 0) await pause(this.settings.drainTimeout || GRACE_MS, this.#ended.signal);
+    this.#ended.abort();
+  }
+}

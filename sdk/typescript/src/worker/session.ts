@@ -1,0 +1,155 @@
+import { create } from "@bufbuild/protobuf";
+import { fromCall, type NoVerdict } from "../errors.js";
+import {
+  DrainSchema,
+  HeartbeatSchema,
+  WorkRequestSchema,
+  type Ack,
+  type Drain,
+  type Register,
+  type WorkRequest,
+  type WorkResponse,
+} from "../gen/reparto/v1/worker_pb.js";
+import { Outbox } from "../grpc/outbox.js";
+import { after } from "../time.js";
+import type { Pool } from "./pool.js";
+import { heartbeatMs, type Dialer } from "./stream.js";
+
+const REGISTER_MS = 10_000;
+const CLOSE_MS = 5000;
+// Silence is counted in ticks and not in time: after a blocked event loop, frames may wait unread.
+const TICKS_PER_HEARTBEAT = 4;
+const SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT;
+
+export interface SessionHooks {
+  register(): Register;
+  onAck(ack: Ack): void;
+  /** An operator has asked the worker to stop. */
+  onLeave(): void;
+}
+
+export interface Ending {
+  error: NoVerdict;
+  /** Absent if the balancer never accepted the session. */
+  ack?: Ack;
+  /** Everything was answered, and this side closed the stream. */
+  drained: boolean;
+  lastedMs: number;
+  reconnectAfterMs: number;
+}
+
+/** One Work stream, from the registration to its end. */
+export class Session {
+  readonly #outbox = new Outbox(() => this.#nextFrame());
+  readonly #ended = new AbortController();
+  #phase: "connecting" | "registering" | "working" = "connecting";
+  #ack?: Ack;
+  #ackedAt = Infinity;
+  #drainDue = false;
+  #balancerDrain?: Drain;
+  #sentAt = 0;
+  #ticksSinceReceived = 0;
+  #ticker?: NodeJS.Timeout;
+  #cancelTimeout?: () => void;
+
+  constructor(
+    private readonly pool: Pool,
+    private readonly hooks: SessionHooks,
+  ) {}
+
+  /** Works until the stream ends. Never rejects. */
+  async run(dialer: Dialer): Promise<Ending> {
+    const { signal } = this.#ended;
+    let error: unknown = new Error("the balancer ended the stream");
+    this.pool.onChange = () => this.#outbox.wake();
+    this.#cancelTimeout = after(REGISTER_MS, () => this.abort(`not registered after ${REGISTER_MS} ms`));
+    try {
+      for await (const frame of dialer.work(this.#outbox, signal)) this.#receive(frame);
+    } catch (thrown) {
+      error = signal.reason ?? thrown;
+    }
+    const drained = this.#outbox.closed;
+    this.#outbox.close();
+    this.#cancelTimeout();
+    clearInterval(this.#ticker);
+    return {
+      error: fromCall(error),
+      ack: this.#ack,
+      drained,
+      lastedMs: Math.max(performance.now() - this.#ackedAt, 0),
+      reconnectAfterMs: Math.min(Number(this.#balancerDrain?.reconnectAfterMs ?? 0), 3_600_000),
+    };
+  }
+
+  /** Asks the balancer to assign no more tasks. The session ends when all are answered. */
+  drain(): void {
+    if (this.#phase === "connecting" && this.pool.held === 0) return this.abort("the worker is stopping");
+    this.#drainDue = true;
+    this.#outbox.wake();
+  }
+
+  abort(why: string): void {
+    this.#ended.abort(new Error(why));
+  }
+
+  #receive(frame: WorkResponse): void {
+    this.#ticksSinceReceived = 0;
+    this.pool.acknowledge(frame.ackedTokens);
+    if (this.#phase !== "working") this.#begin(frame.ack);
+    this.pool.add(frame.assignTasks);
+    for (const { token, reason } of frame.cancelTasks) this.pool.cancel(token, reason);
+    this.#balancerDrain = frame.drain ?? this.#balancerDrain;
+    if (frame.drain?.leave) this.hooks.onLeave();
+    if (this.#balancerDrain) this.#outbox.wake();
+    this.pool.start();
+  }
+
+  #begin(ack: Ack | undefined): void {
+    if (!ack) throw new Error("the balancer's first frame has no ack");
+    this.#phase = "working";
+    this.#ack = ack;
+    this.#ackedAt = performance.now();
+    this.#cancelTimeout?.();
+    this.#ticker = setInterval(() => this.#tick(), heartbeatMs(ack) / TICKS_PER_HEARTBEAT);
+    this.pool.beginSession(ack);
+    this.hooks.onAck(ack);
+    this.#outbox.wake();
+  }
+
+  #tick(): void {
+    if (++this.#ticksSinceReceived > SILENT_TICKS) this.abort("the balancer has missed three heartbeats");
+    else this.#outbox.wake();
+  }
+
+  #nextFrame(): WorkRequest | undefined {
+    if (this.#phase === "registering") return undefined;
+    const frame = create(WorkRequestSchema);
+    if (this.#phase === "connecting") {
+      this.#phase = "registering";
+      frame.register = this.hooks.register();
+    } else if (!this.#fill(frame)) {
+      if (this.#balancerDrain && this.pool.held === 0) this.#close();
+      return undefined;
+    }
+    this.#sentAt = performance.now();
+    return frame;
+  }
+
+  /** Reports whether there is anything to send. */
+  #fill(frame: WorkRequest): boolean {
+    this.pool.fill(frame);
+    if (this.#drainDue) frame.drain = create(DrainSchema);
+    this.#drainDue = false;
+    if (frame.taskResults.length > 0 || frame.progress.length > 0 || frame.drain) return true;
+    // A heartbeat is due if the next tick would be too late for it.
+    if (performance.now() - this.#sentAt < heartbeatMs(this.#ack!) * (1 - 1 / TICKS_PER_HEARTBEAT))
+      return false;
+    frame.heartbeat = create(HeartbeatSchema);
+    return true;
+  }
+
+  #close(): void {
+    this.#outbox.close();
+    this.#cancelTimeout = after(CLOSE_MS, () => this.abort("the balancer did not end the stream"));
+  }
+}

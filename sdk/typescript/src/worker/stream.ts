@@ -1,0 +1,84 @@
+import { on } from "node:events";
+import { MessageChannel, Worker as Thread, type MessagePort } from "node:worker_threads";
+import { Code, createClient } from "@connectrpc/connect";
+import { abortable, Scope } from "../abort.js";
+import { messageOf, NoVerdict } from "../errors.js";
+import { WorkerService, type Ack, type WorkRequest, type WorkResponse } from "../gen/reparto/v1/worker_pb.js";
+import { Connection, type Endpoint } from "../grpc/connection.js";
+import { readToken } from "../token.js";
+
+/** Opens Work streams, each on a new connection. */
+export interface Dialer {
+  /** `frames` is first read when the connection is open. */
+  work(frames: AsyncIterable<WorkRequest>, signal: AbortSignal): AsyncIterable<WorkResponse>;
+  close?(): Promise<unknown>;
+}
+
+export function heartbeatMs(ack: Ack): number {
+  return Math.min(Number(ack.heartbeatIntervalMs) || 5000, 3_600_000);
+}
+
+/** Holds the stream on the calling thread. */
+export function directDialer(endpoint: Endpoint): Dialer {
+  return {
+    async *work(frames, signal) {
+      const connection = new Connection(endpoint);
+      try {
+        yield* createClient(WorkerService, connection.transport).work(frames, { signal });
+      } finally {
+        connection.close();
+      }
+    },
+  };
+}
+
+/** Asks the relay thread for a stream. Then frames follow on `port`, and `null` closes this side. */
+export interface RelayRequest {
+  endpoint: Endpoint;
+  stallTimeout: number;
+  port: MessagePort;
+}
+
+export type RelayEvent =
+  | { kind: "open" | "end" }
+  | { kind: "frame"; frame: WorkResponse }
+  | ({ kind: "error" } & Pick<NoVerdict, "code" | "reason" | "message">);
+
+/** Holds the stream on a thread that sends heartbeats while this one is blocked; see relay.ts. */
+export function threadDialer(endpoint: Endpoint, stallTimeout: number): Dialer {
+  const thread = new Thread(new URL("./relay.js", import.meta.url), { execArgv: [] });
+  const crashed = new AbortController();
+  thread.on("error", (error) => {
+    const message = `the thread for stallTimeout failed: ${messageOf(error)}: keep the SDK out of bundles`;
+    crashed.abort(new NoVerdict(Code.InvalidArgument, "OPTIONS", message));
+  });
+  return {
+    async *work(frames, signal) {
+      const token = await abortable(readToken(endpoint.token), signal);
+      const { port1: near, port2: port } = new MessageChannel();
+      const scope = new Scope(signal, crashed.signal);
+      try {
+        thread.postMessage({ endpoint: { ...endpoint, token }, stallTimeout, port } satisfies RelayRequest, [
+          port,
+        ]);
+        for await (const [event] of on(near, "message", { signal: scope.signal }) as AsyncIterable<
+          [RelayEvent]
+        >) {
+          if (event.kind === "frame") yield event.frame;
+          else if (event.kind === "open") forward(frames, near).catch((error) => scope.abort(error));
+          else if (event.kind === "error") throw new NoVerdict(event.code, event.reason, event.message);
+          else return;
+        }
+      } finally {
+        scope.release();
+        near.close();
+      }
+    },
+    close: () => thread.terminate(),
+  };
+}
+
+async function forward(frames: AsyncIterable<WorkRequest>, port: MessagePort): Promise<void> {
+  for await (const frame of frames) port.postMessage(frame);
+  port.postMessage(null);
+}

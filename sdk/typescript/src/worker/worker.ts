@@ -1,0 +1,114 @@
+import { createHash } from "node:crypto";
+import { onAbort } from "../abort.js";
+import { Blobs } from "../blobs.js";
+import { string } from "../check.js";
+import type { Data, TypedFunction } from "../content.js";
+import { Connection } from "../grpc/connection.js";
+import { Executor, type Offer } from "./executor.js";
+import type { Handler } from "./handler.js";
+import { settingsOf, type Settings, type WorkerOptions } from "./options.js";
+import { Runner } from "./runner.js";
+import { onSignals } from "./signals.js";
+
+export interface WorkerRunOptions {
+  /** SIGINT and SIGTERM stop the worker like `stop`, and a second signal ends the process. Default: false. */
+  signals?: boolean;
+  /** Stops the worker like `stop` when it aborts. */
+  signal?: AbortSignal;
+}
+
+/**
+ * Runs tasks for a balancer, on the event loop of the caller.
+ *
+ * ```ts
+ * const worker = new Worker({ balancer: "http://localhost:9090", slots: 16 });
+ * worker.task("shout", (task) => task.text().toUpperCase());
+ * await worker.run({ signals: true });
+ * ```
+ */
+export class Worker {
+  readonly #settings: Settings;
+  readonly #offers = new Map<string, Offer>();
+  readonly #stop = new AbortController();
+  readonly #uploads: Connection;
+  readonly #blobs: Blobs;
+  #running?: Promise<void>;
+
+  /** Throws if an option is invalid. It does not connect before `run`. */
+  constructor(options: WorkerOptions = {}) {
+    this.#settings = settingsOf(options);
+    this.#uploads = new Connection(this.#settings.endpoint);
+    this.#blobs = new Blobs(this.#uploads.transport, () => createHash("sha256"), options);
+  }
+
+  /** The ID under which the worker registers. */
+  get id(): string {
+    return this.#settings.id;
+  }
+
+  /**
+   * Offers a function, one of at most 256. Its name is `[A-Za-z0-9._/-]{1,128}` and does not begin
+   * with `_`. Throws if the name is invalid or taken, or if `run` has been called.
+   */
+  task<In = unknown, Out = Data | void>(
+    fn: string | TypedFunction<In, Out>,
+    handler: NoInfer<Handler<In, Out>>,
+  ): this {
+    const typed = typeof fn === "string" ? undefined : fn;
+    const name = string("function", typed?.name ?? (fn as string));
+    if (!/^(?!_)[\w./-]+$/.test(name)) {
+      throw new TypeError(`invalid function "${name}": use letters, digits and ._/-, and don't begin with _`);
+    }
+    if (typeof handler !== "function") throw new TypeError(`invalid handler for "${name}": pass a function`);
+    if (this.#offers.has(name)) throw new Error(`"${name}" has a handler already`);
+    if (this.#running) throw new Error(`can't add "${name}" now: call task() before run()`);
+    this.#offers.set(name, { index: this.#offers.size, handler: handler as Offer["handler"], typed });
+    return this;
+  }
+
+  /**
+   * Works until the worker is stopped, and resolves when all its results are delivered. While the
+   * balancer is away, handlers continue and the worker reconnects without limit. A worker runs once.
+   *
+   * Rejects with `NoVerdict` if reconnecting can't help, as with bad credentials. It first cancels
+   * the handlers and waits for them, for `drainTimeout` or else a second. Rejects with an `Error` if
+   * a stopping worker leaves tasks unanswered: after `drainTimeout`, or 10 s without a balancer.
+   */
+  async run(options: WorkerRunOptions = {}): Promise<void> {
+    if (this.#running) throw new Error("run() was called twice: make a new Worker");
+    if (this.#offers.size === 0) throw new Error("the worker offers no function: call task() before run()");
+    await (this.#running = this.#run(options));
+  }
+
+  /** Takes no more tasks, finishes those that are here, and resolves when `run` ends. Never rejects. */
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#running?.catch(() => {}); // run reports the error
+  }
+
+  /** Calls `stop`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
+    const executor = new Executor(this.#settings, this.#offers, this.#blobs);
+    const runner = new Runner(this.#settings, executor);
+    const drain = () => runner.drain();
+    const drainAloud = () => {
+      const { unfinished } = executor.pool;
+      if (unfinished > 0)
+        this.#settings.logger.warn(
+          `stopping; unfinished tasks: ${unfinished}. A second signal exits at once`,
+        );
+      drain();
+    };
+    const cleanups = [onAbort(signal, drain), onAbort(this.#stop.signal, drain), () => this.#uploads.close()];
+    if (signals) cleanups.push(onSignals(drainAloud));
+    try {
+      await runner.run();
+    } finally {
+      for (const cleanup of cleanups) cleanup();
+    }
+  }
+}

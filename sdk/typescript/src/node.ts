@@ -1,3 +1,42 @@
-export { text, json } from "./content.js";
-export { Cancelled, Fail, Retry } from "./worker/handler.js";
-export { Worker } from "./worker/worker.js";
+// The worker, and the fast client for Node. Both use the balancer's gRPC port.
+
+import { createHash } from "node:crypto";
+import { onAbort } from "./abort.js";
+import { Blobs } from "./blobs.js";
+import { Caller } from "./client/caller.js";
+import { Client } from "./client/client.js";
+import { settingsOf, type CommonClientOptions } from "./client/options.js";
+import { Submitter } from "./client/submitter.js";
+import { Connection, endpointOf, type GrpcOptions } from "./grpc/connection.js";
+
+export * from "./shared.js";
+export {
+  Cancelled,
+  Fail,
+  Retry,
+  type Context,
+  type Handler,
+  type RetryOptions,
+  type Task,
+} from "./worker/handler.js";
+export type { WorkerOptions } from "./worker/options.js";
+export { Worker, type WorkerRunOptions } from "./worker/worker.js";
+
+export interface ClientOptions extends CommonClientOptions, GrpcOptions {}
+
+/**
+ * Returns a client for the balancer's gRPC port. Its calls of `submit` share one stream and travel
+ * in batches. It connects with the first call, and throws if an option is invalid.
+ */
+export function createClient(options: ClientOptions = {}): Client {
+  const endpoint = endpointOf(options);
+  const caller = new Caller(settingsOf(endpoint.url, options));
+  const connection = new Connection(endpoint);
+  onAbort(caller.closed, () => connection.close());
+  return new Client({
+    transport: connection.transport,
+    caller,
+    blobs: new Blobs(connection.transport, () => createHash("sha256"), options),
+    stream: new Submitter(endpoint, caller),
+  });
+}

@@ -20,4 +20,9 @@ export class Queue<T> {
     this.peek();
     return this.#outgoing.pop();
   }
+
+  /** Removes all items and returns them in order. */
+  clear(): T[] {
+    return this.#outgoing.splice(0).reverse().concat(this.#incoming.splice(0));
+  }
 }

@@ -1,0 +1,122 @@
+// The driver for the SDK exam; docs/sdk-drivers.md describes its protocol.
+// With --thread, every worker holds its stream on a thread.
+
+import { existsSync, readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { createClient, Fail, json, Retry, TaskFailed, TaskFateUnknown, Worker } from "@reparto/sdk/node";
+
+const emit = (ev, fields) => process.stdout.write(json({ ev, ...fields }) + "\n");
+const releases = new Map();
+const calls = new Map();
+let worker, client;
+
+function connection(op) {
+  const [ca, cert, key] = [op.ca_file, op.cert_file, op.key_file].map((file) => file && readFileSync(file));
+  return { balancer: op.balancer, tokenFile: op.token_file, tls: ca && { ca, cert, key } };
+}
+
+function released(task, value, signal) {
+  return new Promise((resolve, reject) => {
+    releases.set(task.id, () => resolve(value));
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", () => reject(signal.reason));
+  });
+}
+
+const actions = {
+  return: ({ value }) => value,
+  big: ({ n }) => "x".repeat(n),
+  echo_metadata: (_, task) => json(task.metadata),
+  fail: ({ reason, message }) => Promise.reject(new Fail(reason, message)),
+  retry: ({ message, after_ms }) => Promise.reject(new Retry(message, { after: after_ms })),
+  panic: ({ message }) => Promise.reject(new Error(message)),
+  bad_text: () => Promise.reject(new Error("bad \ud800 text")),
+  hang: ({ value }, task, { signal }) => released(task, value, signal),
+  ignore_cancel: ({ value }, task) => released(task, value),
+  progress({ n, message, value }, task, { signal, progress }) {
+    progress(n, message);
+    return released(task, value, signal);
+  },
+  block({ file, value }) {
+    while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+    return value;
+  },
+};
+
+async function handler(task, context) {
+  emit("begin", { task: task.id, attempt: task.attempt });
+  try {
+    const order = task.json();
+    return await actions[order.do](order, task, context);
+  } finally {
+    emit("end", { task: task.id, cause: context.signal.reason?.message });
+  }
+}
+
+async function call(op, action) {
+  const controller = new AbortController();
+  calls.set(op.call, controller);
+  const {
+    id,
+    metadata,
+    priority,
+    idempotent,
+    max_attempts: maxAttempts,
+    timeout_ms: timeout,
+    delay_ms: delay,
+  } = op;
+  const { signal } = controller;
+  const fields = await action({
+    id,
+    metadata,
+    priority,
+    idempotent,
+    maxAttempts,
+    timeout,
+    delay,
+    signal,
+  }).then(
+    (value) => (op.op === "enqueue" ? { task: value } : { result: value.text() }),
+    (error) => (error === signal.reason ? { kind: "cancelled" } : describe(error)),
+  );
+  emit("done", { call: op.call, ...fields });
+}
+
+function describe(error) {
+  if (error instanceof TaskFateUnknown) return { kind: "fate_unknown" };
+  const { code, reason, message, retryAfter } = error;
+  return {
+    kind: error instanceof TaskFailed ? "failed" : "no_verdict",
+    code,
+    reason,
+    message,
+    retry_after_ms: retryAfter,
+  };
+}
+
+const operations = {
+  start(op) {
+    const { id, slots, prefetch, drain_timeout_ms: drainTimeout } = op;
+    const stallTimeout = op.stall_timeout_ms ?? (process.argv.includes("--thread") ? "1m" : 0);
+    worker = new Worker({ ...connection(op), id, slots, prefetch, drainTimeout, stallTimeout });
+    for (const name of op.functions) worker.task(name, handler);
+    worker.run({ signals: true }).then(
+      () => emit("exit", { error: null }),
+      (error) => emit("exit", { error: error.message }),
+    );
+  },
+  release: (op) => releases.get(op.task)?.(),
+  stop: () => worker.stop(),
+  connect: (op) => (client = createClient(connection(op))),
+  submit: (op) => call(op, (options) => client.submit(op.function, op.payload ?? "", options)),
+  enqueue: (op) => call(op, (options) => client.enqueue(op.function, op.payload ?? "", options)),
+  wait: (op) => call(op, (options) => client.wait(op.id, options)),
+  cancel: (op) => calls.get(op.call).abort(),
+};
+
+emit("hello", { sdk: "TypeScript" });
+for await (const line of createInterface({ input: process.stdin })) {
+  const op = JSON.parse(line);
+  operations[op.op](op);
+}
+process.exit();

@@ -1,0 +1,305 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { createClient, type Client as Stub, type Transport } from "@connectrpc/connect";
+import { pause, Scope } from "../abort.js";
+import type { Blobs } from "../blobs.js";
+import { string } from "../check.js";
+import type { Data, Source, TypedFunction } from "../content.js";
+import { fromCall, NoVerdict, TaskFailed } from "../errors.js";
+import {
+  TaskService,
+  type EnqueueTask,
+  type StreamTask,
+  type SubmitRequest,
+  type Task,
+} from "../gen/reparto/v1/task_pb.js";
+import { milliseconds } from "../time.js";
+import { Batcher } from "./batcher.js";
+import { ANSWER_MS, isTemporary, type Caller } from "./caller.js";
+import { enqueueTask, parserOf, payloadOf, streamTask, submitRequest } from "./convert.js";
+import { infoOf, requireResult, Result, stateOf, type TaskInfo } from "./info.js";
+import type {
+  CallOptions,
+  EnqueueOptions,
+  ListOptions,
+  RunOptions,
+  SubmitOptions,
+  WaitOptions,
+} from "./options.js";
+
+const MIN_UPLOAD_BYTES = 256 << 10;
+/** No balancer accepts more in a message. */
+const MAX_MESSAGE_BYTES = 64 << 20;
+/** Three of the balancer's heartbeats. */
+const WATCH_SILENCE_MS = 45_000;
+
+type Parser<T> = (value: unknown) => T;
+
+/** What differs between the clients for the HTTP port and the gRPC port. */
+export interface Backend {
+  transport: Transport;
+  caller: Caller;
+  blobs: Blobs;
+  stream?: { submit<T>(task: StreamTask, options: SubmitOptions, parse?: Parser<T>): Promise<Result<T>> };
+}
+
+/**
+ * Runs tasks. Make one with `createClient` and share it: any number of calls may run at once.
+ *
+ * Calls reject with `TaskFailed` if the task failed, with `signal.reason` if their signal aborts,
+ * with `TypeError` or `RangeError` for an invalid argument, and otherwise with `NoVerdict`.
+ */
+export class Client {
+  readonly #tasks: Stub<typeof TaskService>;
+  readonly #caller: Caller;
+  readonly #blobs: Blobs;
+  readonly #stream: Backend["stream"];
+  readonly #batcher: Batcher;
+
+  constructor({ transport, caller, blobs, stream }: Backend) {
+    this.#tasks = createClient(TaskService, transport);
+    this.#caller = caller;
+    this.#blobs = blobs;
+    this.#stream = stream;
+    this.#batcher = new Batcher((tasks) =>
+      caller.scoped(undefined, (signal) =>
+        this.#tasks.enqueue({ tasks }, { signal, timeoutMs: answerMs(tasks[0]!) }),
+      ),
+    );
+  }
+
+  /**
+   * Runs a task without storing it, and returns its result. This is the fastest way. An aborted
+   * signal cancels the task. If the connection breaks after the task was sent, the call rejects with
+   * `TaskFateUnknown` unless the task is `idempotent`.
+   *
+   * Payload and result have at most 3 MiB by default. If the payload is a Blob, both may use the blob store.
+   */
+  submit<In = Data, Out = unknown>(
+    fn: string | TypedFunction<In, Out>,
+    input: NoInfer<In>,
+    options: SubmitOptions = {},
+  ): Promise<Result<Out>> {
+    try {
+      const payload = payloadOf(fn, input);
+      return this.#stream && payload instanceof Uint8Array
+        ? this.#stream.submit(streamTask(fn, payload, options), options, parserOf(fn))
+        : this.#submitAlone(submitRequest(fn, options), payload, options, parserOf(fn));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /**
+   * Stores a task, and returns its ID once it is on disk. Concurrent calls share requests. After a
+   * broken connection the client repeats the request, which never makes a second task. If no answer
+   * comes within `connectTimeout`, it rejects with `TaskFateUnknown`: call again with its `taskId`.
+   */
+  async enqueue<In = Data>(
+    fn: string | TypedFunction<In, unknown>,
+    input: NoInfer<In>,
+    options: EnqueueOptions = {},
+  ): Promise<string> {
+    const task = enqueueTask(fn, options);
+    const { signal } = options;
+    await this.#attach(task, payloadOf(fn, input), signal);
+    await this.#caller.repeat({ taskId: task.taskId, signal, creates: "repeatable" }, () =>
+      this.#batcher.add(task, signal),
+    );
+    return task.taskId;
+  }
+
+  /**
+   * Returns the result of an enqueued task once it has one. It goes on over lost networks and restarts
+   * of the balancer until the signal aborts, which does not affect the task. `function` types the result.
+   */
+  async wait<Out = unknown>(
+    id: string,
+    options: WaitOptions & { function?: TypedFunction<unknown, Out> } = {},
+  ): Promise<Result<Out>> {
+    const waitMs = waitOf(options);
+    const request = { taskId: string("id", id), timeout: durationFromMs(waitMs), blobs: true };
+    const task = await this.#poll(id, options, (signal) =>
+      this.#tasks.waitTask(request, { signal, timeoutMs: waitMs + ANSWER_MS }),
+    );
+    return this.#resultOf(task, options, parserOf(options.function));
+  }
+
+  /**
+   * `enqueue` and `wait` in one call. It goes on over lost networks until the signal aborts, and never
+   * makes a second task. Store the `id` first, and the same call continues after a reload of the page.
+   */
+  async run<In = Data, Out = unknown>(
+    fn: string | TypedFunction<In, Out>,
+    input: NoInfer<In>,
+    options: RunOptions = {},
+  ): Promise<Result<Out>> {
+    const waitMs = waitOf(options);
+    const task = enqueueTask(fn, options);
+    await this.#attach(task, payloadOf(fn, input), options.signal);
+    const finished = await this.#poll(task.taskId, options, (signal) =>
+      this.#tasks
+        .runTask({ task, wait: durationFromMs(waitMs) }, { signal, timeoutMs: waitMs + answerMs(task) })
+        .finally(() => (task.freshId = false)),
+    );
+    return this.#resultOf(finished, options, parserOf(fn));
+  }
+
+  /** Returns the state of an enqueued task, or rejects with TASK_NOT_FOUND. */
+  get(id: string, options: CallOptions = {}): Promise<TaskInfo> {
+    return this.#info("getTask", id, options);
+  }
+
+  /** Cancels an enqueued task. A finished task is returned unchanged. */
+  cancel(id: string, options: CallOptions = {}): Promise<TaskInfo> {
+    return this.#info("cancelTask", id, options);
+  }
+
+  /** Queues a failed, cancelled or expired task again. For any other it rejects with TASK_NOT_FINISHED. */
+  retry(id: string, options: CallOptions = {}): Promise<TaskInfo> {
+    return this.#info("retryTask", id, options);
+  }
+
+  /** Yields enqueued tasks by descending ID, which is newest first for default IDs. It fetches pages as needed. */
+  async *list({ state, function: name = "", signal }: ListOptions = {}): AsyncIterable<TaskInfo> {
+    const request = { state: state && stateOf(state), function: string("function", name), pageToken: "" };
+    do {
+      const page = await this.#caller.call({ signal }, (call) => this.#tasks.listTasks(request, call));
+      yield* page.tasks.map(infoOf);
+      request.pageToken = page.nextPageToken;
+    } while (request.pageToken);
+  }
+
+  /**
+   * Yields the states of 1 to 1,000 enqueued tasks, then their changes, until all have finished. It goes
+   * on over lost networks. It may repeat or skip a state, but never misses a final one.
+   */
+  async *watch(ids: readonly string[], { signal }: CallOptions = {}): AsyncIterable<TaskInfo> {
+    const taskIds = ids.map((id) => string("id", id));
+    for (let failures = 0; ; failures++) {
+      const scope = new Scope(signal, this.#caller.closed);
+      let opened = false;
+      try {
+        const changes = this.#tasks.watchTasks({ taskIds }, { signal: scope.signal })[Symbol.asyncIterator]();
+        for (
+          let change;
+          !(change = await scope.within(WATCH_SILENCE_MS, changes.next())).done;
+          failures = 0
+        ) {
+          opened = true;
+          if (change.value.task) yield infoOf(change.value.task);
+        }
+        return;
+      } catch (thrown) {
+        this.#caller.throwIfEnded(signal);
+        if (thrown instanceof NoVerdict) throw thrown;
+        const error = fromCall(thrown);
+        if (!opened && !isTemporary(error)) throw error;
+        await this.#caller.pauseAfter(error, failures, signal);
+      } finally {
+        scope.abort();
+        scope.release();
+      }
+    }
+  }
+
+  /**
+   * Rejects all open and later calls with CLIENT_CLOSED, and cancels submitted tasks. Enqueued tasks
+   * continue. An idle client does not keep Node alive, so a script need not call it.
+   */
+  close(): void {
+    this.#caller.close();
+  }
+
+  async #submitAlone<T>(
+    request: SubmitRequest,
+    payload: Uint8Array | Blob,
+    options: SubmitOptions,
+    parse?: Parser<T>,
+  ) {
+    const { taskId } = request;
+    const { signal } = options;
+    request.downloadResult = payload instanceof Blob;
+    await this.#attach(request, payload, signal);
+    const timeout = milliseconds("timeout", options.timeout);
+    const deadline = performance.now() + timeout;
+    const limitMs = Math.min(timeout || Infinity, this.#caller.settings.connectTimeout);
+    const creates = options.idempotent ? "repeatable" : "once";
+    const response = await this.#caller.call({ taskId, signal, creates, limitMs }, ({ signal }) => {
+      if (!timeout) return this.#tasks.submit(request, { signal });
+      const left = Math.max(Math.ceil(deadline - performance.now()), 1);
+      return this.#tasks.submit(
+        { ...request, timeout: durationFromMs(left) },
+        { signal, timeoutMs: left + ANSWER_MS },
+      );
+    });
+    if (response.failure) throw new TaskFailed(response.failure, taskId);
+    const download =
+      response.resultDownload &&
+      (await this.#blobs.open(response.resultDownload, signal, this.#caller.closed));
+    return new Result(response, download ?? response.result, parse);
+  }
+
+  /** Puts the payload into the task: as bytes, or as the reference to an upload. */
+  async #attach(task: SubmitRequest | EnqueueTask, payload: Uint8Array | Blob, signal?: AbortSignal) {
+    if (payload instanceof Blob && payload.size >= MIN_UPLOAD_BYTES) {
+      const target = { function: task.function, taskId: task.taskId };
+      try {
+        task.payloadRef = await this.#caller.scoped(signal, (signal) =>
+          this.#blobs.upload(payload, target, signal),
+        );
+        return;
+      } catch (error) {
+        const noStore = error instanceof NoVerdict && error.reason === "NO_BLOBS";
+        if (!noStore || payload.size > MAX_MESSAGE_BYTES) throw error;
+      }
+    }
+    task.payload = payload instanceof Blob ? new Uint8Array(await payload.arrayBuffer()) : payload;
+  }
+
+  async #poll(
+    taskId: string,
+    { signal }: CallOptions,
+    ask: (signal: AbortSignal) => Promise<{ task?: Task; done: boolean }>,
+  ): Promise<Task> {
+    for (;;) {
+      const askedAt = performance.now();
+      const { task, done } = await this.#caller.call({ taskId, signal, limitMs: Infinity }, (call) =>
+        ask(call.signal),
+      );
+      if (done && task) return task;
+      // A balancer that is stopping answers at once.
+      await pause(askedAt + 100 - performance.now(), signal);
+    }
+  }
+
+  async #resultOf<T>(task: Task, { signal }: CallOptions, parse?: Parser<T>): Promise<Result<T>> {
+    requireResult(task);
+    const { taskId } = task;
+    let source: Source = task.result;
+    if (task.resultBlob && task.resultBlob.sizeBytes > task.result.length) {
+      const { download } = await this.#caller.call({ taskId, signal, limitMs: Infinity }, (call) =>
+        this.#blobs.service.prepareDownload({ taskId }, call),
+      );
+      source = await this.#blobs.open(download!, signal, this.#caller.closed);
+    }
+    const { attempt = 0, workerId = "" } = task.attempts.at(-1) ?? {};
+    return new Result({ taskId, attempt, workerId }, source, parse);
+  }
+
+  async #info(method: "getTask" | "cancelTask" | "retryTask", id: string, { signal }: CallOptions) {
+    const request = { taskId: string("id", id), blobs: true };
+    const { task } = await this.#caller.call<{ task?: Task }>({ taskId: id, signal }, (call) =>
+      this.#tasks[method](request, call),
+    );
+    return infoOf(task!);
+  }
+}
+
+function waitOf({ wait }: WaitOptions): number {
+  return milliseconds("wait", wait) || 25_000;
+}
+
+/** Allows for a slow network, and for a blob store that joins the parts of an upload. */
+function answerMs({ payload, payloadRef }: EnqueueTask): number {
+  return ANSWER_MS + (payloadRef ? 120_000 : Math.ceil(payload.length / 16));
+}

@@ -1,0 +1,96 @@
+import { create } from "@bufbuild/protobuf";
+import { durationFromMs, timestampFromDate } from "@bufbuild/protobuf/wkt";
+import { v7 as newId } from "uuid";
+import { integer, string, strings } from "../check.js";
+import { encode, json, type TypedFunction } from "../content.js";
+import {
+  EnqueueTaskSchema,
+  StreamTaskSchema,
+  SubmitRequestSchema,
+  type EnqueueTask,
+  type StreamTask,
+  type SubmitRequest,
+} from "../gen/reparto/v1/task_pb.js";
+import { milliseconds, type Duration } from "../time.js";
+import type { EnqueueOptions, SubmitOptions, TaskOptions } from "./options.js";
+
+type AnyFunction = string | TypedFunction<unknown, unknown>;
+
+export function payloadOf(fn: AnyFunction, input: unknown): Uint8Array | Blob {
+  return encode("payload", typeof fn === "string" ? input : json(input));
+}
+
+export function parserOf<Out>(fn: string | TypedFunction<unknown, Out> | undefined) {
+  return typeof fn === "string" ? undefined : fn?.output;
+}
+
+export function streamTask(fn: AnyFunction, payload: Uint8Array, options: SubmitOptions): StreamTask {
+  const task = withCommonFields(create(StreamTaskSchema), fn, options);
+  task.payload = payload;
+  task.failFast = !!options.failFast;
+  if (options.idempotent) task.taskId ||= newId();
+  if (options.timeout !== undefined) task.timeoutMs = BigInt(milliseconds("timeout", options.timeout));
+  if (options.attemptTimeout !== undefined)
+    task.attemptTimeoutMs = BigInt(milliseconds("attemptTimeout", options.attemptTimeout));
+  return task;
+}
+
+/** Returns the request without its payload. */
+export function submitRequest(fn: AnyFunction, options: SubmitOptions): SubmitRequest {
+  const request = create(SubmitRequestSchema, {
+    taskId: newId(),
+    timeout: duration("timeout", options.timeout),
+    attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
+    failFast: !!options.failFast,
+  });
+  return withCommonFields(request, fn, options);
+}
+
+/** Returns the task without its payload. */
+export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTask {
+  const { runAt, backoff } = options;
+  if (runAt !== undefined && !(runAt instanceof Date && Number.isFinite(runAt.getTime()))) {
+    throw new TypeError(`invalid runAt "${runAt}": pass a valid Date`);
+  }
+  const task = create(EnqueueTaskSchema, {
+    taskId: options.id || newId(),
+    freshId: !options.id,
+    runAt: runAt && timestampFromDate(runAt),
+    delay: duration("delay", options.delay),
+    attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
+    timeToLive: duration("timeToLive", options.timeToLive),
+    retention: duration("retention", options.retention),
+    backoff: backoff && {
+      initial: duration("backoff.initial", backoff.initial),
+      maximum: duration("backoff.maximum", backoff.maximum),
+      multiplier: Number(backoff.multiplier ?? 0),
+      jitter: Number(backoff.jitter ?? 0),
+    },
+  });
+  return withCommonFields(task, fn, options);
+}
+
+/** Returns an upper bound of a task's bytes in a message. */
+export function sizeOf({ function: name, taskId, payload, metadata }: StreamTask | EnqueueTask): number {
+  let characters = name.length + taskId.length;
+  for (const key in metadata) characters += key.length + metadata[key]!.length + 4;
+  return 160 + 3 * characters + payload.length;
+}
+
+function withCommonFields<T extends StreamTask | SubmitRequest | EnqueueTask>(
+  task: T,
+  fn: AnyFunction,
+  options: TaskOptions,
+): T {
+  const { id, metadata, priority, maxAttempts } = options;
+  task.function = string("function", typeof fn === "string" ? fn : fn?.name);
+  if (id) task.taskId = string("id", id);
+  if (metadata) task.metadata = strings("metadata", metadata);
+  if (priority !== undefined) task.priority = integer("priority", priority, 1, 5);
+  if (maxAttempts !== undefined) task.maxAttempts = integer("maxAttempts", maxAttempts, 1, 100);
+  return task;
+}
+
+function duration(name: string, value: Duration | undefined) {
+  return value === undefined ? undefined : durationFromMs(milliseconds(name, value));
+}

@@ -1,0 +1,84 @@
+import type { BlobOptions } from "../blobs.js";
+import { defaultLogger, type Logger } from "../log.js";
+import { milliseconds, type Duration } from "../time.js";
+import type { TaskState } from "./info.js";
+
+export interface CommonClientOptions extends BlobOptions {
+  /**
+   * How long a call tries to reach a balancer before it rejects with NO_CONNECTION. It does not limit
+   * `run`, `wait` and `watch`. Default or 0: 20 s.
+   */
+  connectTimeout?: Duration;
+  /** Default: warnings go to the console. */
+  logger?: Logger;
+}
+
+export interface Settings {
+  url: string;
+  connectTimeout: number;
+  logger: Logger;
+}
+
+export function settingsOf(
+  url: string,
+  { connectTimeout, logger = defaultLogger }: CommonClientOptions,
+): Settings {
+  return { url, logger, connectTimeout: milliseconds("connectTimeout", connectTimeout) || 20_000 };
+}
+
+export interface CallOptions {
+  /** Ends the call, which then rejects with `signal.reason`. */
+  signal?: AbortSignal;
+}
+
+export interface TaskOptions extends CallOptions {
+  /**
+   * The task's name and idempotency key, `[A-Za-z0-9._:-]{1,128}`. The same ID with the same content
+   * joins the existing task; with other content it is refused with TASK_ID_CONFLICT. Default: a UUIDv7.
+   */
+  id?: string;
+  /** Passed to the worker. At most 64 entries and 16 KiB. */
+  metadata?: Record<string, string>;
+  /** 1 (urgent) to 5 (idle). Default: 3. */
+  priority?: number;
+  /** How many attempts may time out or ask for a retry, 1 to 100. Default: the balancer's (3). */
+  maxAttempts?: number;
+  /** The time limit of one attempt. Default: none. */
+  attemptTimeout?: Duration;
+}
+
+export interface SubmitOptions extends TaskOptions {
+  /** The time limit, with queueing and retries but without uploads. Default: the balancer's (5 minutes). */
+  timeout?: Duration;
+  /** Rejects with NO_WORKER instead of waiting for a worker that offers the function. */
+  failFast?: boolean;
+  /** The task may run twice, so the client submits it again if the connection breaks. */
+  idempotent?: boolean;
+}
+
+export interface EnqueueOptions extends TaskOptions {
+  /** The task does not run before this much time has passed. Set this or `runAt`. */
+  delay?: Duration;
+  runAt?: Date;
+  /** The task expires this long after it may first run. Default: the balancer's (7 days). */
+  timeToLive?: Duration;
+  /** How long the balancer keeps the outcome. Default: the balancer's (24 hours). */
+  retention?: Duration;
+  /** The waits between attempts. Default: 100 ms, times 2 each time, up to 10 s. `jitter` is 0 to 1. */
+  backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
+}
+
+export interface WaitOptions extends CallOptions {
+  /**
+   * How long each request waits before the client repeats it; at most 10 minutes. To limit the whole
+   * call, pass `signal: AbortSignal.timeout(ms)`. Default: 25 s, which most proxies allow.
+   */
+  wait?: Duration;
+}
+
+export interface RunOptions extends EnqueueOptions, WaitOptions {}
+
+export interface ListOptions extends CallOptions {
+  state?: TaskState;
+  function?: string;
+}

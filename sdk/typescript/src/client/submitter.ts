@@ -1,0 +1,186 @@
+import { onAbort } from "../abort.js";
+import {
+  fateUnknown,
+  fromCall,
+  fromFrame,
+  isFinal,
+  neverRan,
+  TaskFailed,
+  type NoVerdict,
+} from "../errors.js";
+import type { StreamOutcome, StreamTask } from "../gen/reparto/v1/task_pb.js";
+import type { Endpoint } from "../grpc/connection.js";
+import { Queue } from "../queue.js";
+import type { Caller } from "./caller.js";
+import { Result } from "./info.js";
+import type { SubmitOptions } from "./options.js";
+import { expired, SubmitStream, type StreamOwner } from "./submit-stream.js";
+
+const SWEEP_MS = 250;
+/** How many sweeps the balancer gets to report that a task has expired. */
+const GRACE_SWEEPS = 4;
+
+/** A submitted task and its promise. Times are on the clock of `performance.now`. */
+export interface Call {
+  readonly task: StreamTask;
+  readonly idempotent: boolean;
+  readonly deadline: number;
+  /** Set while the task is in flight. */
+  stream: SubmitStream | undefined;
+  /** An earlier stream has carried it. */
+  mayHaveRun: boolean;
+  settled: boolean;
+  offlineSince?: number;
+  lateSweeps?: number;
+  unsubscribe?: () => void;
+  parse: ((value: unknown) => unknown) | undefined;
+  resolve(result: Result): void;
+  reject(error: unknown): void;
+}
+
+/** Keeps a stream open while there are tasks, and decides what happens to them when it breaks. */
+export class Submitter implements StreamOwner {
+  readonly waiting = new Queue<Call>();
+  readonly #streams = new Set<SubmitStream>();
+  readonly #timed = new Set<Call>();
+  /** The stream that takes new tasks. */
+  #current?: SubmitStream;
+  #pausing?: AbortController;
+  #failures = 0;
+  #lastError = new Error("it does not answer");
+  #onlineAt = 0;
+  #unsettled = 0;
+  /** Also keeps the process alive while calls are unsettled. */
+  #sweeper?: NodeJS.Timeout;
+
+  constructor(
+    private readonly endpoint: Endpoint,
+    private readonly caller: Caller,
+  ) {
+    onAbort(caller.closed, (error) => {
+      for (const call of this.waiting.clear()) this.fail(call, error);
+      for (const stream of this.#streams) {
+        for (const call of stream.sent.values()) this.fail(call, error);
+        stream.abort("the client was closed");
+      }
+    });
+  }
+
+  submit<T>(task: StreamTask, { signal, idempotent = false }: SubmitOptions, parse?: (value: unknown) => T) {
+    return new Promise<Result<T>>((resolve, reject) => {
+      this.caller.throwIfEnded(signal);
+      const deadline = task.timeoutMs ? performance.now() + Number(task.timeoutMs) : Infinity;
+      const call: Call = {
+        task,
+        idempotent,
+        deadline,
+        stream: undefined,
+        mayHaveRun: false,
+        settled: false,
+        parse,
+        resolve: resolve as Call["resolve"],
+        reject,
+      };
+      if (signal) call.unsubscribe = onAbort(signal, (reason) => this.fail(call, reason));
+      if (deadline < Infinity) this.#timed.add(call);
+      if (this.#unsettled++ === 0) (this.#sweeper ??= setInterval(() => this.#sweep(), SWEEP_MS)).ref();
+      this.#enqueue(call);
+    });
+  }
+
+  /** Rejects a call, and cancels its task if that is in flight. */
+  fail(call: Call, error: unknown): void {
+    if (call.settled) return;
+    this.#settle(call);
+    call.stream?.cancel(call);
+    call.reject(error);
+  }
+
+  onOutcome(stream: SubmitStream, call: Call, outcome: StreamOutcome): void {
+    if (outcome.error) return this.#onRefusal(stream, call, fromFrame(outcome.error, outcome.taskId));
+    if (outcome.failure) return this.fail(call, new TaskFailed(outcome.failure, outcome.taskId));
+    this.#settle(call);
+    call.resolve(new Result(outcome, outcome.result, call.parse));
+  }
+
+  onRetired({ answered, openedAt }: SubmitStream, why: NoVerdict): void {
+    const { connectTimeout } = this.caller.settings;
+    this.#current = undefined;
+    this.#lastError = why;
+    // Streams that break at once, again and again, must not keep a task waiting for ever.
+    if (answered || (openedAt && performance.now() - openedAt > connectTimeout)) {
+      this.#failures = 0;
+      this.#onlineAt = performance.now();
+    }
+    // An open stream may end because its token has expired: only a refused one is final.
+    if (!openedAt && isFinal(why)) {
+      for (const call of this.waiting.clear()) this.fail(call, fromCall(why, call.task.taskId));
+    }
+    if (this.#unsettled === 0) return;
+    this.#pausing = new AbortController();
+    void this.caller.pauseAfter(why, this.#failures++, this.#pausing.signal, connectTimeout / 2).then(() => {
+      this.#pausing = undefined;
+      if (this.#unsettled > 0 && this.waiting.peek()) void this.#open();
+    });
+  }
+
+  #onRefusal(stream: SubmitStream, call: Call, error: NoVerdict): void {
+    if (error.reason !== "DRAINING") return this.fail(call, error);
+    stream.retire(error);
+    call.mayHaveRun ||= !neverRan(error);
+    if (call.idempotent || neverRan(error)) this.#enqueue(call);
+    else this.fail(call, error);
+  }
+
+  #enqueue(call: Call): void {
+    this.waiting.push(call);
+    if (this.#current) this.#current.wake();
+    else if (!this.#pausing) void this.#open();
+  }
+
+  async #open(): Promise<void> {
+    const stream = (this.#current = new SubmitStream(this));
+    this.#streams.add(stream);
+    const error = await stream.run(this.endpoint, this.caller.settings.connectTimeout);
+    this.#streams.delete(stream);
+    stream.retire(error);
+    for (const call of stream.sent.values()) {
+      if (call.settled) continue;
+      call.stream = undefined;
+      // A balancer that stops has answered every task that it accepted.
+      call.mayHaveRun ||= error.reason !== "DRAINING";
+      if (call.idempotent || !call.mayHaveRun) this.#enqueue(call);
+      else this.fail(call, fateUnknown(error, call.task.taskId));
+    }
+  }
+
+  #settle(call: Call): void {
+    call.settled = true;
+    call.unsubscribe?.();
+    if (call.deadline < Infinity) this.#timed.delete(call);
+    if (--this.#unsettled > 0) return;
+    this.#sweeper?.unref();
+    this.#pausing?.abort();
+  }
+
+  /** Rejects the calls that are past their time limit, or have found no stream in time. */
+  #sweep(): void {
+    const now = performance.now();
+    for (const call of this.#timed) {
+      if (now < call.deadline) continue;
+      call.lateSweeps = (call.lateSweeps ?? 0) + 1;
+      if (!call.stream || call.lateSweeps > GRACE_SWEEPS) this.fail(call, expired(call));
+    }
+    for (const call of this.#current?.openedAt ? [] : this.waiting.clear()) {
+      if (call.settled) continue;
+      const { taskId } = call.task;
+      const waited = now - Math.max((call.offlineSince ??= now), this.#onlineAt);
+      if (waited < this.caller.settings.connectTimeout) this.waiting.push(call);
+      else if (call.mayHaveRun) this.fail(call, fateUnknown(this.#lastError, taskId));
+      else this.fail(call, this.caller.unreachable(this.#lastError, taskId));
+    }
+    if (this.#unsettled > 0) return;
+    clearInterval(this.#sweeper);
+    this.#sweeper = undefined;
+  }
+}

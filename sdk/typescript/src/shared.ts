@@ -1,0 +1,18 @@
+// What both entry points export.
+
+export { Code } from "@connectrpc/connect";
+export type { Client } from "./client/client.js";
+export type { Result, TaskInfo, TaskState } from "./client/info.js";
+export type {
+  CallOptions,
+  EnqueueOptions,
+  ListOptions,
+  RunOptions,
+  SubmitOptions,
+  WaitOptions,
+} from "./client/options.js";
+export { defineFunction, json, text, type Content, type Data, type TypedFunction } from "./content.js";
+export { NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
+export type { Logger } from "./log.js";
+export type { Duration } from "./time.js";
+export type { Token } from "./token.js";

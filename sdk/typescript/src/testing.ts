@@ -1,0 +1,92 @@
+// For tests of programs that use the SDK.
+
+import { spawn } from "node:child_process";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pause } from "./abort.js";
+import { encode, type Data } from "./content.js";
+import { Task, type Context, type Handler } from "./worker/handler.js";
+
+const START_MS = 60_000;
+
+/**
+ * Calls a handler without a balancer, and returns or throws what the handler does. For the handler
+ * of a typed function, pass `json(value)`. `overrides` sets properties of the task and its context.
+ */
+export async function call<In, Out>(
+  handler: Handler<In, Out>,
+  payload: Data,
+  overrides: Partial<Context & Pick<Task, "id" | "function" | "attempt" | "metadata">> = {},
+): Promise<Out> {
+  const data = encode("payload", payload);
+  const bytes = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
+  const {
+    id = "test",
+    signal = new AbortController().signal,
+    deadline = new Date(Date.now() + 300_000),
+    progress = () => {},
+  } = overrides;
+  const task = new Task<In>({ taskId: id, function: "test", attempt: 1, metadata: {}, ...overrides }, bytes);
+  return handler(task, { signal, deadline, progress });
+}
+
+export interface BalancerOptions {
+  /** The program. Default: `$REPARTO_BALANCER_BINARY`, or `reparto-balancer` on the PATH. */
+  binary?: string;
+  /** Further flags, which override the defaults. */
+  args?: string[];
+}
+
+export interface TestBalancer extends AsyncDisposable {
+  /** The URL of the gRPC port, for the option `balancer`. */
+  grpc: string;
+  /** The URL of the HTTP port, for the option `baseUrl`. */
+  http: string;
+  /** Sends a signal, SIGKILL by default, and resolves when the balancer has exited. */
+  stop(signal?: NodeJS.Signals): Promise<void>;
+}
+
+/**
+ * Starts a real balancer on free ports, with its store in memory. Resolves when it listens. Rejects
+ * with its log if it exits or is not ready within a minute.
+ */
+export async function startBalancer(options: BalancerOptions = {}): Promise<TestBalancer> {
+  const { binary = process.env.REPARTO_BALANCER_BINARY || "reparto-balancer", args = [] } = options;
+  const directory = await mkdtemp(join(tmpdir(), "reparto-"));
+  const readyFile = join(directory, "ready.json");
+  const ports = ["--grpc=127.0.0.1:0", "--http=127.0.0.1:0", "--legacy-clients=", "--legacy-workers="];
+  const child = spawn(binary, [...ports, "--store=memory:", `--ready-file=${readyFile}`, ...args], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
+  let log = "";
+  child.stderr.on("data", (chunk) => (log = (log + chunk).slice(-8192)));
+  child.on(
+    "error",
+    ({ message }) => (log = `${message}: set REPARTO_BALANCER_BINARY to the balancer's path`),
+  );
+  const exited = new Promise((resolve) => child.on("close", resolve));
+  const kill = () => child.kill("SIGKILL");
+  process.on("exit", kill);
+
+  async function stop(signal: NodeJS.Signals = "SIGKILL") {
+    if (child.pid) child.kill(signal);
+    await exited;
+    process.off("exit", kill);
+    await rm(directory, { recursive: true, force: true });
+  }
+
+  const giveUpAt = performance.now() + START_MS;
+  while (child.exitCode === null && !child.signalCode && performance.now() < giveUpAt) {
+    const ready = await readFile(readyFile, "utf8").then(JSON.parse, () => pause(10));
+    if (ready)
+      return {
+        grpc: `http://${ready.grpc}`,
+        http: `http://${ready.http}`,
+        stop,
+        [Symbol.asyncDispose]: stop,
+      };
+  }
+  await stop();
+  throw new Error(`the balancer did not start: ${log}`);
+}

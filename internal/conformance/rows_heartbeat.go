@@ -43,8 +43,8 @@ var heartbeatRows = []Row{
 		unblock()
 		x.registration().accept().succeeded(t)
 	}},
-	{"heartbeat/outlasts-blocked-handler", "Heartbeats continue while a handler blocks its thread.", may | timed, func(x *scene) {
-		s := x.beatingWorker(script.Worker{})
+	{"heartbeat/outlasts-blocked-handler", "Heartbeats continue while a handler blocks its thread, within the stall timeout if the SDK has such an option.", may | timed, func(x *scene) {
+		s := x.beatingWorker(script.Worker{StallTimeoutMs: distantMs})
 		t, unblock := s.block()
 		s.wantHeartbeats(5)
 		unblock()

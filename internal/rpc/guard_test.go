@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -118,4 +119,13 @@ func TestStreams_ExpiredToken_End(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	wants(t, err, refused{code: codes.Unauthenticated, reason: "TOKEN_EXPIRED"})
+}
+
+func TestEndOf_LostAccess_OnlyAnExpiredTokenGetsTheReconnectWindow(t *testing.T) {
+	for reason, want := range map[string]bool{auth.TokenExpired: true, auth.BadToken: false} {
+		cause := endOf(&auth.Error{Reason: reason}, nil)
+		if !errors.Is(cause, dispatch.ErrRefused) || errors.Is(cause, dispatch.ErrBroken) != want {
+			t.Errorf("%s: got %v", reason, cause)
+		}
+	}
 }

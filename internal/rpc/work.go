@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -13,6 +13,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/admission"
 	"reparto/internal/api"
+	"reparto/internal/auth"
 	"reparto/internal/dispatch"
 )
 
@@ -34,7 +35,7 @@ func (s *workService) Work(stream pb.WorkerService_WorkServer) error {
 	if err != nil {
 		return err
 	}
-	defer func() { ses.Detach(endOf(stream.Context(), err)) }()
+	defer func() { ses.Detach(endOf(admission.From(stream.Context()).Err(), err)) }()
 	ended := make(chan error, 2)
 	s.events.run(stream.Context(), ended, func() error { return s.read(stream, ses) })
 	s.events.run(stream.Context(), ended, func() error { return s.write(stream, ses) })
@@ -50,10 +51,14 @@ func (s *workService) Work(stream pb.WorkerService_WorkServer) error {
 }
 
 // endOf returns the cause to pass to Detach. err is the error that ended the reader or
-// writer.
-func endOf(ctx context.Context, err error) error {
-	if lost := admission.From(ctx).Err(); lost != nil {
+// writer; lost is why the caller has lost its access, or nil.
+func endOf(lost, err error) error {
+	if lost != nil {
 		err = api.Refuse(lost)
+		if e, ok := errors.AsType[*auth.Error](lost); ok && e.Reason == auth.TokenExpired {
+			// The worker may return with a new token, so its tasks get the reconnect window.
+			return fmt.Errorf("%w: %w: %w", dispatch.ErrBroken, dispatch.ErrRefused, err)
+		}
 	}
 	if api.IsRefusal(err) {
 		return fmt.Errorf("%w: %w", dispatch.ErrRefused, err)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/admission"
 	"reparto/internal/auth"
 	"reparto/internal/dispatch"
 	"reparto/internal/store/memory"
@@ -123,7 +124,7 @@ func TestStreams_ExpiredToken_End(t *testing.T) {
 
 func TestEndOf_LostAccess_OnlyAnExpiredTokenGetsTheReconnectWindow(t *testing.T) {
 	for reason, want := range map[string]bool{auth.TokenExpired: true, auth.BadToken: false} {
-		cause := endOf(&auth.Error{Reason: reason}, nil)
+		cause := endOf(&admission.Refusal{Kind: admission.Unauthenticated, Reason: reason}, nil)
 		if !errors.Is(cause, dispatch.ErrRefused) || errors.Is(cause, dispatch.ErrBroken) != want {
 			t.Errorf("%s: got %v", reason, cause)
 		}

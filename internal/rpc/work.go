@@ -55,7 +55,7 @@ func (s *workService) Work(stream pb.WorkerService_WorkServer) error {
 func endOf(lost, err error) error {
 	if lost != nil {
 		err = api.Refuse(lost)
-		if e, ok := errors.AsType[*auth.Error](lost); ok && e.Reason == auth.TokenExpired {
+		if e, ok := errors.AsType[*admission.Refusal](lost); ok && e.Reason == auth.TokenExpired {
 			// The worker may return with a new token, so its tasks get the reconnect window.
 			return fmt.Errorf("%w: %w: %w", dispatch.ErrBroken, dispatch.ErrRefused, err)
 		}

@@ -56,7 +56,10 @@ class SubmitOptions(TaskOptions, total=False):
     """The keyword arguments of `Client.submit`."""
 
     timeout: Duration | None
-    """The time limit with queueing and retries, up to 24 h. Default: the balancer's (5 min)."""
+    """The time limit with queueing and retries, up to 24 h. Default: the balancer's (5 min).
+
+    For a payload that goes to the blob store, it begins after the upload.
+    """
     idempotent: bool
     """The task may run twice, so the client submits it again if the connection breaks."""
     fail_fast: bool

@@ -1,10 +1,14 @@
 import asyncio
 import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
 from conftest import PATIENCE, output, until
 
 from reparto import Client, Context, TaskFateUnknown, Worker, testing
+from reparto.v1 import task_pb2
 
 
 def holding_worker(address):
@@ -56,6 +60,38 @@ async def test_cut_stream_runs_no_task_twice(proxy, balancer, client):
     assert begun == ["a"]
 
 
+async def test_goaway_moves_new_tasks_and_keeps_the_old():
+    moved = threading.Event()
+    streams = []
+
+    def serve(frames, context):
+        """Hold the task of the first stream until there is a second stream."""
+        streams.append(context)
+        if len(streams) > 1:
+            moved.set()
+        yield task_pb2.SubmitStreamResponse(limits={}).SerializeToString()
+        for frame in map(task_pb2.SubmitStreamRequest.FromString, frames):
+            moved.wait(PATIENCE)
+            outcomes = [{"number": task.number, "result": b"ok"} for task in frame.tasks]
+            yield task_pb2.SubmitStreamResponse(outcomes=outcomes).SerializeToString()
+
+    methods = {"SubmitStream": grpc.stream_stream_rpc_method_handler(serve)}
+    service = grpc.method_handlers_generic_handler("reparto.v1.TaskService", methods)
+    options = [("grpc.max_connection_age_ms", 500)]
+    server = grpc.server(ThreadPoolExecutor(8), [service], options=options)
+    port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    try:
+        async with Client(f"127.0.0.1:{port}", connect_timeout=PATIENCE) as client:
+            calls = []
+            await until(
+                lambda: calls.append(asyncio.create_task(client.submit("f"))) or moved.is_set()
+            )
+            assert set(await asyncio.gather(*calls)) == {b"ok"}
+    finally:
+        server.stop(0).wait()
+
+
 STUCK = """
 import sys, time, reparto
 worker = reparto.Worker(sys.argv[1], drain_timeout=0)
@@ -89,7 +125,8 @@ async def test_second_signal_ends_a_blocked_loop(balancer, client, python):
 
 
 FORK = """
-import os, sys, reparto
+import contextlib, os, sys, reparto
+from unittest import mock
 client = reparto.Client.sync(sys.argv[1])
 
 def in_child(action):
@@ -103,10 +140,14 @@ def in_child(action):
     os.wait()
 
 in_child(lambda: client.enqueue("f", id="before"))
-client.enqueue("f")
+
+# The parent gets no real channel: with one, grpcio 1.51 sometimes hangs inside fork itself.
+with mock.patch("grpc.insecure_channel", side_effect=OSError), contextlib.suppress(OSError):
+    client.get("before")
 in_child(lambda: client.enqueue("f"))
 in_child(reparto.Worker().run)
 print(client.enqueue("f", id="parent"))
+client.close()
 """
 
 

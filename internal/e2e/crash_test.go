@@ -26,6 +26,7 @@ func TestCrashes_AtRandom_NothingAcknowledgedIsLost(t *testing.T) {
 	}
 	t.Logf("again: go test ./internal/e2e -run NothingAcknowledgedIsLost -crash.rounds %d -crash.seed %d", rounds, seed)
 	c := startCluster(t, rand.New(rand.NewPCG(seed, 5)))
+	c.addSDKWorkers()
 	m := newModel(c.journals)
 	c.load = startLoad(t, c.address, m, seed)
 	began := time.Now()
@@ -41,6 +42,7 @@ func TestCrashes_AtRandom_NothingAcknowledgedIsLost(t *testing.T) {
 	c.killBalancer()
 	c.startBalancer()
 	m.check(t, c.address)
+	t.Logf("attempts by worker: %v", c.attemptsByWorker())
 	t.Logf("%d tasks sent, %d acknowledged; disturbances in %v: %v; checked in %v",
 		len(m.tasks), m.acked, disturbed, c.counts, time.Since(began)-disturbed)
 }

@@ -5,7 +5,6 @@ import { integer, string, strings } from "../check.js";
 import { encode, json, type TypedFunction } from "../content.js";
 import {
   EnqueueTaskSchema,
-  StreamTaskSchema,
   SubmitRequestSchema,
   type EnqueueTask,
   type StreamTask,
@@ -25,14 +24,14 @@ export function parserOf<Out>(fn: string | TypedFunction<unknown, Out> | undefin
 }
 
 export function streamTask(fn: AnyFunction, payload: Uint8Array, options: SubmitOptions): StreamTask {
-  const task = withCommonFields(create(StreamTaskSchema), fn, options);
-  task.payload = payload;
-  task.failFast = !!options.failFast;
-  if (options.idempotent) task.taskId ||= newId();
-  if (options.timeout !== undefined) task.timeoutMs = BigInt(milliseconds("timeout", options.timeout));
-  if (options.attemptTimeout !== undefined)
-    task.attemptTimeoutMs = BigInt(milliseconds("attemptTimeout", options.attemptTimeout));
-  return task;
+// A literal is much faster than `create`.
+const task: StreamTask = {
+$typeName: "reparto.v1.StreamTask", number: 0n, function: "", payload, optionalText: { case: undefined },
+taskId: options.idempotent ? newId() : "", metadata: {},
+timeoutMs: options.timeout === undefined ? 0n : BigInt(milliseconds("timeout", options.timeout)),
+attemptTimeoutMs: options.attemptTimeout === undefined ? 0n : BigInt(milliseconds("attemptTimeout", options.attemptTimeout)),
+maxAttempts: 0, failFast: !!options.failFast, priority: 0, lingerMs: 0n };
+return withCommonFields(task, fn, options);
 }
 
 /** Returns the request without its payload. */

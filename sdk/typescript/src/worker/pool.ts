@@ -3,7 +3,6 @@ import { EMPTY } from "../content.js";
 import {
   ProgressSchema,
   RunningTaskSchema,
-  TaskResultSchema,
   type Ack,
   type AssignTask,
   type Progress,
@@ -106,12 +105,13 @@ export class Pool {
   }
 
   /** Queues the answer of a job and frees its slot. Only the first outcome counts. */
-  finish(job: Job, { result = EMPTY, resultRef, failure }: Outcome): void {
+  finish(job: Job, { result = EMPTY, resultRef = "", failure }: Outcome): void {
     if (job.answer) return;
     const ran = job.state === "running";
     const { taskId, attempt, token } = job.assigned;
     job.assigned.payload = EMPTY;
-    job.finish(create(TaskResultSchema, { taskId, attempt, token, result, resultRef, failure }));
+    // A literal is much faster than `create`.
+job.finish({ $typeName: "reparto.v1.TaskResult", taskId, attempt, token, result, resultRef, failure });
     this.#unfinished--;
     this.#progress.delete(job);
     this.#finished.push(job);

@@ -137,7 +137,7 @@ func (s *Server) pages(console http.Handler) http.Handler {
 		}
 	})
 	if s.blobs != nil && s.blobs.handler != nil { // its requests are signed
-		probes.Handle(blobPath, http.StripPrefix(blobPath, s.blobs.handler))
+		probes.Handle(blobPath, s.http.ShareBlobs(http.StripPrefix(blobPath, s.blobs.handler)))
 	}
 	numbers := s.metrics.Handler(s.o.Log)
 	if !s.o.HTTP.OpenMetrics {

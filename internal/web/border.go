@@ -114,6 +114,18 @@ func New(s *api.Services, o Options) *Border {
 	return b
 }
 
+// ShareBlobs lets pages of the allowed origins upload to h and download from it. h must check
+// the signatures of its URLs.
+func (b *Border) ShareBlobs(h http.Handler) http.Handler {
+	if len(b.o.Origins) == 0 { // cors would allow all
+		return h
+	}
+	return cors.New(cors.Options{
+		AllowedOrigins: b.o.Origins, AllowedMethods: []string{http.MethodGet, http.MethodPut}, AllowedHeaders: []string{"*"},
+		AllowPrivateNetwork: true,
+	}).Handler(h)
+}
+
 // exposed are the response headers that pages of other origins may read.
 var exposed = []string{"Grpc-Status", "Grpc-Message", "Grpc-Status-Details-Bin", "Location", "Retry-After", taskIDHeader}
 

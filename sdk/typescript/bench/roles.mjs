@@ -67,7 +67,12 @@ const roles = {
     out.send({ register: { functions: [name], slots: SLOTS } });
     setInterval(() => out.send({ heartbeat: {} }), 4000);
     for await (const { assignTasks } of stub(WorkerService).work(out)) {
-      const taskResults = assignTasks.map(({ taskId, attempt, token, payload }) => ({ taskId, attempt, token, result: payload }));
+      const taskResults = assignTasks.map(({ taskId, attempt, token, payload }) => ({
+        taskId,
+        attempt,
+        token,
+        result: payload,
+      }));
       if (taskResults.length > 0) out.send({ taskResults });
     }
   },
@@ -75,16 +80,20 @@ const roles = {
     const client = createClient({ balancer });
     return (fn, callers, clock) => loops(callers, clock, () => client.submit(fn, payload));
   },
-  sdkWorker: () => new Worker({ balancer, slots: SLOTS, ...options }).task(name, async (task) => task.bytes()).run(),
+  sdkWorker: () =>
+    new Worker({ balancer, slots: SLOTS, ...options }).task(name, async (task) => task.bytes()).run(),
   async bullClient() {
     const { Queue, QueueEvents } = await import("bullmq");
     const queue = new Queue("bull", { connection: redis });
     // One listener for all jobs is faster than job.waitUntilFinished.
     const waiters = new Map();
-    new QueueEvents("bull", { connection: redis, lastEventId: "0" }).on("completed", ({ jobId, returnvalue }) => {
-      waiters.get(jobId)({ size: returnvalue.length });
-      waiters.delete(jobId);
-    });
+    new QueueEvents("bull", { connection: redis, lastEventId: "0" }).on(
+      "completed",
+      ({ jobId, returnvalue }) => {
+        waiters.get(jobId)({ size: returnvalue.length });
+        waiters.delete(jobId);
+      },
+    );
     let jobs = 0;
     const runOne = () =>
       new Promise((resolve, reject) => {

@@ -24,12 +24,15 @@ async function startRedis() {
   await once(probe.close(), "close");
   const server = spawn("redis-server", ["--bind", "127.0.0.1", "--port", port, "--save", ""]);
   process.on("exit", () => server.kill());
-  for await (const log of server.stdout) if (log.includes("Ready to accept")) return { host: "127.0.0.1", port };
+  for await (const log of server.stdout)
+    if (log.includes("Ready to accept")) return { host: "127.0.0.1", port };
   throw new Error("redis-server did not start");
 }
 
 async function start(role, name, options) {
-  const child = fork(new URL("roles.mjs", import.meta.url), [JSON.stringify({ role, name, options, balancer, redis })]);
+  const child = fork(new URL("roles.mjs", import.meta.url), [
+    JSON.stringify({ role, name, options, balancer, redis }),
+  ]);
   children.push(child);
   child.on("exit", () => child.killed || process.exit(1));
   await once(child, "message");
@@ -40,11 +43,21 @@ async function start(role, name, options) {
 async function measure([client, worker], callers) {
   const before = [await client.cpu(), await worker.cpu()];
   const { tasks, rate } = await client.ask({ fn: worker.name, callers, ms: ROUND_MS });
-  return { rate, client: ((await client.cpu()) - before[0]) / tasks, worker: ((await worker.cpu()) - before[1]) / tasks };
+  return {
+    rate,
+    client: ((await client.cpu()) - before[0]) / tasks,
+    worker: ((await worker.cpu()) - before[1]) / tasks,
+  };
 }
 
 function summarize(rounds, name) {
-  const median = (digits, of) => Number(rounds.map(of).sort((a, b) => a - b)[ROUNDS >> 1].toFixed(digits));
+  const median = (digits, of) =>
+    Number(
+      rounds
+        .map(of)
+        .sort((a, b) => a - b)
+        [ROUNDS >> 1].toFixed(digits),
+    );
   return {
     "tasks/s": median(0, (round) => round[name].rate),
     "× bare": median(2, (round) => round[name].rate / round["bare Connect streams"].rate),
@@ -56,7 +69,9 @@ function summarize(rounds, name) {
 
 const children = [];
 const redis = await startRedis();
-const { grpc: balancer, stop } = await startBalancer({ binary: process.env.REPARTO_BALANCER_BINARY || buildBalancer() });
+const { grpc: balancer, stop } = await startBalancer({
+  binary: process.env.REPARTO_BALANCER_BINARY || buildBalancer(),
+});
 const bare = [await start("bareClient"), await start("bareWorker", "bare")];
 const sdk = [await start("sdkClient"), await start("sdkWorker", "sdk")];
 const pairs = {

@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import { createClient, Fail, json, Retry, TaskFailed, TaskFateUnknown, Worker } from "@reparto/sdk/node";
 
 const emit = (ev, fields) => process.stdout.write(json({ ev, ...fields }) + "\n");
+const thread = process.argv.includes("--thread");
 const releases = new Map();
 const calls = new Map();
 let worker, client;
@@ -97,7 +98,7 @@ function describe(error) {
 const operations = {
   start(op) {
     const { id, slots, prefetch, drain_timeout_ms: drainTimeout } = op;
-    const stallTimeout = op.stall_timeout_ms ?? (process.argv.includes("--thread") ? "1m" : 0);
+    const stallTimeout = op.stall_timeout_ms ?? (thread ? "1m" : 0);
     worker = new Worker({ ...connection(op), id, slots, prefetch, drainTimeout, stallTimeout });
     for (const name of op.functions) worker.task(name, handler);
     worker.run({ signals: true }).then(
@@ -114,7 +115,8 @@ const operations = {
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-emit("hello", { sdk: "TypeScript" });
+const skips = thread ? {} : { "heartbeat/outlasts-blocked-handler": "only with the option stallTimeout" };
+emit("hello", { sdk: "TypeScript", skips });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);
   operations[op.op](op);

@@ -73,8 +73,8 @@ export class Content<T = unknown> {
   }
 
   /** Returns the bytes. Like `text` and `json`, it throws for a blob above the option `maxInMemory`. */
-  bytes(): Uint8Array {
-    if (this.#source instanceof Uint8Array) return this.#source;
+  bytes(): Uint8Array<ArrayBuffer> {
+    if (this.#source instanceof Uint8Array) return this.#source as Uint8Array<ArrayBuffer>;
     throw new RangeError(
       `${this.size} bytes exceed maxInMemory: read them with stream(), or raise the option`,
     );

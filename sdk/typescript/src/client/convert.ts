@@ -24,14 +24,26 @@ export function parserOf<Out>(fn: string | TypedFunction<unknown, Out> | undefin
 }
 
 export function streamTask(fn: AnyFunction, payload: Uint8Array, options: SubmitOptions): StreamTask {
-// A literal is much faster than `create`.
-const task: StreamTask = {
-$typeName: "reparto.v1.StreamTask", number: 0n, function: "", payload, optionalText: { case: undefined },
-taskId: options.idempotent ? newId() : "", metadata: {},
-timeoutMs: options.timeout === undefined ? 0n : BigInt(milliseconds("timeout", options.timeout)),
-attemptTimeoutMs: options.attemptTimeout === undefined ? 0n : BigInt(milliseconds("attemptTimeout", options.attemptTimeout)),
-maxAttempts: 0, failFast: !!options.failFast, priority: 0, lingerMs: 0n };
-return withCommonFields(task, fn, options);
+  // A literal is much faster than `create`.
+  const task: StreamTask = {
+    $typeName: "reparto.v1.StreamTask",
+    number: 0n,
+    function: "",
+    payload,
+    optionalText: { case: undefined },
+    taskId: options.idempotent ? newId() : "",
+    metadata: {},
+    timeoutMs: options.timeout === undefined ? 0n : BigInt(milliseconds("timeout", options.timeout)),
+    attemptTimeoutMs:
+      options.attemptTimeout === undefined
+        ? 0n
+        : BigInt(milliseconds("attemptTimeout", options.attemptTimeout)),
+    maxAttempts: 0,
+    failFast: !!options.failFast,
+    priority: 0,
+    lingerMs: 0n,
+  };
+  return withCommonFields(task, fn, options);
 }
 
 /** Returns the request without its payload. */

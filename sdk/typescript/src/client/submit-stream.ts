@@ -13,6 +13,7 @@ import {
 import { Connection, type Endpoint } from "../grpc/connection.js";
 import { Outbox } from "../grpc/outbox.js";
 import type { Queue } from "../queue.js";
+import { Table } from "../table.js";
 import { after } from "../time.js";
 import { sizeOf } from "./convert.js";
 import type { Call } from "./submitter.js";
@@ -35,7 +36,7 @@ export interface StreamOwner {
 /** One SubmitStream call, on a connection of its own that does not keep the process alive. */
 export class SubmitStream {
   /** The tasks in flight by their numbers, including those that were cancelled. */
-  readonly sent = new Map<number, Call>();
+  readonly sent = new Table<number, Call>();
   /** When the limits arrived. */
   openedAt?: number;
   /** An outcome other than DRAINING has arrived. */

@@ -12,6 +12,7 @@ import {
   type WorkRequest,
 } from "../gen/reparto/v1/worker_pb.js";
 import { Queue } from "../queue.js";
+import { Table } from "../table.js";
 import { cut, failureOf, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job } from "./job.js";
@@ -32,7 +33,7 @@ export class Pool {
   /** Called when there is something to send. */
   onChange = () => {};
   readonly #run: (job: Job) => void;
-  readonly #jobs = new Map<bigint, Job>();
+  readonly #jobs = new Table<bigint, Job>();
   readonly #progress = new Map<Job, Progress>();
   // The queues may hold jobs whose state has changed since. Their readers skip those.
   readonly #waiting = new Queue<Job>();
@@ -111,7 +112,7 @@ export class Pool {
     const { taskId, attempt, token } = job.assigned;
     job.assigned.payload = EMPTY;
     // A literal is much faster than `create`.
-job.finish({ $typeName: "reparto.v1.TaskResult", taskId, attempt, token, result, resultRef, failure });
+    job.finish({ $typeName: "reparto.v1.TaskResult", taskId, attempt, token, result, resultRef, failure });
     this.#unfinished--;
     this.#progress.delete(job);
     this.#finished.push(job);

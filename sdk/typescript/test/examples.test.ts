@@ -1,0 +1,64 @@
+import { context } from "esbuild";
+import { chromium } from "playwright-core";
+import { expect, onTestFinished, test } from "vitest";
+import { balancer, client, directory, echo, node, proxy, worker } from "./setup.js";
+
+test("the examples for Node work together, and end by themselves", async () => {
+  const b = await balancer();
+  const w = node("examples/worker.mjs", b.grpc);
+  const c = node("examples/client.mjs", b.grpc);
+  expect(await c.ended).toBe(0);
+  expect(c.output()).toBe("submit: 6\nwait: 9\nfailed: NOT_A_NUMBER\n");
+  w.child.kill("SIGTERM");
+  expect(await w.ended).toBe(0);
+});
+
+/** Serves the example, and the SDK alone as sdk.js. */
+async function serve() {
+  const servedir = "examples/browser";
+  const entryPoints = { bundle: `${servedir}/app.js`, sdk: "dist/index.js" };
+  const bundler = await context({ entryPoints, bundle: true, format: "esm", outdir: servedir, write: false });
+  onTestFinished(() => bundler.dispose());
+  return `http://127.0.0.1:${(await bundler.serve({ host: "127.0.0.1", port: 0, servedir })).port}`;
+}
+
+test(
+  "in Chromium, a task survives a reload and a cut, and a large file travels",
+  { timeout: 240_000 },
+  async () => {
+    const origin = await serve();
+    const b = await balancer(`--http-origin=${origin}`, `--blobs=file:${directory()}`);
+    const network = await proxy(b.http);
+    const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    page.setDefaultTimeout(90_000);
+    const c = client(b.grpc);
+    const states = async () => {
+      const all = [];
+      for await (const task of c.list()) all.push(task.state);
+      return all;
+    };
+
+    await page.goto(`${origin}/?port=${new URL(network.url).port}`);
+    await page.click("button");
+    await expect.poll(states).toEqual(["queued"]);
+    await page.reload();
+    network.cut();
+    node("examples/worker.mjs", b.grpc);
+    await expect.poll(() => page.textContent("output")).toBe("6");
+    expect(await states()).toEqual(["succeeded"]);
+
+    await page.fill("input", "one");
+    await page.click("button");
+    await expect.poll(() => page.textContent("output")).toBe("pass numbers such as 1,2,3");
+
+    worker(b.grpc, { echo });
+    const size = await page.evaluate(`import("/sdk.js")
+    .then((sdk) => sdk.createClient({ baseUrl: "${b.http}" }).run("echo", new File([new Uint8Array(4e6)], "a")))
+    .then((result) => result.bytes().length)`);
+    expect(size).toBe(4e6);
+    const stranger = await fetch(`${b.http}/blobs/x`, { headers: { Origin: "http://other.example" } });
+    expect(stranger.headers.get("Access-Control-Allow-Origin")).toBeNull();
+  },
+);

@@ -1,0 +1,74 @@
+import { json, type WorkerOptions } from "@reparto/sdk/node";
+import { expect, test } from "vitest";
+import { balancer, client, node } from "./setup.js";
+
+async function start(options: WorkerOptions = {}) {
+  const b = await balancer();
+  return {
+    b,
+    c: client(b.grpc),
+    w: node("test/troubled-worker.mjs", json({ balancer: b.grpc, ...options })),
+  };
+}
+
+test("an unhandled rejection fails its task, and ends the process only outside of handlers", async () => {
+  const { c, w } = await start({ slots: 2 });
+  const neighbour = c.submit("wait", "");
+  await w.prints("waiting");
+  await expect(c.submit("float", "")).rejects.toMatchObject({
+    reason: "PANIC",
+    message: "unhandled rejection: secret",
+  });
+  await c.submit("floatLater", "");
+  await w.prints("had its outcome already");
+  w.child.stdin.end("x");
+  await neighbour;
+  w.child.kill("SIGUSR2");
+  expect(await w.ended).toBe(1);
+  expect(w.output()).toContain("not from a handler");
+  expect(w.output()).not.toContain("secret");
+});
+
+test.each([0, 60_000])(
+  "Ctrl-C lets handlers finish, then the process ends (stallTimeout %i)",
+  async (stallTimeout) => {
+    const { c, w } = await start({ stallTimeout });
+    const result = c.submit("wait", "");
+    await w.prints("waiting");
+    w.child.kill("SIGINT");
+    await w.prints("unfinished tasks: 1");
+    w.child.stdin.end("x");
+    await result;
+    expect(await w.ended).toBe(0);
+  },
+);
+
+test("Ctrl-C ends a worker that has no balancer", async () => {
+  const w = node("test/troubled-worker.mjs", json({ balancer: "127.0.0.1:2" }));
+  await w.prints("ECONNREFUSED");
+  w.child.kill("SIGINT");
+  expect(await w.ended).toBe(0);
+});
+
+test("a handler that blocks after an await is named while it blocks", async () => {
+  const { c, w } = await start();
+  await c.submit("ping", "");
+  await c.enqueue("blockLater", "");
+  await w.prints("(running handlers: blockLater)");
+});
+
+test("with stallTimeout, heartbeats continue while a handler blocks", async () => {
+  const b = await balancer("--heartbeat=2s");
+  const c = client(b.grpc);
+  const [kept, lost] = [90_000, 0].map((stallTimeout) => json({ balancer: b.grpc, slots: 1, stallTimeout }));
+  const first = await c.enqueue("block", "");
+  const w = node("test/troubled-worker.mjs", kept!);
+  await expect.poll(() => c.get(first)).toMatchObject({ state: "running" });
+  // A worker without the option blocks later. Once it has lost its task, enough time has passed.
+  const second = await c.enqueue("block", "");
+  await node("test/troubled-worker.mjs", lost!).prints("by the handler of block.");
+  await expect.poll(() => c.get(second)).not.toMatchObject({ state: "running" });
+  expect(await c.get(first)).toMatchObject({ state: "running" });
+  w.child.stdin.end("x");
+  expect(await c.wait(first)).toMatchObject({ attempt: 1 });
+});

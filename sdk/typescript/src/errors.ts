@@ -84,12 +84,19 @@ export function fromCall(thrown: unknown, taskId = ""): NoVerdict {
   // Connect gives broken connections many codes, even InvalidArgument for half a message.
   // Only a code that came with headers is the peer's.
   const answered = info || [...error.metadata].length > 0;
-  return new NoVerdict(answered ? error.code : Code.Unavailable, info?.reason ?? "", error.rawMessage, {
-    taskId,
-    retryAfter: delay && durationMs(delay),
-    metadata: info?.metadata,
-    cause: error.cause,
-  });
+  const hint =
+    error.rawMessage === "HTTP 404" ? ": check that balancer is the gRPC port, or baseUrl the HTTP port" : "";
+  return new NoVerdict(
+    answered ? error.code : Code.Unavailable,
+    info?.reason ?? "",
+    error.rawMessage + hint,
+    {
+      taskId,
+      retryAfter: delay && durationMs(delay),
+      metadata: info?.metadata,
+      cause: error.cause,
+    },
+  );
 }
 
 /** Reports whether the network or a proxy ended the call, so that the balancer may have received it. */

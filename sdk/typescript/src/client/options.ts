@@ -6,7 +6,7 @@ import type { TaskState } from "./info.js";
 export interface CommonClientOptions extends BlobOptions {
   /**
    * How long a call tries to reach a balancer before it rejects with NO_CONNECTION. It does not limit
-   * `run`, `wait` and `watch`. Default or 0: 20 s.
+   * `run`, `wait` and `watch`. One request to a silent peer may add 30 s. Default or 0: 20 s.
    */
   connectTimeout?: Duration;
   /** Default: warnings go to the console. */

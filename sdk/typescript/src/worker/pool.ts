@@ -3,7 +3,6 @@ import { EMPTY } from "../content.js";
 import {
   ProgressSchema,
   RunningTaskSchema,
-  TaskResultSchema,
   type Ack,
   type AssignTask,
   type Progress,
@@ -13,6 +12,7 @@ import {
   type WorkRequest,
 } from "../gen/reparto/v1/worker_pb.js";
 import { Queue } from "../queue.js";
+import { Table } from "../table.js";
 import { cut, failureOf, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job } from "./job.js";
@@ -33,7 +33,7 @@ export class Pool {
   /** Called when there is something to send. */
   onChange = () => {};
   readonly #run: (job: Job) => void;
-  readonly #jobs = new Map<bigint, Job>();
+  readonly #jobs = new Table<bigint, Job>();
   readonly #progress = new Map<Job, Progress>();
   // The queues may hold jobs whose state has changed since. Their readers skip those.
   readonly #waiting = new Queue<Job>();
@@ -106,12 +106,13 @@ export class Pool {
   }
 
   /** Queues the answer of a job and frees its slot. Only the first outcome counts. */
-  finish(job: Job, { result = EMPTY, resultRef, failure }: Outcome): void {
+  finish(job: Job, { result = EMPTY, resultRef = "", failure }: Outcome): void {
     if (job.answer) return;
     const ran = job.state === "running";
     const { taskId, attempt, token } = job.assigned;
     job.assigned.payload = EMPTY;
-    job.finish(create(TaskResultSchema, { taskId, attempt, token, result, resultRef, failure }));
+    // A literal is much faster than `create`.
+    job.finish({ $typeName: "reparto.v1.TaskResult", taskId, attempt, token, result, resultRef, failure });
     this.#unfinished--;
     this.#progress.delete(job);
     this.#finished.push(job);

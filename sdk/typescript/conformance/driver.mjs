@@ -115,8 +115,7 @@ const operations = {
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-const skips = thread ? {} : { "heartbeat/outlasts-blocked-handler": "only with the option stallTimeout" };
-emit("hello", { sdk: "TypeScript", skips });
+emit("hello", { sdk: "TypeScript" });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);
   operations[op.op](op);

@@ -8,7 +8,7 @@ from contextlib import nullcontext
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, ContextManager, TypeVar, overload
 
-from . import _codecs, _options, _status, _wire
+from . import _codecs, _options, _status
 from ._codecs import Codec
 from ._connection import INLINE, Connection
 from ._endpoint import Endpoint, refuse_fork
@@ -113,12 +113,14 @@ class Client:
         connection = self._connect()
         content = payload if type(payload) is bytes else _codecs.encode(payload)
         decode = None if returns is bytes else _codecs.decoder(returns)
-        special = options or self._tracing or decode is io.BytesIO
+        individual = options and not _options.SHARED.issuperset(options)
+        special = individual or self._tracing or decode is io.BytesIO
         if special or not isinstance(content, bytes) or len(content) > INLINE:
             with self._span("submit", function, options):
                 return await connection.submit(function, content, returns, options)
         # The usual case of Connection.submit, without the cost of the others.
-        call = Call(asyncio.Future(loop=connection.loop), _wire.function_field(function), content)
+        fields, timeout = _options.shared_fields(function, **options)
+        call = Call(asyncio.Future(loop=connection.loop), fields, content, timeout)
         connection.submitter.submit(call)
         try:
             return decode(await call.result) if decode else await call.result

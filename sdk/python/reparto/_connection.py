@@ -50,10 +50,8 @@ class Connection:
             if wants_file or request.payload_ref:
                 return await self._submit_alone(request, idempotent, returns)
             payload = request.payload
-        call = Call(self.loop.create_future(), task.SerializeToString(), payload)
+        call = Call(asyncio.Future(), task.SerializeToString(), payload, task.timeout_ms / 1000)
         call.task_id, call.idempotent = task.task_id, idempotent
-        if task.timeout_ms:
-            call.deadline = time.monotonic() + task.timeout_ms / 1000
         self.submitter.submit(call)
         try:
             return _codecs.decoder(returns)(await call.result)

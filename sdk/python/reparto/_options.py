@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import time
 import uuid
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Callable, Mapping, TypedDict
+from typing import Any, Callable, Mapping, TypedDict, cast
 
 from google.protobuf import duration_pb2, timestamp_pb2
 
@@ -113,7 +114,20 @@ def new_id() -> str:
     return str(uuid.UUID(bytes=bytes(data)))
 
 
+#: The options that many tasks have in common, and that `shared_fields` accepts.
+SHARED = {"timeout", "attempt_timeout", "priority", "max_attempts", "fail_fast"}
+
+
+@functools.lru_cache(maxsize=1024)
+def shared_fields(function: str, **options: Any) -> tuple[bytes, float]:
+    """Return an encoded StreamTask, and its timeout in seconds or 0."""
+    task = stream_task(function, cast(SubmitOptions, options))
+    return task.SerializeToString(), task.timeout_ms / 1000
+
+
 def stream_task(function: str, options: SubmitOptions) -> pb.StreamTask:
+    if not isinstance(function, str):
+        raise TypeError(f"invalid function {function!r}: give its name")
     check_names(options, SubmitOptions)
     task = pb.StreamTask(function=function, **_common(options))
     if options.get("idempotent") and not task.task_id:

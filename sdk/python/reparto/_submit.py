@@ -27,13 +27,15 @@ _SLOWEST_LINK = 16 << 10  # bytes a second
 class Call:
     """A submitted task. `fields` is its encoded StreamTask, without number and payload."""
 
-    def __init__(self, result: asyncio.Future[bytes], fields: bytes, payload: bytes) -> None:
+    def __init__(
+        self, result: asyncio.Future[bytes], fields: bytes, payload: bytes, timeout: float
+    ) -> None:
         self.result = result
         self.fields = fields
         self.payload = payload
         self.task_id = ""
         self.idempotent = False
-        self.deadline = math.inf
+        self.deadline = time.monotonic() + timeout if timeout else math.inf
         self.waiting_since = 0.0
         self.number = 0  # on its current stream
         self.frame = b""

@@ -2,15 +2,12 @@
 
 Protobuf merges messages that are concatenated. So each task and each result is encoded as a frame
 of its own, and a stream joins those that are ready. Building them with the generated classes
-takes four times as long; the tests compare both ways.
+takes several times as long; the tests compare both ways.
 """
 
-import functools
 import itertools
 import struct
 from typing import Iterator
-
-from .v1 import task_pb2
 
 
 class _Varints(dict[int, bytes]):
@@ -33,14 +30,6 @@ def numbers() -> Iterator[tuple[int, bytes]]:
     for high in itertools.count(1):
         tail = _VARINT[high]
         yield from enumerate([head + tail for head in heads], high << 7)
-
-
-@functools.lru_cache(maxsize=1024)
-def function_field(function: str) -> bytes:
-    """Encode a StreamTask that has only its function."""
-    if not isinstance(function, str):
-        raise TypeError(f"invalid function {function!r}: give its name")
-    return bytes(task_pb2.StreamTask(function=function).SerializeToString())
 
 
 def task_frame(number: bytes, fields: bytes, payload: bytes) -> bytes:

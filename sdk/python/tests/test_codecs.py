@@ -137,7 +137,7 @@ def test_errors_can_cross_processes():
 def test_frames_equal_those_of_protobuf(size):
     data = b"x" * size
     number, encoded = next(itertools.islice(_wire.numbers(), size, None))
-    frame = _wire.task_frame(encoded, _wire.function_field("f"), data)
+    frame = _wire.task_frame(encoded, task_pb2.StreamTask(function="f").SerializeToString(), data)
     task = task_pb2.StreamTask(number=number, function="f", payload=data)
     assert list(task_pb2.SubmitStreamRequest.FromString(frame * 2).tasks) == [task, task]
 

@@ -27,7 +27,7 @@ func (b *balancer) acceptKeeping(t *testing.T) *fakeSession {
 var errBroken = status.Error(codes.Unavailable, "the balancer was killed")
 
 // After each break, a result is sent again until the balancer has acknowledged it.
-func TestAResultIsKeptUntilItIsAcknowledged(t *testing.T) {
+func TestResult_Unacknowledged_IsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{Slots: 2})
@@ -61,7 +61,7 @@ func TestAResultIsKeptUntilItIsAcknowledged(t *testing.T) {
 }
 
 // A stopping worker stays connected until its results are acknowledged.
-func TestLeavingWaitsForAcknowledgements(t *testing.T) {
+func TestLeave_UnacknowledgedResults_Waits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -81,7 +81,7 @@ func TestLeavingWaitsForAcknowledgements(t *testing.T) {
 
 // A balancer that does not acknowledge results gets the kept ones once; later results are
 // not kept.
-func TestAnOlderBalancer(t *testing.T) {
+func TestResult_BalancerWithoutAcks_IsSentOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})

@@ -27,7 +27,7 @@ func tokensOf(f *frame) (tokens []uint64) {
 	return tokens
 }
 
-func TestFramesStayBelowTheirBytes(t *testing.T) {
+func TestFrame_ManyAnswers_StaysBelowByteLimit(t *testing.T) {
 	p := poolWith(t, 1, 2, 3, 4, 5)
 	for token, size := range map[uint64]int{1: 400, 2: 400, 3: 400, 4: 5000, 5: 1} {
 		p.find(token).answer.Result = make([]byte, size)
@@ -80,7 +80,7 @@ func TestTake_ResultAboveALimit_BecomesAFailure(t *testing.T) {
 	}
 }
 
-func TestAnswerBytesIsAnUpperBound(t *testing.T) {
+func TestAnswerBytes_AnyAnswer_IsUpperBound(t *testing.T) {
 	long := string(make([]byte, 128))
 	for _, a := range []*pb.TaskResult{
 		{},
@@ -94,7 +94,7 @@ func TestAnswerBytesIsAnUpperBound(t *testing.T) {
 	}
 }
 
-func TestLimitsOfAnAck(t *testing.T) {
+func TestLimitsOf_MissingOrExtremeValues_DefaultsOrCaps(t *testing.T) {
 	for _, c := range []struct {
 		ack  *pb.WorkerLimits
 		want limits

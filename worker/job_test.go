@@ -32,7 +32,7 @@ func handled(t *testing.T, h Handler, o Options, a *pb.AssignTask, act func(k *f
 	return r
 }
 
-func TestDeadlineEndsTheContext(t *testing.T) {
+func TestJob_DeadlinePasses_EndsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := assignment("f", 1)
 		a.TimeRemainingMs = 250
@@ -76,7 +76,7 @@ func TestJob_AttemptTimesOut_AsksForRetry(t *testing.T) {
 	})
 }
 
-func TestDeadlineIsKnownWithoutWaiting(t *testing.T) {
+func TestJob_WithoutWaiting_KnowsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := assignment("f", 1)
 		a.TimeRemainingMs = 250
@@ -92,7 +92,7 @@ func TestDeadlineIsKnownWithoutWaiting(t *testing.T) {
 	})
 }
 
-func TestRemainingTimeAtItsEdges(t *testing.T) {
+func TestJob_ExtremeRemainingTime_IsClamped(t *testing.T) {
 	for _, ms := range []int64{-1 << 63, -1, 0, 1<<63 - 1} {
 		synctest.Test(t, func(t *testing.T) {
 			a := assignment("f", 1)
@@ -122,7 +122,7 @@ func TestJob_RemainingTimes_SoonerOneCounts(t *testing.T) {
 	}
 }
 
-func TestCancelEndsTheContext(t *testing.T) {
+func TestJob_Cancelled_EndsContext(t *testing.T) {
 	for name, wait := range map[string]func(context.Context){
 		"done":    func(ctx context.Context) { <-ctx.Done() },
 		"derived": func(ctx context.Context) { d, stop := context.WithTimeout(ctx, time.Hour); defer stop(); <-d.Done() },
@@ -162,7 +162,7 @@ func TestResult_BeforeCancel_Counts(t *testing.T) {
 	})
 }
 
-func TestAHandlersOwnCancelIsItsError(t *testing.T) {
+func TestJob_HandlersOwnCancel_IsHandlerError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := handled(t, func(ctx context.Context, _ Task) ([]byte, error) {
 			ctx, stop := context.WithCancel(ctx)
@@ -173,7 +173,7 @@ func TestAHandlersOwnCancelIsItsError(t *testing.T) {
 	})
 }
 
-func TestContextEndsWithItsHandler(t *testing.T) {
+func TestJob_HandlerReturns_EndsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kept := make(chan context.Context, 2)
 		handled(t, func(ctx context.Context, _ Task) ([]byte, error) {
@@ -207,7 +207,7 @@ func TestContext_UnusedByHandler_WorksLater(t *testing.T) {
 	})
 }
 
-func TestDerivedContextsNeedNoGoroutine(t *testing.T) {
+func TestJob_DerivedContexts_NeedNoGoroutine(t *testing.T) {
 	p := newPool(t.Context(), Handlers{}, &Options{}, nil)
 	j := newJob(p, assignment("f", 1), time.Now())
 	before := runtime.NumGoroutine()
@@ -221,7 +221,7 @@ func TestDerivedContextsNeedNoGoroutine(t *testing.T) {
 	j.end()
 }
 
-func TestPanicsFailTheirTask(t *testing.T) {
+func TestJob_HandlerPanics_FailsTask(t *testing.T) {
 	for name, c := range map[string]struct {
 		h    Handler
 		want string

@@ -34,7 +34,7 @@ func TestDrain_AssignedTasks_Finish(t *testing.T) {
 	})
 }
 
-func TestLeavingWaitsForTheBalancersDrain(t *testing.T) {
+func TestLeave_Connected_WaitsForBalancersDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -50,7 +50,7 @@ func TestLeavingWaitsForTheBalancersDrain(t *testing.T) {
 	})
 }
 
-func TestDrainTimeoutCancelsHandlers(t *testing.T) {
+func TestLeave_DrainTimeout_CancelsHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 1, DrainTimeout: 5 * time.Second})
@@ -103,7 +103,7 @@ func TestDrainTimeout_DrainNotAcknowledged_IsNoError(t *testing.T) {
 	})
 }
 
-func TestLeavingDeliversResultsOverANewSession(t *testing.T) {
+func TestLeave_SessionBreaks_DeliversOverNewSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 4})
@@ -135,7 +135,7 @@ func TestLeavingDeliversResultsOverANewSession(t *testing.T) {
 	})
 }
 
-func TestLeavingGivesUpWithoutAConnection(t *testing.T) {
+func TestLeave_NoConnection_GivesUp(t *testing.T) {
 	for _, drainTimeout := range []time.Duration{0, 20 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			b, g := newBalancer(t), newGate()
@@ -160,7 +160,7 @@ func TestLeavingGivesUpWithoutAConnection(t *testing.T) {
 	}
 }
 
-func TestLeavingWithNothingHeldAndNoConnection(t *testing.T) {
+func TestLeave_IdleAndDisconnected_ReturnsPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		b.down()
@@ -176,7 +176,7 @@ func TestLeavingWithNothingHeldAndNoConnection(t *testing.T) {
 	})
 }
 
-func TestAHungHandlerIsWaitedForAfterAnError(t *testing.T) {
+func TestRun_ErrorWithHungHandler_WaitsForHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handleUntilOpen}, Options{})
@@ -193,7 +193,7 @@ func TestAHungHandlerIsWaitedForAfterAnError(t *testing.T) {
 	})
 }
 
-func TestLeavingGivesUpOnABalancerThatDoesNotAnswer(t *testing.T) {
+func TestLeave_SilentBalancer_GivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{})
@@ -254,7 +254,7 @@ func TestDrain_BalancerReachable_Continues(t *testing.T) {
 	})
 }
 
-func TestLeavingInTheMiddleOfADial(t *testing.T) {
+func TestLeave_DuringDial_ReturnsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		b.hangs.Store(true)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestOptionsAreCheckedBeforeDialling(t *testing.T) {
+func TestOptions_Invalid_FailBeforeDial(t *testing.T) {
 	ok := Handlers{"echo": echo}
 	many := func(n int) Handlers {
 		h := Handlers{}
@@ -77,7 +77,7 @@ func TestOptionsAreCheckedBeforeDialling(t *testing.T) {
 	}
 }
 
-func TestDefaults(t *testing.T) {
+func TestOptions_Zero_GetDefaults(t *testing.T) {
 	o, err := Options{}.complete(Handlers{"echo": echo})
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestID_Generated_IsValid(t *testing.T) {
 	}
 }
 
-func TestCutKeepsCharactersWhole(t *testing.T) {
+func TestCut_MultibyteText_KeepsCharactersWhole(t *testing.T) {
 	for _, c := range []struct {
 		s    string
 		n    int

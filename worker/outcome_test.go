@@ -13,7 +13,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func TestErrorsBecomeFailures(t *testing.T) {
+func TestOutcome_HandlerError_BecomesFailure(t *testing.T) {
 	plain := errors.New("disk is full")
 	for name, c := range map[string]struct {
 		err  error
@@ -60,7 +60,7 @@ func TestWrappers_NilError_ReturnNil(t *testing.T) {
 	}
 }
 
-func TestWrappersKeepTheError(t *testing.T) {
+func TestErrorWrappers_Unwrapped_KeepError(t *testing.T) {
 	plain := errors.New("disk is full")
 	for _, err := range []error{Retry(plain, time.Second), Fatal(plain), Fail("X", plain), Abandon(plain)} {
 		if !errors.Is(err, plain) || err.Error() != plain.Error() {
@@ -69,7 +69,7 @@ func TestWrappersKeepTheError(t *testing.T) {
 	}
 }
 
-func TestLongTextsAreCut(t *testing.T) {
+func TestOutcome_LongText_IsCut(t *testing.T) {
 	f := newFailure(strings.Repeat("R", 200), strings.Repeat("é", 5000))
 	if len(f.Reason) != 128 || len(f.Message) != 8<<10 || !utf8.ValidString(f.Message) {
 		t.Errorf("%d bytes of reason, %d of message", len(f.Reason), len(f.Message))

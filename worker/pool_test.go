@@ -16,7 +16,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func TestNoMoreHandlersRunThanThereAreSlots(t *testing.T) {
+func TestPool_SlotsFull_StartsNoHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 3, Prefetch: 2})
@@ -41,7 +41,7 @@ func TestNoMoreHandlersRunThanThereAreSlots(t *testing.T) {
 	})
 }
 
-func TestWaitingTasksRunInTheOrderTheyCame(t *testing.T) {
+func TestPool_WaitingTasks_RunInArrivalOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{Slots: 1, Prefetch: 99})
@@ -58,7 +58,7 @@ func TestWaitingTasksRunInTheOrderTheyCame(t *testing.T) {
 	})
 }
 
-func TestAHungHandlerCostsOnlyItsSlot(t *testing.T) {
+func TestPool_HungHandler_BlocksOnlyItsSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handleUntilOpen, "echo": echo}, Options{Slots: 2})
@@ -78,7 +78,7 @@ func TestAHungHandlerCostsOnlyItsSlot(t *testing.T) {
 	})
 }
 
-func TestCancelOfAWaitingTaskKeepsItFromRunning(t *testing.T) {
+func TestPool_WaitingTaskCancelled_DoesNotRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 1, Prefetch: 3})
@@ -104,7 +104,7 @@ func TestCancelOfAWaitingTaskKeepsItFromRunning(t *testing.T) {
 	})
 }
 
-func TestATaskWhoseTimeIsUpIsNotRun(t *testing.T) {
+func TestPool_ExpiredTask_DoesNotRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handleUntilOpen}, Options{Slots: 1, Prefetch: 1})
@@ -123,7 +123,7 @@ func TestATaskWhoseTimeIsUpIsNotRun(t *testing.T) {
 	})
 }
 
-func TestUnknownFunctionIsAFailure(t *testing.T) {
+func TestPool_UnknownFunction_FailsTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -176,7 +176,7 @@ type discard struct{ testing.TB }
 
 func (discard) Errorf(string, ...any) {}
 
-func TestAnAbandonedWorkerAnswersNothing(t *testing.T) {
+func TestPool_Abandoned_AnswersNothing(t *testing.T) {
 	lost := errors.New("lost")
 	var told error
 	p := poolWith(t, 1)
@@ -188,7 +188,7 @@ func TestAnAbandonedWorkerAnswersNothing(t *testing.T) {
 	}
 }
 
-func TestClaimsThatDoNotFitAreLeftOut(t *testing.T) {
+func TestClaims_OverLimit_AreLeftOut(t *testing.T) {
 	p := newPool(t.Context(), Handlers{}, &Options{Slots: 100}, nil)
 	for token := range uint64(50) {
 		*p.jobs.Add(token) = newJob(p, assignment("f", token), time.Now())
@@ -207,7 +207,7 @@ func TestClaimsThatDoNotFitAreLeftOut(t *testing.T) {
 
 // Tasks arrive, run, wait, panic and are cancelled concurrently: each must be answered
 // exactly once.
-func TestPoolUnderLoad(t *testing.T) { synctest.Test(t, testPoolUnderLoad) }
+func TestPool_UnderLoad_AnswersEachTaskOnce(t *testing.T) { synctest.Test(t, testPoolUnderLoad) }
 
 func testPoolUnderLoad(t *testing.T) {
 	b := newBalancer(t)

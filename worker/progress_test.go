@@ -25,7 +25,7 @@ func (k *fakeSession) reports() map[uint64][]*pb.Progress {
 	return all
 }
 
-func TestProgressReachesTheBalancer(t *testing.T) {
+func TestProgress_Reported_ReachesBalancer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"f": func(ctx context.Context, task Task) ([]byte, error) {

@@ -79,7 +79,7 @@ func TestRun_NewBalancer_CancelsUnknownTasks(t *testing.T) {
 	})
 }
 
-func TestDialsAgainWithBackoff(t *testing.T) {
+func TestRun_DialFails_RetriesWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		var registered []Registration
@@ -178,7 +178,7 @@ func TestRun_TemporaryError_Reconnects(t *testing.T) {
 	}
 }
 
-func TestABalancerThatStopsIsDialledAgain(t *testing.T) {
+func TestRun_BalancerStops_DialsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle}, Options{Slots: 4})
@@ -228,7 +228,7 @@ func TestAbandon_ClosesItsSide_WithoutAnAnswer(t *testing.T) {
 	})
 }
 
-func TestAbandonWithoutAConnection(t *testing.T) {
+func TestAbandon_NoConnection_EndsRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		lost := errors.New("the other side has gone")

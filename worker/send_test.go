@@ -49,7 +49,7 @@ func (b *balancer) hold(k *fakeSession) {
 	synctest.Wait()
 }
 
-func TestTheAcksLimitsHold(t *testing.T) {
+func TestSend_LimitsInAck_AreObeyed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := newBalancer(t), newGate()
 		w := start(t, b, Handlers{"g": g.handle, "echo": echo}, Options{Slots: 20})
@@ -85,7 +85,7 @@ func TestTheAcksLimitsHold(t *testing.T) {
 	})
 }
 
-func TestResultsThatCouldNotBeSentStay(t *testing.T) {
+func TestSend_Fails_KeepsResults(t *testing.T) {
 	p, f := poolWith(t, 1, 2, 3), &frame{}
 	p.take(f, limits{payload: 100, frameTasks: 2, frameBytes: 1000})
 	if held, _ := p.count(); held != 1 || len(f.jobs) != 2 {

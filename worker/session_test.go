@@ -58,7 +58,7 @@ func TestRegister_SaysWhatTheWorkerAccepts(t *testing.T) {
 	})
 }
 
-func TestALoopThatIsStuckSendsNoHeartbeat(t *testing.T) {
+func TestSession_LoopStuck_SendsNoHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, stuck := newBalancer(t), make(chan struct{})
 		w := start(t, b, Handlers{"echo": echo}, Options{Log: slog.New(&stuckLog{stuck: stuck})})
@@ -131,7 +131,7 @@ func TestSession_RegistrationUnanswered_Ends(t *testing.T) {
 	})
 }
 
-func TestAFirstFrameWithoutAnAckIsNoRegistration(t *testing.T) {
+func TestSession_FirstFrameWithoutAck_IsNotRegistered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -148,7 +148,7 @@ func TestAFirstFrameWithoutAnAckIsNoRegistration(t *testing.T) {
 	})
 }
 
-func TestATaskMayTravelWithTheAck(t *testing.T) {
+func TestSession_TaskInAckFrame_Runs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -161,7 +161,7 @@ func TestATaskMayTravelWithTheAck(t *testing.T) {
 	})
 }
 
-func TestEndOfContextDuringRegistration(t *testing.T) {
+func TestSession_ContextEndsDuringRegistration_ClosesNormally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"echo": echo}, Options{})
@@ -174,7 +174,7 @@ func TestEndOfContextDuringRegistration(t *testing.T) {
 	})
 }
 
-func TestLargeAssignmentsArrive(t *testing.T) {
+func TestSession_LargeAssignment_Arrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		w := start(t, b, Handlers{"len": func(_ context.Context, task Task) ([]byte, error) {

@@ -35,7 +35,7 @@ func traced(t *testing.T, h Handler, metadata map[string]string, options ...sdk.
 
 // The handler's context carries the span; the span's parent comes from the metadata. The
 // context still has the task's deadline, cancellation and progress.
-func TestAHandlerRunsInItsSpan(t *testing.T) {
+func TestTracing_WithProvider_HandlerRunsInSpan(t *testing.T) {
 	var within trace.SpanContext
 	s, r := traced(t, func(ctx context.Context, task Task) ([]byte, error) {
 		within = trace.SpanContextFromContext(ctx)
@@ -129,7 +129,7 @@ func TestTrace_NotSampledByClient_IsNotRecorded(t *testing.T) {
 
 // A job needs one allocation, for its context and answer. Without a tracer provider,
 // running it needs no more.
-func TestWithoutAProviderRunningAllocatesNothing(t *testing.T) {
+func TestTracing_NoProvider_AllocatesNothing(t *testing.T) {
 	p := newPool(t.Context(), Handlers{"f": echo}, &Options{Slots: 1}, nil)
 	a, now := assignment("f", 1), time.Now()
 	a.Metadata = map[string]string{"traceparent": remote}

@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestRunAnswersTasksAndLeaves(t *testing.T) {
+func TestRun_TasksThenStop_AnswersAndLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBalancer(t)
 		seen := make(chan Task, 1)
@@ -42,7 +42,7 @@ func TestRunAnswersTasksAndLeaves(t *testing.T) {
 	})
 }
 
-func TestRunWithAnEndedContextDialsNothing(t *testing.T) {
+func TestRun_EndedContext_DoesNotDial(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := Run(ctx, nil, Handlers{"echo": echo}, Options{}); err != nil {
@@ -50,13 +50,13 @@ func TestRunWithAnEndedContextDialsNothing(t *testing.T) {
 	}
 }
 
-func TestRunRefusesBadOptionsAtOnce(t *testing.T) {
+func TestRun_BadOptions_FailsAtOnce(t *testing.T) {
 	if err := Run(t.Context(), nil, nil, Options{}); err == nil {
 		t.Error("no handlers were accepted")
 	}
 }
 
-func TestHandlersSeeTheValuesOfRunsContext(t *testing.T) {
+func TestRun_ContextValues_ReachHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type key struct{}
 		b := newBalancer(t)

@@ -87,9 +87,9 @@ type crowdedConn struct {
 func (crowdedConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 1} }
 func (c crowdedConn) Close() error       { c.l.closed++; return nil }
 
-// TestConnectionsOfAnAddress: a connection above the limit is closed; a new one is
+// TestLimitAddresses_OverLimit_ClosesConnection: a connection above the limit is closed; a new one is
 // accepted after another has closed.
-func TestConnectionsOfAnAddress(t *testing.T) {
+func TestLimitAddresses_OverLimit_ClosesConnection(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -17,9 +17,9 @@ var (
 	schedulesFlag = flag.Int("schedules", 3000, "how many schedules the simulation runs")
 )
 
-// TestSimulation runs thousands of random schedules of facts against the model, which
+// TestSimulation_RandomSteps_KeepsInvariants runs thousands of random schedules of facts against the model, which
 // compute independently what State must do.
-func TestSimulation(t *testing.T) {
+func TestSimulation_RandomSteps_KeepsInvariants(t *testing.T) {
 	if *seedFlag != 0 {
 		simulate(t, *seedFlag)
 		return
@@ -38,11 +38,11 @@ func simulate(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	defer func() {
 		if p := recover(); p != nil {
-			t.Fatalf("panic: %v\n%s\nagain: go test ./internal/balance -run TestSimulation -seed %d", p, debug.Stack(), seed)
+			t.Fatalf("panic: %v\n%s\nagain: go test ./internal/balance -run TestSimulation_RandomSteps_KeepsInvariants -seed %d", p, debug.Stack(), seed)
 		}
 	}()
 	if report := newSchedule(rng.IntN).run(20 + rng.IntN(150)); report != "" {
-		t.Fatalf("%s\nagain: go test ./internal/balance -run TestSimulation -seed %d", report, seed)
+		t.Fatalf("%s\nagain: go test ./internal/balance -run TestSimulation_RandomSteps_KeepsInvariants -seed %d", report, seed)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what happens into testdata/*.txt")
 
-// TestTranscripts plays testdata/*.txt. A file is a comment, then blocks of
+// TestTranscripts_Replayed_MatchFiles plays testdata/*.txt. A file is a comment, then blocks of
 // facts, "----", and what followed from them: the effects in their order, and
 // how things stand. Check runs after every fact.
 //
@@ -30,7 +30,7 @@ var rewrite = flag.Bool("rewrite", false, "write what happens into testdata/*.tx
 //	offers · pause a · resume a
 //	slots w1 3 · return t1 … from=w1 · lost t1 from=w1 worker=NAME [counted]   of another balancer
 //	leave w1 · drain w1 · cancel t1 · tick 5s · shutdown
-func TestTranscripts(t *testing.T) {
+func TestTranscripts_Replayed_MatchFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no transcripts", err)

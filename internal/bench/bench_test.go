@@ -202,8 +202,8 @@ func median(samples []sample, value func(int, sample) float64) float64 {
 	return (values[(n-1)/2] + values[n/2]) / 2
 }
 
-// TestRoles checks that all kinds of processes work. It checks no times.
-func TestRoles(t *testing.T) {
+// TestRoles_EachRow_AnswersAllTasks checks that all kinds of processes work. It checks no times.
+func TestRoles_EachRow_AnswersAllTasks(t *testing.T) {
 	hs := houses{}
 	for _, r := range rows {
 		h := hs.of(t, r)

@@ -80,8 +80,8 @@ func BenchmarkIdleSessions(b *testing.B) {
 	}
 }
 
-// TestSessions checks that idle sessions register, get tasks, and leave.
-func TestSessions(t *testing.T) {
+// TestSessions_Idle_RegisterAndGetTasks checks that idle sessions register, get tasks, and leave.
+func TestSessions_Idle_RegisterAndGetTasks(t *testing.T) {
 	h := startHouse(t, "balancer", "raw", 0, "")
 	crowd := start(t, "sessions", config{Address: h.address, Sessions: 20, PerConn: 7})
 	var ready any

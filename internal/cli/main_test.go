@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// TestProcess is not a test but the program that the tests below start.
-func TestProcess(t *testing.T) {
+// TestHelperProcess_StartedByTest_RunsMain is not a test but the program that the tests below start.
+func TestHelperProcess_StartedByTest_RunsMain(t *testing.T) {
 	mode := os.Getenv("CLI_TEST_PROCESS")
 	if mode == "" {
 		t.Skip("run by others")
@@ -40,7 +40,7 @@ func TestProcess(t *testing.T) {
 
 func process(t *testing.T, mode string) (*exec.Cmd, *bufio.Scanner) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProcess$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestHelperProcess_StartedByTest_RunsMain$")
 	cmd.Env = append(os.Environ(), "CLI_TEST_PROCESS="+mode)
 	stderr, err := cmd.StderrPipe()
 	if err != nil {

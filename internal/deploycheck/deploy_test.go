@@ -42,9 +42,9 @@ func dockerfile(t *testing.T) []instructions.Stage {
 	return stages
 }
 
-// TestTheImageHoldsNothingElse: the image is built from scratch, runs as an
+// TestImage_Contents_HaveNoExtras: the image is built from scratch, runs as an
 // unprivileged user, and has a health check that needs no shell.
-func TestTheImageHoldsNothingElse(t *testing.T) {
+func TestImage_Contents_HaveNoExtras(t *testing.T) {
 	stages := dockerfile(t)
 	last := stages[len(stages)-1]
 	if last.BaseName != "scratch" {
@@ -104,7 +104,7 @@ func loadCompose(t *testing.T, file string) *types.Project {
 	return p
 }
 
-func TestCompose(t *testing.T) {
+func TestCompose_DefaultFile_HasExpectedServices(t *testing.T) {
 	p := loadCompose(t, "compose.yaml")
 	if names := p.ServiceNames(); !slices.Equal(names, []string{"balancer", "grafana", "prometheus", "worker"}) {
 		t.Errorf("services %v", names)

@@ -73,9 +73,9 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// TestUnits: systemd accepts the units without a warning and rates their sandboxing as
+// TestUnits_AnalyzedBySystemd_AreValidAndSandboxed: systemd accepts the units without a warning and rates their sandboxing as
 // good.
-func TestUnits(t *testing.T) {
+func TestUnits_AnalyzedBySystemd_AreValidAndSandboxed(t *testing.T) {
 	analyze := program(t, "systemd-analyze")
 	units, err := filepath.Glob(deploy + "systemd/*.service")
 	if err != nil || len(units) != 4 {

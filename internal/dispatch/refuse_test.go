@@ -216,7 +216,7 @@ func TestTaskThatCannotBeStoredAtAll_IsContained(t *testing.T) {
 
 // If the store refuses a pause, PauseFunction returns an error and the function is not
 // paused.
-func TestRefusedPause(t *testing.T) {
+func TestPauseFunction_StoreRefuses_DoesNotPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()
 		d := open(t, Options{Store: s})
@@ -236,7 +236,7 @@ func TestRefusedPause(t *testing.T) {
 
 // If a write hangs, Close returns within StoreLimit, callers that wait for the write get
 // an error, and no goroutine is left once the store responds.
-func TestWriteThatHangs(t *testing.T) {
+func TestClose_WriteHangs_ReturnsWithinStoreLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()
 		d, err := Open(Options{Store: hangingStore{s}, StoreLimit: 4 * time.Second})

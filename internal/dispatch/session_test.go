@@ -327,7 +327,7 @@ func TestAttach_WorkerIDOfAnotherPrincipal_IsRejected(t *testing.T) {
 }
 
 // The limits that were set last apply.
-func TestLimitOwners(t *testing.T) {
+func TestLimitOwners_SetAgain_LastLimitsApply(t *testing.T) {
 	d := open(t, Options{})
 	d.LimitOwners(OwnerLimits{Tasks: 1}, nil)
 	c, task := newClient(), newTask("sum", "1")

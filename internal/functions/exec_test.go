@@ -22,7 +22,7 @@ import (
 	"reparto/worker"
 )
 
-func TestParseExec(t *testing.T) {
+func TestParseExec_FlagValues_AreSplitOrRefused(t *testing.T) {
 	name, command, err := ParseExec(" wc = wc -w | tr -d '=' ")
 	if err != nil || name != "wc" || command != "wc -w | tr -d '='" {
 		t.Errorf("got %q, %q, %v", name, command, err)
@@ -40,7 +40,7 @@ func run(t *testing.T, command, payload string, o ExecOptions) (string, error) {
 	return string(out), err
 }
 
-func TestExecResultIsStandardOutputExactly(t *testing.T) {
+func TestExec_Success_ReturnsExactStdout(t *testing.T) {
 	big := strings.Repeat("0123456789abcdef", 1<<16)
 	for _, c := range []struct{ command, payload, want string }{
 		{"cat", "a\x00\xff\n\n", "a\x00\xff\n\n"},
@@ -62,7 +62,7 @@ func TestExecResultIsStandardOutputExactly(t *testing.T) {
 // failureOf returns err as the balancer receives it.
 func failureOf(err error) string { return fmt.Sprintf("%v", err) }
 
-func TestExecFailsWithTheLastLineOfStandardError(t *testing.T) {
+func TestExec_Failure_ReportsLastStderrLine(t *testing.T) {
 	for command, want := range map[string]string{
 		"echo first >&2; echo ' the disk is full ' >&2; echo >&2; exit 3": "the disk is full",
 		"exit 3":                            "exit status 3",
@@ -142,7 +142,7 @@ func TestExec_Env_IsInPlaceOfOurs(t *testing.T) {
 	}
 }
 
-func TestExecOutputOverTheLimitFails(t *testing.T) {
+func TestExec_OutputOverLimit_Fails(t *testing.T) {
 	o := ExecOptions{MaxOutput: 1000, KillAfter: time.Second}
 	if got, err := run(t, "head -c 1000 /dev/zero", "", o); err != nil || len(got) != 1000 {
 		t.Errorf("at the limit: got %d bytes, %v", len(got), err)
@@ -207,7 +207,7 @@ func gone(pid int) bool {
 	return err == nil && strings.Contains(string(stat), ") Z ")
 }
 
-func TestExecCancelReachesTheWholeGroup(t *testing.T) {
+func TestExec_Cancelled_StopsProcessGroup(t *testing.T) {
 	took, pids := end(t, `sleep 3600 & echo $! > a.pid; sleep 3600 & echo $! > b.pid; echo 1 > ready; wait`, ExecOptions{KillAfter: 5 * time.Minute})
 	if took > time.Minute {
 		t.Errorf("took %v: SIGTERM did not end it", took)
@@ -243,7 +243,7 @@ func TestExec_SIGTERMIgnored_KillsTheCommand(t *testing.T) {
 	}
 }
 
-func TestExecGivesTimeToCleanUp(t *testing.T) {
+func TestExec_Cancelled_AllowsCleanup(t *testing.T) {
 	dir := t.TempDir()
 	end(t, `sh -c "trap 'sleep 0.2; echo tidy > `+dir+`/done; exit' TERM; echo 1 > ready; while :; do sleep 0.05; done" >/dev/null 2>&1 & wait`, ExecOptions{KillAfter: 5 * time.Minute})
 	if b, err := os.ReadFile(dir + "/done"); err != nil || string(b) != "tidy\n" {
@@ -273,7 +273,7 @@ func TestExec_TaskEnds_LeavesNoProcess(t *testing.T) {
 	}
 }
 
-func TestExecDoesNotStartForAContextThatHasEnded(t *testing.T) {
+func TestExec_EndedContext_DoesNotStart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Exec("touch "+t.TempDir()+"/x", ExecOptions{})(ctx, worker.Task{}); !errors.Is(err, context.Canceled) {
@@ -281,7 +281,7 @@ func TestExecDoesNotStartForAContextThatHasEnded(t *testing.T) {
 	}
 }
 
-func TestExecLogsStandardErrorWithinBounds(t *testing.T) {
+func TestExec_LongStderr_LogIsBounded(t *testing.T) {
 	var b bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&b, nil))
 	if _, err := run(t, `echo one >&2; printf 'two\n\nthree' >&2`, "", ExecOptions{Log: log}); err != nil {

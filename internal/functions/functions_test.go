@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func TestBuiltInNames(t *testing.T) {
+func TestBuiltIn_Listed_HasExpectedNames(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(BuiltIn())); !slices.Equal(got, []string{"echo", "sleep", "sum"}) {
 		t.Errorf("got %v", got)
 	}
@@ -53,7 +53,7 @@ func TestSleep_Duration_WaitsThatLong(t *testing.T) {
 	}
 }
 
-func TestSleepEndsWithItsContext(t *testing.T) {
+func TestSleep_ContextEnds_Returns(t *testing.T) {
 	gone := errors.New("nobody wants it")
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())

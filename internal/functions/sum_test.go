@@ -101,7 +101,7 @@ func TestSum_InvalidInput_HasPythonsMessage(t *testing.T) {
 	}
 }
 
-func TestSumOfHugeIntegersIsQuick(t *testing.T) {
+func TestSum_HugeIntegers_IsQuick(t *testing.T) {
 	start := time.Now()
 	digits := strings.Repeat("9", 1<<20)
 	got, err := sum(t, digits+",1")
@@ -116,7 +116,7 @@ func TestSumOfHugeIntegersIsQuick(t *testing.T) {
 	}
 }
 
-func TestFromDigitsAgreesWithBig(t *testing.T) {
+func TestFromDigits_AnyLength_MatchesMathBig(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{1, 2047, 2048, 2049, 4095, 4096, 4097, 10_000, 33_333} {
 		digits := make([]byte, n)
@@ -130,7 +130,7 @@ func TestFromDigitsAgreesWithBig(t *testing.T) {
 	}
 }
 
-func TestSumStopsWhenItsContextEnds(t *testing.T) {
+func TestSum_ContextEnds_Stops(t *testing.T) {
 	gone := errors.New("nobody wants it")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(gone)
@@ -141,7 +141,7 @@ func TestSumStopsWhenItsContextEnds(t *testing.T) {
 }
 
 // digitValue relies on this.
-func TestUnicodeDigitsComeInRunsOfTen(t *testing.T) {
+func TestUnicodeDigits_EachRange_HasRunsOfTen(t *testing.T) {
 	check := func(lo, hi, stride rune) {
 		if (hi-lo+1)%10 != 0 || stride != 1 {
 			t.Errorf("the run %U to %U, stride %d, is not one of tens", lo, hi, stride)

@@ -18,9 +18,9 @@ import (
 	"reparto/worker"
 )
 
-// TestExecWithoutSupervisors repeats the tests of Exec without supervisors, as on other
+// TestExec_WithoutSupervisors_PassesSameTests repeats the tests of Exec without supervisors, as on other
 // systems.
-func TestExecWithoutSupervisors(t *testing.T) {
+func TestExec_WithoutSupervisors_PassesSameTests(t *testing.T) {
 	testkit.Slow(t)
 	if os.Getenv(plainVariable) != "" {
 		t.Skip("this is them")
@@ -28,7 +28,7 @@ func TestExecWithoutSupervisors(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestExec", "-test.v")
 	cmd.Env = append(os.Environ(), plainVariable+"=1")
 	out, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "--- PASS: TestExecCancelReachesTheWholeGroup") {
+	if err != nil || !strings.Contains(string(out), "--- PASS: TestExec_Cancelled_StopsProcessGroup") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -67,7 +67,7 @@ func pidsIn(t *testing.T, dir string) (pids []int) {
 	return pids
 }
 
-func TestExecCancelReachesTheWholeTree(t *testing.T) {
+func TestExec_Cancelled_StopsProcessTree(t *testing.T) {
 	needSupervisor(t)
 	_, pids := end(t, aTree+"wait", ExecOptions{KillAfter: 100 * time.Millisecond})
 	if len(pids) != 6 {
@@ -100,8 +100,8 @@ func TestExec_TaskEnds_LeavesNoDescendant(t *testing.T) {
 	}
 }
 
-// TestExecProgram is not a test but the program that the next test kills.
-func TestExecProgram(t *testing.T) {
+// TestExecHelper_StartedByTest_RunsCommand is not a test but the program that the next test kills.
+func TestExecHelper_StartedByTest_RunsCommand(t *testing.T) {
 	command := os.Getenv("FUNCTIONS_TEST_COMMAND")
 	if command == "" {
 		t.Skip("run by others")
@@ -110,11 +110,11 @@ func TestExecProgram(t *testing.T) {
 	t.Fatalf("it ended: %v", err)
 }
 
-// TestExecProgramIsKilled: no process of the command outlives the program.
-func TestExecProgramIsKilled(t *testing.T) {
+// TestExec_ProgramKilled_LeavesNoProcess: no process of the command outlives the program.
+func TestExec_ProgramKilled_LeavesNoProcess(t *testing.T) {
 	needSupervisor(t)
 	dir := t.TempDir()
-	program := exec.Command(os.Args[0], "-test.run=^TestExecProgram$")
+	program := exec.Command(os.Args[0], "-test.run=^TestExecHelper_StartedByTest_RunsCommand$")
 	program.Env = append(os.Environ(), "FUNCTIONS_TEST_COMMAND=cd "+dir+";"+aTree+"wait")
 	if err := program.Start(); err != nil {
 		t.Fatal(err)
@@ -142,9 +142,9 @@ func supervisorsOf(parent int) (pids []int) {
 	return pids
 }
 
-// TestExecSupervisorIsKilled: the task fails, and the command's process group is
+// TestExec_SupervisorKilled_FailsAndKillsGroup: the task fails, and the command's process group is
 // killed.
-func TestExecSupervisorIsKilled(t *testing.T) {
+func TestExec_SupervisorKilled_FailsAndKillsGroup(t *testing.T) {
 	needSupervisor(t)
 	dir := t.TempDir()
 	go func() {
@@ -163,7 +163,7 @@ func TestExecSupervisorIsKilled(t *testing.T) {
 	}
 }
 
-func TestExecProcessNames(t *testing.T) {
+func TestExec_OddProcessNames_AreParsed(t *testing.T) {
 	for _, name := range []string{"sleep", "a) Z 1 (b", "((", "x y"} {
 		file := filepath.Join(t.TempDir(), name)
 		sleep, err := exec.LookPath("sleep")
@@ -186,7 +186,7 @@ func TestExecProcessNames(t *testing.T) {
 	}
 }
 
-func TestReadEnding(t *testing.T) {
+func TestReadEnding_SupervisorReports_AreParsedOrFail(t *testing.T) {
 	for text, want := range map[string]ending{
 		"started 12\nended 768\n": {group: 12, wait: 768},
 		"started 12\nended 9\n":   {group: 12, wait: 9},

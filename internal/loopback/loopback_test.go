@@ -2,7 +2,7 @@ package loopback
 
 import "testing"
 
-func TestTarget(t *testing.T) {
+func TestTarget_EachScheme_DetectsLoopback(t *testing.T) {
 	for target, want := range map[string]bool{
 		"localhost:1": true, "LOCALHOST:1": true, "127.0.0.1:1": true, "127.9.9.9:1": true, "[::1]:1": true, "unix:/run/x": true, "unix:///run/x": true,
 		"unix-abstract:x": true, "dns:localhost:1": true, "dns:///localhost:1": true, "dns://8.8.8.8/127.0.0.1:1": true, "passthrough:///[::1]:1": true,

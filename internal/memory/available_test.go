@@ -10,7 +10,7 @@ const (
 	v1Mount = "35 31 0:32 / /sys/fs/cgroup/memory rw,relatime - cgroup cgroup rw,memory\n"
 )
 
-func TestAvailable(t *testing.T) {
+func TestAvailable_CgroupOrMachine_ReturnsLimitAndSource(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		files  map[string]string

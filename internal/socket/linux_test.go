@@ -119,7 +119,7 @@ func TestWrite_BufferFull_Blocks(t *testing.T) {
 	}
 }
 
-func TestAWriteEndsWithItsDeadline(t *testing.T) {
+func TestWrite_DeadlinePasses_Returns(t *testing.T) {
 	c, _ := pair(t)
 	ended := fill(t, c)
 	if err := c.SetWriteDeadline(time.Now()); err != nil {
@@ -130,7 +130,7 @@ func TestAWriteEndsWithItsDeadline(t *testing.T) {
 	}
 }
 
-func TestAWriteEndsWithTheConnection(t *testing.T) {
+func TestWrite_ConnectionCloses_Returns(t *testing.T) {
 	c, _ := pair(t)
 	ended := fill(t, c)
 	c.Close()
@@ -169,7 +169,7 @@ func TestWrite_Empty_ProbesTheConnection(t *testing.T) {
 }
 
 // Concurrent writes do not mix.
-func TestWritesAreWhole(t *testing.T) {
+func TestWrite_ManyBytes_ArriveWhole(t *testing.T) {
 	c, peer := pair(t)
 	const writers, times, size = 8, 200, 3000
 	var wrote sync.WaitGroup
@@ -196,7 +196,7 @@ func TestWritesAreWhole(t *testing.T) {
 	read.Wait()
 }
 
-func TestAReadTakesItsBufferLate(t *testing.T) {
+func TestRead_NoDataYet_TakesNoBuffer(t *testing.T) {
 	c, peer := pair(t)
 	pool := &counting{BufferPool: mem.DefaultBufferPool()}
 	type got struct {
@@ -233,7 +233,7 @@ func TestAReadTakesItsBufferLate(t *testing.T) {
 	}
 }
 
-func TestAReadEndsWithTheConnection(t *testing.T) {
+func TestRead_ConnectionCloses_Returns(t *testing.T) {
 	c, peer := pair(t)
 	pool := &counting{BufferPool: mem.DefaultBufferPool()}
 	_ = peer.SetLinger(0)
@@ -305,7 +305,7 @@ func TestRead_WrittenData_IsUnchanged(t *testing.T) {
 	}
 }
 
-func TestAReadEndsWithItsDeadline(t *testing.T) {
+func TestRead_DeadlinePasses_Returns(t *testing.T) {
 	c, _ := pair(t)
 	if err := c.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
 		t.Fatal(err)
@@ -316,7 +316,7 @@ func TestAReadEndsWithItsDeadline(t *testing.T) {
 	}
 }
 
-func TestAWriteAllocatesNothing(t *testing.T) {
+func TestWrite_Repeated_AllocatesNothing(t *testing.T) {
 	c, peer := pair(t)
 	var read sync.WaitGroup
 	read.Go(func() { _, _ = io.Copy(io.Discard, peer) })

@@ -93,7 +93,7 @@ func TestMonitor_LongComputation_IsPreempted(t *testing.T) {
 }
 
 // After each read a timer is due, and a read after a pause wakes sysmon.
-func TestTheMonitorIsWokenAfterAPause(t *testing.T) {
+func TestMonitor_AfterPause_IsWoken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLookout()
 		for range 3 {

@@ -26,7 +26,7 @@ func TestState_Transitions_MatchTheDiagram(t *testing.T) {
 	}
 }
 
-func TestStatesHaveTheNamesOfTheContract(t *testing.T) {
+func TestState_Names_MatchContract(t *testing.T) {
 	for state, want := range map[State]string{Queued: "QUEUED", Running: "RUNNING", Expired: "EXPIRED", 99: "STATE(?)"} {
 		if got := state.String(); got != want {
 			t.Errorf("got %s, want %s", got, want)

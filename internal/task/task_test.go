@@ -76,7 +76,7 @@ func FuzzContent(f *testing.F) {
 
 // The iteration order of a map makes no difference, and neither does nil instead of
 // empty.
-func TestContentIsStable(t *testing.T) {
+func TestContent_SameTask_IsStable(t *testing.T) {
 	k := Task{Function: "f", Payload: []byte("p"), Metadata: map[string]string{}}
 	for i := range 50 {
 		k.Metadata[fmt.Sprint("key", i)] = fmt.Sprint(i)

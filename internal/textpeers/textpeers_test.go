@@ -46,7 +46,7 @@ func all(t *testing.T, p *Inventory, at time.Duration, n int) map[string]Listed 
 	return got
 }
 
-func TestTextCountsOutliveTheirAdapter(t *testing.T) {
+func TestCounts_AdapterGone_AreKept(t *testing.T) {
 	p := New(week)
 	accept(t, p, 0, "a", "1", seen("10.0.0.1", 5), seen("10.0.0.2", 7))
 	accept(t, p, 10*time.Second, "a", "1", seen("10.0.0.1", 6), seen("10.0.0.2", 7)) // the same run: replaces the count
@@ -65,7 +65,7 @@ func TestTextCountsOutliveTheirAdapter(t *testing.T) {
 	}
 }
 
-func TestASilentTextAdapterHasNoConnections(t *testing.T) {
+func TestCounts_SilentAdapter_HasNoConnections(t *testing.T) {
 	p := New(week)
 	accept(t, p, 0, "a", "1", seen("10.0.0.1", 5))
 	if c := p.Counts(epoch.Add(adapterSilent)); c.Clients.Open != 1 {
@@ -80,7 +80,7 @@ func TestASilentTextAdapterHasNoConnections(t *testing.T) {
 	}
 }
 
-func TestTextPeersAreForgotten(t *testing.T) {
+func TestPeers_AfterRetention_AreForgotten(t *testing.T) {
 	p := New(week)
 	old := seen("10.0.0.1", 5)
 	old.Connections, old.First, old.Last = 0, time.Hour, time.Hour
@@ -111,7 +111,7 @@ func TestTextPeersAreForgotten(t *testing.T) {
 	}
 }
 
-func TestTextPeersOfOneAdapterAreBounded(t *testing.T) {
+func TestReport_TooManyPeers_IsBounded(t *testing.T) {
 	p := New(week)
 	var peers []Peer
 	for i := range maxPeers {
@@ -139,7 +139,7 @@ func TestTextPeersOfOneAdapterAreBounded(t *testing.T) {
 	}
 }
 
-func TestTextAdaptersAreBounded(t *testing.T) {
+func TestReport_TooManyAdapters_IsBounded(t *testing.T) {
 	p := New(week)
 	for i := range maxAdapters {
 		accept(t, p, time.Duration(i)*time.Millisecond, fmt.Sprint(i), "1", seen("10.0.0.1", 1))
@@ -152,7 +152,7 @@ func TestTextAdaptersAreBounded(t *testing.T) {
 	}
 }
 
-func TestTwoTextAdaptersOfOneName(t *testing.T) {
+func TestReport_AdapterNameInUse_IsRefused(t *testing.T) {
 	p := New(week)
 	accept(t, p, 0, "a", "1", seen("10.0.0.1", 5))
 	accept(t, p, 0, "a", "2", seen("10.0.0.2", 5))
@@ -165,7 +165,7 @@ func TestTwoTextAdaptersOfOneName(t *testing.T) {
 	}
 }
 
-func TestTextPeersAreListedInPages(t *testing.T) {
+func TestList_ManyPeers_ReturnsPages(t *testing.T) {
 	p := New(week)
 	worker := seen("10.0.0.9", 1)
 	worker.Kind = Worker

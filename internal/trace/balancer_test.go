@@ -15,9 +15,9 @@ import (
 
 const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
-// TestOnlySampledContextsAreFollowed: other contexts are ignored, and invalid ones do no
+// TestBalancer_UnsampledContext_IsNotTraced: other contexts are ignored, and invalid ones do no
 // harm.
-func TestOnlySampledContextsAreFollowed(t *testing.T) {
+func TestBalancer_UnsampledContext_IsNotTraced(t *testing.T) {
 	b := trace.NewBalancer(sdk.NewTracerProvider())
 	for header, want := range map[string]bool{
 		parent:                                true,
@@ -42,10 +42,10 @@ func (s stateless) ShouldSample(p sdk.SamplingParameters) sdk.SamplingResult {
 	return sdk.SamplingResult{Decision: s.Sampler.ShouldSample(p).Decision}
 }
 
-// TestAnAssignmentNamesItsAttempt: the worker receives the context of the attempt's span,
+// TestAssignment_Traced_NamesAttemptSpan: the worker receives the context of the attempt's span,
 // without values of other spans. If the balancer's sampler drops the span, the worker
 // receives the client's context.
-func TestAnAssignmentNamesItsAttempt(t *testing.T) {
+func TestAssignment_Traced_NamesAttemptSpan(t *testing.T) {
 	for name, c := range map[string]struct {
 		sampler sdk.Sampler
 		state   string

@@ -168,7 +168,7 @@ func (h *house) want(tree string) {
 	}
 }
 
-func TestATaskIsOneTrace(t *testing.T) {
+func TestTrace_OneTask_SpansShareTrace(t *testing.T) {
 	h := newHouse(t, server.Options{})
 	h.work("w", "f", func(ctx context.Context, task worker.Task) ([]byte, error) {
 		_, own := h.provider.Tracer("test").Start(ctx, "the handler's own")
@@ -194,7 +194,7 @@ func TestATaskIsOneTrace(t *testing.T) {
 	}
 }
 
-func TestARetryIsASecondAttempt(t *testing.T) {
+func TestTrace_Retry_HasSecondAttempt(t *testing.T) {
 	h := newHouse(t, server.Options{})
 	h.work("w", "f", func(_ context.Context, task worker.Task) ([]byte, error) {
 		if task.Attempt == 1 {
@@ -218,7 +218,7 @@ func TestARetryIsASecondAttempt(t *testing.T) {
 	`)
 }
 
-func TestALostWorkerIsSeen(t *testing.T) {
+func TestTrace_WorkerLost_IsRecorded(t *testing.T) {
 	h := newHouse(t, server.Options{})
 	took := make(chan struct{})
 	h.work("w1", "f", func(context.Context, worker.Task) ([]byte, error) {
@@ -243,7 +243,7 @@ func TestALostWorkerIsSeen(t *testing.T) {
 	`)
 }
 
-func TestAFailureIsTheStatusOfEachSpan(t *testing.T) {
+func TestTrace_Failure_SetsEachSpanStatus(t *testing.T) {
 	h := newHouse(t, server.Options{})
 	h.work("w", "f", func(context.Context, worker.Task) ([]byte, error) { panic("oh") })
 	if _, err := h.client().Submit(t.Context(), client.Task{Function: "f"}); err == nil {
@@ -272,9 +272,9 @@ func TestTrace_TaskNeverRan_RecordsItsWait(t *testing.T) {
 	`)
 }
 
-// TestADurableTaskKeepsItsTraceOverARestart: the trace continues even if the balancer
+// TestTrace_Restart_DurableTaskKeepsTrace: the trace continues even if the balancer
 // restarts.
-func TestADurableTaskKeepsItsTraceOverARestart(t *testing.T) {
+func TestTrace_Restart_DurableTaskKeepsTrace(t *testing.T) {
 	h := newHouse(t, server.Options{Store: "file:" + filepath.Join(t.TempDir(), "store")})
 	ctx, span := h.provider.Tracer("test").Start(t.Context(), "caller")
 	id, err := h.client().Enqueue(ctx, client.DurableTask{Function: "f"})
@@ -303,7 +303,7 @@ func TestADurableTaskKeepsItsTraceOverARestart(t *testing.T) {
 	}
 }
 
-func TestATextTaskIsATraceToo(t *testing.T) {
+func TestTrace_TextTask_IsTraced(t *testing.T) {
 	var o server.Options
 	o.Legacy.ClientAddress = "127.0.0.1:0"
 	h := newHouse(t, o)

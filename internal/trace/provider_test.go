@@ -109,7 +109,7 @@ func (r *received) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	w.Header().Set("Content-Type", "application/x-protobuf")
 }
 
-func TestSpansReachTheCollector(t *testing.T) {
+func TestProvider_WithCollector_ExportsSpans(t *testing.T) {
 	for _, c := range []struct{ protocol, name, want string }{
 		{"grpc", "", "reparto-test"},
 		{"http/protobuf", "mine", "mine"},

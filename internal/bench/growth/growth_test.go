@@ -20,7 +20,7 @@ BenchmarkGrowth/tasks=10-2       	 1000	 1234 ns/op	 2 allocs/task	 1234 ns/task
 
 // The output of go test becomes a plot, and a table between the markers. The rest of
 // the document stays unchanged.
-func TestDrawnAndWritten(t *testing.T) {
+func TestRun_BenchmarkOutput_WritesPlotAndTable(t *testing.T) {
 	root := t.TempDir()
 	results, doc := filepath.Join(root, "results.txt"), filepath.Join(root, "docs/scaling.md")
 	if err := os.Mkdir(filepath.Dir(doc), 0o755); err != nil {
@@ -46,7 +46,7 @@ func TestDrawnAndWritten(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestRun_NoResultsOrMarkers_Fails(t *testing.T) {
 	root := t.TempDir()
 	results := filepath.Join(root, "results.txt")
 	write(t, results, "PASS\n")

@@ -31,7 +31,7 @@ func (w *wire) requests() (kinds []gearman.Kind) {
 
 // A worker goes to sleep only after all its requests came back empty. When it wakes up,
 // it sends as many requests as its limit allows.
-func TestGrabber(t *testing.T) {
+func TestGrabber_AllRequestsEmpty_Sleeps(t *testing.T) {
 	out := &wire{}
 	w := &grabber{conn: gearman.NewConn(out), most: 3}
 	w.grab()

@@ -79,7 +79,7 @@ func TestReplaced_OtherText_IsUnchanged(t *testing.T) {
 }
 
 // A round counts only if both systems have a result.
-func TestRatiosAreOfTheSameRound(t *testing.T) {
+func TestRatios_SeveralRounds_ComparedWithinRound(t *testing.T) {
 	rate := func(r result) float64 { return r.Rate }
 	at := func(round int, rate float64) result {
 		return result{Round: round, sample: sample{report: report{Rate: rate}}}
@@ -93,7 +93,7 @@ func TestRatiosAreOfTheSameRound(t *testing.T) {
 	}
 }
 
-func TestNumbersForReaders(t *testing.T) {
+func TestNumbers_Formatted_AreReadable(t *testing.T) {
 	for v, want := range map[float64]string{0: "0", 999.4: "999", 1234: "1,230", 99950: "100,000", 1234567: "1,230,000"} {
 		if got := count(v); got != want {
 			t.Errorf("%v is written %s, want %s", v, got, want)
@@ -106,7 +106,7 @@ func TestNumbersForReaders(t *testing.T) {
 	}
 }
 
-func TestLatenciesAreCountedOnce(t *testing.T) {
+func TestLatencies_Recorded_CountOnce(t *testing.T) {
 	l := newLatencies()
 	for i := range 1000 {
 		l.record(i, shortest*1000*10) // 10 ms

@@ -45,7 +45,7 @@ func near(us float64, d time.Duration) bool {
 	return us > want*0.99 && us < want*1.01
 }
 
-func TestClosedLoop(t *testing.T) {
+func TestClosedLoop_FixedTaskTime_MeasuresRate(t *testing.T) {
 	const takes = 10 * time.Millisecond
 	c := config{InFlight: 4, Size: 9, Warmup: 105 * time.Millisecond, Window: time.Second}
 	for name, open := range map[string]func(told) way{
@@ -84,7 +84,7 @@ func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
 
 // If a client is delayed, its tasks have to wait. Their latency counts from the time
 // when they were due.
-func TestOpenLoopCountsFromWhenTasksWereDue(t *testing.T) {
+func TestOpenLoop_LateTasks_LatencyCountsFromDueTime(t *testing.T) {
 	sent := 0
 	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell told) way {
 		return way{send: func(slot int, payload []byte) error {

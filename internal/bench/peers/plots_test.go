@@ -9,7 +9,7 @@ import (
 
 // A plot can be drawn even if a point has no values, or a value that a logarithmic axis
 // can't show.
-func TestPlotsAreSaved(t *testing.T) {
+func TestPlots_WithResults_AreSaved(t *testing.T) {
 	at := func(row, point string, rate float64) result {
 		return result{Row: row, Point: point, sample: sample{report: report{Rate: rate}}}
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestScheduleKeepsItsRate(t *testing.T) {
+func TestSchedule_OverTime_KeepsRate(t *testing.T) {
 	s := newSchedule(1000, rand.New(rand.NewPCG(1, 2)))
 	n := 0
 	var gaps, squares float64
@@ -34,7 +34,7 @@ func TestScheduleKeepsItsRate(t *testing.T) {
 
 // A driver that was delayed still sends all tasks that it missed, and each counts from
 // its original time.
-func TestScheduleForgetsNothing(t *testing.T) {
+func TestSchedule_LateCaller_SkipsNoTask(t *testing.T) {
 	const seed = 7
 	punctual, late := newSchedule(100, rand.New(rand.NewPCG(seed, 0))), newSchedule(100, rand.New(rand.NewPCG(seed, 0)))
 	var want []time.Duration

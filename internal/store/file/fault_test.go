@@ -18,9 +18,9 @@ import (
 
 func queued(id string) *task.Record { return storetest.Full(id, task.Queued) }
 
-// TestPowerIsLost: the machine loses power after each write. All acknowledged writes
+// TestWrite_PowerLost_AcknowledgedWritesSurvive: the machine loses power after each write. All acknowledged writes
 // survive, whether or not unsynced data does.
-func TestPowerIsLost(t *testing.T) {
+func TestWrite_PowerLost_AcknowledgedWritesSurvive(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, "var/lib/data", fs)
 	want := map[string]*task.Record{}
@@ -47,9 +47,9 @@ func TestPowerIsLost(t *testing.T) {
 	}
 }
 
-// TestTheLogIsTorn: the end of the log is missing, as after a crash during a write.
+// TestOpen_TornLog_KeepsEarlierWrites: the end of the log is missing, as after a crash during a write.
 // Earlier writes survive, and new ones work.
-func TestTheLogIsTorn(t *testing.T) {
+func TestOpen_TornLog_KeepsEarlierWrites(t *testing.T) {
 	for _, cut := range []int64{1, 7, 50, 300} {
 		fs := vfs.NewCrashableMem()
 		s := open(t, "data", fs)
@@ -143,9 +143,9 @@ var disasters = map[string]func(errorfs.Op) bool{
 	"nothing works":            func(errorfs.Op) bool { return true },
 }
 
-// TestTheDiskFails: while the disk fails, every write fails but the process continues.
+// TestWrite_DiskFault_FailsThenRecovers: while the disk fails, every write fails but the process continues.
 // When the disk works again, so does the store.
-func TestTheDiskFails(t *testing.T) {
+func TestWrite_DiskFault_FailsThenRecovers(t *testing.T) {
 	for name, hits := range disasters {
 		for _, fails := range []error{syscall.EIO, syscall.ENOSPC} {
 			t.Run(name+": "+fails.Error(), func(t *testing.T) {
@@ -182,9 +182,9 @@ func TestTheDiskFails(t *testing.T) {
 	}
 }
 
-// TestAFailedWriteMayHaveHappened: a write returned an error, but the change is on
+// TestWrite_Failed_MayHaveTakenEffect: a write returned an error, but the change is on
 // disk. The next write, which does not know about it, removes it completely.
-func TestAFailedWriteMayHaveHappened(t *testing.T) {
+func TestWrite_Failed_MayHaveTakenEffect(t *testing.T) {
 	mem := vfs.NewMem()
 	f := &faults{fails: syscall.EIO, hits: disasters["the log can't be synced"]}
 	s := open(t, "data", f.wrap(mem))
@@ -212,9 +212,9 @@ func TestAFailedWriteMayHaveHappened(t *testing.T) {
 	}
 }
 
-// TestTheManifestFails: an error in Pebble's background work ends the instance. Writes
+// TestWrite_ManifestFault_FailsThenRecovers: an error in Pebble's background work ends the instance. Writes
 // fail until the disk works again.
-func TestTheManifestFails(t *testing.T) {
+func TestWrite_ManifestFault_FailsThenRecovers(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	f := &faults{fails: syscall.EIO, hits: func(op errorfs.Op) bool {
 		return strings.Contains(op.Path, "MANIFEST") && op.Kind.ReadOrWrite() == errorfs.OpIsWrite

@@ -103,7 +103,7 @@ func TestStore_Closed_ReturnsErrors(t *testing.T) {
 	}
 }
 
-func TestANewerFormatIsRefused(t *testing.T) {
+func TestOpen_NewerFormat_IsRefused(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, "data", fs)
 	if err := s.current.Load().db.Set([]byte(versionKey), []byte{3}, pebble.Sync); err != nil {

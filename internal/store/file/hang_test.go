@@ -100,9 +100,9 @@ func TestClose_DiskHangs_Returns(t *testing.T) {
 	}
 }
 
-// TestADamagedRecord: changes that need the damaged record are refused, and all others
+// TestWrite_DamagedRecord_RefusesOnlyItsChanges: changes that need the damaged record are refused, and all others
 // are written.
-func TestADamagedRecord(t *testing.T) {
+func TestWrite_DamagedRecord_RefusesOnlyItsChanges(t *testing.T) {
 	s := open(t, "data", vfs.NewMem())
 	failed := storetest.Full("bad", task.Failed)
 	storetest.Write(t, s, storetest.New(failed), storetest.New(queued("good")))
@@ -126,9 +126,9 @@ func TestADamagedRecord(t *testing.T) {
 	}
 }
 
-// TestBytesOfManyAttempts: each attempt writes only its own message, not the earlier
+// TestWrite_ManyAttempts_WritesEachOnce: each attempt writes only its own message, not the earlier
 // ones again.
-func TestBytesOfManyAttempts(t *testing.T) {
+func TestWrite_ManyAttempts_WritesEachOnce(t *testing.T) {
 	s := open(t, "data", vfs.NewMem())
 	r := storetest.Small("t", task.Queued)
 	storetest.Write(t, s, storetest.New(r))

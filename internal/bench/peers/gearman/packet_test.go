@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAppend(t *testing.T) {
+func TestAppend_Packet_MatchesWireFormat(t *testing.T) {
 	for _, c := range []struct {
 		kind Kind
 		args []string
@@ -27,7 +27,7 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-func TestRead(t *testing.T) {
+func TestRead_ValidPacket_IsDecoded(t *testing.T) {
 	r := strings.NewReader("\x00RES\x00\x00\x00\x0b\x00\x00\x00\x0eH:x:1\x00echo\x00a\x00b" + "\x00RES\x00\x00\x00\x0a\x00\x00\x00\x00")
 	p, err := Read(r)
 	if err != nil || p.Kind != JobAssign {
@@ -45,7 +45,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestReadRefuses(t *testing.T) {
+func TestRead_InvalidPacket_Fails(t *testing.T) {
 	for name, in := range map[string]string{
 		"a request":      "\x00REQ\x00\x00\x00\x0a\x00\x00\x00\x00",
 		"a cut header":   "\x00RES\x00\x00",

@@ -44,7 +44,7 @@ func (f *frame) add() *pb.StreamTask {
 	return f.tasks[n]
 }
 
-// fill moves pending tasks into a frame. It returns the calls whose tasks can't be sent;
+// fill moves pending tasks into a frame. It returns the calls with tasks that can't be sent;
 // the caller must release them. If the frame is empty, the writer may sleep.
 func (s *session) fill(f *frame) (over []*call) {
 	st := s.streams

@@ -76,7 +76,7 @@ func TestJob_AttemptTimesOut_AsksForRetry(t *testing.T) {
 	})
 }
 
-func TestJob_WithoutWaiting_KnowsDeadline(t *testing.T) {
+func TestJob_DeadlinePassesBeforeDone_ErrReportsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := assignment("f", 1)
 		a.TimeRemainingMs = 250

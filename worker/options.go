@@ -41,7 +41,7 @@ type Options struct {
 	// accepts a task's payload, the task fails with reason PAYLOAD_TOO_LARGE_FOR_WORKER. 0:
 	// the balancer's limit, and none for Streams; negative values are rejected.
 	MaxPayload int
-	// Streams has further functions, whose handlers get payloads and return results of any
+	// Streams has further functions. Their handlers get payloads and return results of any
 	// size; see StreamHandler.
 	Streams map[string]StreamHandler
 	// HTTPClient transfers payloads and results that are in the balancer's blob store. nil: a

@@ -15,9 +15,9 @@ import (
 	"reparto/internal/transfer"
 )
 
-// StreamHandler runs one task whose payload and result may have any size. It reads the payload
-// from in and writes the result to out; t.Payload is nil. Neither is held in memory: what is
-// large comes from the balancer's blob store and goes there.
+// StreamHandler runs one task with a payload and a result of any size. It reads the payload
+// from in and writes the result to out; t.Payload is nil. Neither is held in memory: large
+// payloads and results pass through the balancer's blob store.
 //
 //	worker.Options{Streams: map[string]worker.StreamHandler{
 //		"compress": func(ctx context.Context, t worker.Task, in io.Reader, out io.Writer) error {

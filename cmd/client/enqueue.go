@@ -49,7 +49,7 @@ type enqueueFlags struct {
 	resultFile                            string // empty: results are lines of standard output
 	single                                bool   // there is exactly one task
 	template                              client.DurableTask
-	accepted                              []string // ids whose outcomes --wait has yet to print
+	accepted                              []string // --wait has yet to print the outcomes of these IDs
 }
 
 func newEnqueue() *cobra.Command {

@@ -38,7 +38,7 @@ func openPayload(ctx context.Context, name string, stdin io.Reader) (from io.Rea
 	}, nil
 }
 
-// runFile is run for a single task whose payload is a file.
+// runFile is like run, for a single task with a file as its payload.
 func (r *submission) runFile(ctx context.Context, name string, stdin io.Reader, show *printer, bar *byteBar) error {
 	defer func() { _ = r.client.Close() }() // its connection stays open
 	defer bar.close()
@@ -142,7 +142,7 @@ func (l *lastByte) Write(p []byte) (int, error) {
 	return l.to.Write(p)
 }
 
-// enqueueFile enqueues a single task whose payload is a file.
+// enqueueFile enqueues a single task with a file as its payload.
 func (f *enqueueFlags) enqueueFile(ctx context.Context, stdin io.Reader, bar *byteBar) ([]client.Enqueued, error) {
 	defer bar.close()
 	payload, end, err := openPayload(ctx, f.payloadFlags.given[0].text, stdin)
@@ -189,7 +189,7 @@ func (c *caller) save(ctx context.Context, id, name string) (bool, error) {
 	return err == nil, err
 }
 
-// keepOpen is a writer whose Close does nothing.
+// keepOpen wraps a writer and ignores Close.
 type keepOpen struct{ io.Writer }
 
 func (keepOpen) Close() error { return nil }

@@ -59,7 +59,7 @@ func naturalWidths(columns []column, rows [][]string) []int {
 	return widths
 }
 
-// tableWidth returns the width of a table whose columns have these widths; 0 is no column.
+// tableWidth returns a table's width from its column widths; 0 means a hidden column.
 func tableWidth(columns []int) int {
 	total := -gap
 	for _, width := range columns {

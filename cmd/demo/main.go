@@ -1,6 +1,9 @@
 // Command demo shows all of Reparto in one process: a balancer with the text adapter,
 // three workers, and sample tasks over gRPC and the text protocol. With --cluster it shows
 // instead how one of two balancers finishes the tasks of the other.
+//
+// Building it needs Go 1.26 or later. The first "go run ./cmd/demo" downloads and compiles
+// the dependencies, which takes a minute or two; later runs use Go's build cache.
 package main
 
 import (
@@ -36,7 +39,11 @@ what to try next, and stays up until Ctrl-C. It takes the usual ports, or free
 ones where those are in use.
 
 With --cluster it starts PostgreSQL, which must be installed, and two balancers on
-it, kills one of them, and shows that the other one finishes all tasks.`
+it, kills one of them, and shows that the other one finishes all tasks.
+
+Building it needs Go 1.26 or later. The first "go run ./cmd/demo" downloads and
+compiles the dependencies, which takes a minute or two; later runs use Go's
+build cache.`
 
 func newCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -2,8 +2,8 @@ package admission
 
 import "reparto/internal/auth"
 
-// Limits of each end user, if the directory sets none. Anybody who can sign up at the
-// issuer is one.
+// Limits of each end user, if the directory sets none. Every account at the issuer is an end
+// user, and sign-up there may be public.
 const (
 	DefaultUserTasks = 100
 	DefaultUserBytes = 64 << 20

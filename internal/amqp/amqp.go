@@ -1,8 +1,9 @@
 // Package amqp runs the messages of RabbitMQ queues as durable tasks of a balancer, and
 // publishes the outcomes that their senders ask for.
 //
-//	err := amqp.Run(ctx, client.New(conn), amqp.Options{
+//	amqp.Run(ctx, client.New(conn), amqp.Options{
 //		URL: "amqp://localhost", Functions: map[string]string{"orders": "sum"}, Prefetch: 1000,
+//		Log: slog.Default(),
 //	})
 //
 // A message is acknowledged once nothing is left to do for it: when the balancer has
@@ -26,7 +27,7 @@ import (
 type Options struct {
 	// URL is the address of RabbitMQ, with user, password and virtual host.
 	URL string
-	// Functions holds the function of each queue.
+	// Functions maps each queue's name to the function that runs its messages.
 	Functions map[string]string
 	// Prefetch limits the messages of a queue that are not acknowledged yet.
 	Prefetch int
@@ -45,7 +46,7 @@ func Run(ctx context.Context, c *client.Client, o Options) {
 	}
 }
 
-// queue is a queue whose messages become tasks.
+// queue consumes one RabbitMQ queue and turns its messages into tasks.
 type queue struct {
 	client         *client.Client
 	o              Options
@@ -53,7 +54,7 @@ type queue struct {
 	log            *slog.Logger
 }
 
-// run has one session after another until ctx ends.
+// run consumes the queue, and reconnects after each error, until ctx ends.
 func (q *queue) run(ctx context.Context) {
 	pauses := newPauses()
 	known := "" // the last reason for trying again
@@ -63,7 +64,7 @@ func (q *queue) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > patience { // it worked
+		if time.Since(began) > connectTimeout { // the session was established
 			pauses.Reset()
 			known = ""
 		}
@@ -76,11 +77,11 @@ func (q *queue) run(ctx context.Context) {
 }
 
 const (
-	// patience is how long RabbitMQ may take until the queue can be read. RabbitMQ 3.10
+	// connectTimeout is how long RabbitMQ may take until the queue can be read. RabbitMQ 3.10
 	// never answers while a quorum queue has no leader.
-	patience = 15 * time.Second
-	// farewell is how long work under way may take when Run must end.
-	farewell = 5 * time.Second
+	connectTimeout = 15 * time.Second
+	// shutdownGrace is how long work under way may take when Run must end.
+	shutdownGrace = 5 * time.Second
 )
 
 // newPauses returns the pauses between tries: from 0.2 s to 5 s.
@@ -100,7 +101,7 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// outlast returns a context that ends some time after ctx.
+// outlast returns a context that ends with the given delay after ctx.
 func outlast(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
 	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })

@@ -97,7 +97,7 @@ type broker struct {
 	reply  string
 }
 
-// openBroker declares a queue with a dead-letter queue, whose name ends with .dead, and a
+// openBroker declares a queue with a dead-letter queue (suffix .dead), and a
 // queue for replies.
 func openBroker(t *testing.T, server *services.RabbitMQ) *broker {
 	t.Helper()

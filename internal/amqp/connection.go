@@ -17,11 +17,11 @@ type connection struct {
 	ch   *amqp.Channel
 }
 
-// dial connects. The connection breaks when ctx ends. does says what it is for, in
+// dial connects. The connection breaks when ctx ends. purpose labels it in
 // RabbitMQ's list of connections.
-func (q *queue) dial(ctx context.Context, does string) (*connection, error) {
+func (q *queue) dial(ctx context.Context, purpose string) (*connection, error) {
 	properties := amqp.NewConnectionProperties()
-	properties.SetClientConnectionName("reparto-amqp " + does + " " + q.name)
+	properties.SetClientConnectionName("reparto-amqp " + purpose + " " + q.name)
 	conn, err := amqp.DialConfig(q.o.URL, amqp.Config{
 		Properties: properties,
 		Dial: func(network, address string) (net.Conn, error) {
@@ -37,15 +37,15 @@ func (q *queue) dial(ctx context.Context, does string) (*connection, error) {
 	}
 	ch, err := conn.Channel()
 	if err != nil {
-		_ = conn.CloseDeadline(time.Now().Add(farewell))
+		_ = conn.CloseDeadline(time.Now().Add(shutdownGrace))
 		return nil, explain("connect to RabbitMQ", err)
 	}
 	return &connection{conn, ch}, nil
 }
 
-// close closes the connection. RabbitMQ first processes what was written. An error means
-// that it was closed already.
-func (c *connection) close() { _ = c.conn.CloseDeadline(time.Now().Add(farewell)) }
+// close closes the connection. RabbitMQ first processes the frames already sent. close waits
+// at most shutdownGrace for that, and ignores errors.
+func (c *connection) close() { _ = c.conn.CloseDeadline(time.Now().Add(shutdownGrace)) }
 
 // explain describes an error in the words of RabbitMQ, if it has any.
 func explain(doing string, err error) error {

@@ -2,7 +2,7 @@ package amqp
 
 import amqp "github.com/rabbitmq/amqp091-go"
 
-// settlement says that nothing is left to do for a delivery.
+// settlement marks a delivery as ready to be acknowledged or rejected.
 type settlement struct {
 	tag    uint64
 	reject bool // pass the message to the queue's dead-letter exchange
@@ -15,8 +15,9 @@ type ledger struct {
 	done map[uint64]bool // settled ones after low
 }
 
-// settle records settled deliveries. It returns those of them that need an acknowledgement
-// of their own. upTo acknowledges the others, with all before it; 0: none.
+// settle records settled deliveries. upTo is the tag for one cumulative acknowledgement, or
+// 0. single has the tags that follow an unsettled delivery and so must be acknowledged one
+// by one.
 func (l *ledger) settle(settled []settlement) (upTo uint64, single []uint64) {
 	for _, s := range settled {
 		l.done[s.tag] = true
@@ -37,8 +38,8 @@ func (l *ledger) settle(settled []settlement) (upTo uint64, single []uint64) {
 	return upTo, single
 }
 
-// acknowledge acknowledges settled messages, until the channel settled is closed. Errors
-// are left to the session, which ends by them.
+// acknowledge acknowledges settled messages, until the channel settled is closed. It ignores
+// errors: they close the AMQP channel, which ends the session.
 func acknowledge(ch *amqp.Channel, settled <-chan []settlement) {
 	l := ledger{done: map[uint64]bool{}}
 	for some := range settled {

@@ -12,16 +12,16 @@ import (
 	"reparto/client"
 )
 
-// session is the time from connecting to RabbitMQ until an error. It has two connections,
-// since RabbitMQ stops reading from one that publishes when its memory is full.
+// session holds a consumer's state from connecting to RabbitMQ until an error. It has two
+// connections, since RabbitMQ stops reading from one that publishes when its memory is full.
 type session struct {
 	*queue
 	in, out    *connection
 	deliveries <-chan amqp.Delivery
 	settled    chan []settlement
 	replying   sync.WaitGroup
-	// ctx ends when the session must end, and has the reason as its cause. Work under way
-	// has until the end of work.
+	// ctx ends when the session must end, and has the reason as its cause. Calls in progress use
+	// the context work, which at shutdown lasts shutdownGrace longer.
 	ctx, work context.Context
 }
 
@@ -31,13 +31,13 @@ var errClosed = errors.New("the connection to RabbitMQ was closed")
 func (q *queue) consume(parent context.Context) error {
 	ctx, end := context.WithCancelCause(parent)
 	defer end(nil)
-	work, cut := outlast(parent, farewell)
+	work, cut := outlast(parent, shutdownGrace)
 	defer cut()
 	s := &session{queue: q, ctx: ctx, work: work, settled: make(chan []settlement, 16)}
-	late := time.AfterFunc(patience, cut)
+	late := time.AfterFunc(connectTimeout, cut)
 	err := s.connect()
 	if !late.Stop() {
-		err = fmt.Errorf("RabbitMQ has not answered within %v", patience)
+		err = fmt.Errorf("RabbitMQ has not answered within %v", connectTimeout)
 	}
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -101,7 +101,7 @@ func (s *session) close() {
 	}
 }
 
-// pass passes messages on until the session must end, and returns why.
+// pass enqueues messages as tasks until the session must end, and returns why.
 func (s *session) pass() error {
 	for {
 		batch, err := s.next()
@@ -190,7 +190,7 @@ func (s *session) enqueue(batch []amqp.Delivery) {
 			}
 			return
 		}
-		if left < len(batch) { // there is room now and then
+		if left < len(batch) { // the batch made progress, so retry soon
 			pauses.Reset()
 		}
 		clear(batch[left:])

@@ -4,8 +4,8 @@
 //	d, err := auth.Open("auth.yaml", auth.Options{})
 //	go d.Run(ctx)                              // picks up changes, fetches keys
 //	changed := d.Changed()                     // before Identify, to miss no change
-//	who, err := d.Identify(ctx, credentials)   // for each call
-//	if !who.Principal.MaySubmit("sum") { … }
+//	caller, err := d.Identify(ctx, credentials)   // for each call
+//	if !caller.Principal.MaySubmit("sum") { … }
 //	<-changed                                  // identify the callers of open calls again
 //
 // docs/auth.md describes the file, with examples.

@@ -60,7 +60,7 @@ func (r *reader) everySubject(p *Principal, issuer string, n node) error {
 	return r.once(n, subject{issuer: issuer}, p)
 }
 
-// checkEndUsers refuses rights that would be dangerous for everybody who can sign up.
+// checkEndUsers refuses rights that are too dangerous to grant to every account of an issuer.
 func (p *Principal) checkEndUsers(n node, f map[string]node) error {
 	if limits, given := f["per_subject"]; given && !p.endUsers {
 		return limits.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
@@ -71,7 +71,7 @@ func (p *Principal) checkEndUsers(n node, f map[string]node) error {
 	return nil
 }
 
-// checkUserNames refuses principals whose names could be those of end users.
+// checkUserNames refuses principal names that could collide with those of end users.
 func (r *reader) checkUserNames(list node) error {
 	for _, p := range r.anySubject {
 		for name := range r.byName {

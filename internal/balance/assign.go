@@ -160,7 +160,7 @@ func (s *State) assignWaiting(now time.Time, f *function) {
 	}
 }
 
-// overdue ends a queued task whose deadline has passed, and reports whether it did.
+// overdue ends a queued task if its deadline has passed, and reports whether it did.
 // Usually Tick does that, but after a pause of the process other facts may come first.
 // It leaves a submitted task without a waiter to Tick, because the caller of Submit has
 // yet to set one.

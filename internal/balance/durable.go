@@ -240,7 +240,7 @@ func (e *entry) matches(r *task.Record) bool {
 	return e.d != nil && e.seq == r.Seq && e.task.ID == r.ID
 }
 
-// completeStored removes a durable task whose outcome is on disk, or keeps it for a
+// completeStored removes a durable task once its outcome is on disk, or keeps it for a
 // client that repeats it, but for no longer than the store keeps its record.
 func (s *State) completeStored(now time.Time, e *entry) {
 	if s.adoption != nil {

@@ -114,7 +114,7 @@ func (s *fairQueue) remove(e *entry) {
 	}
 }
 
-// link inserts h behind all owners whose tags are not greater.
+// link inserts h behind all owners with an equal or smaller tag.
 func (s *fairQueue) link(h *ownerQueue) {
 	before := s.last
 	for before != nil && before.tag > h.tag {

@@ -318,7 +318,7 @@ func (a *disconnectedWorkers) take(worker string) []Ref {
 	return w.tasks
 }
 
-// expire drops the workers whose reconnect window has ended.
+// expire drops the workers that have not reconnected within their window.
 func (a *disconnectedWorkers) expire(now time.Time) {
 	if a.nextExpiry.IsZero() || a.nextExpiry.After(now) {
 		return

@@ -14,7 +14,7 @@ import (
 //   - A conversation begins with a Hello of the owner. The peer's reply lists all tasks
 //     that it still has of this owner, and the owner claims them.
 //   - The messages of a conversation are numbered. After a gap nothing more is accepted;
-//     a new conversation repairs what was lost.
+//     a new conversation makes up for the lost messages.
 //   - The peer keeps a result until the owner has acknowledged it.
 
 // message is sent from one node to another. Only some of its fields are set.

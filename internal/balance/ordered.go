@@ -26,7 +26,7 @@ func (o *ordered[V]) add(key string) {
 	}
 }
 
-// after yields the entries of the map whose keys sort after the given one. The map
+// after yields the map's entries with keys greater than the given one. The map
 // must not change meanwhile.
 func (o *ordered[V]) after(key string) iter.Seq2[string, V] {
 	if len(o.added) > 0 || len(o.keys) > 2*len(o.entries) {

@@ -96,7 +96,7 @@ func (r *ring) lowerLimit(limit int) {
 }
 
 // eachAboveLimit yields the free members that accept more than the limit, beginning
-// with the one whose turn it is. It may yield some of them twice.
+// with the next in turn. It may yield some of them twice.
 func (r *ring) eachAboveLimit(yield func(*Session) bool) {
 	for _, from := range [2]int{r.aboveLimit.cursor, 0} {
 		for pos := r.aboveLimit.next(from); pos >= 0; pos = r.aboveLimit.next(pos + 1) {

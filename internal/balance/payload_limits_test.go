@@ -55,7 +55,7 @@ func count(s *State, by map[string]int) {
 	}
 }
 
-// An owner whose large task waits accrues no credit for small ones.
+// While its large task waits, an owner accrues no credit for small ones.
 func TestOwners_WhenALargeTaskWaits_TakeTurnsWithSmallOnes(t *testing.T) {
 	s := New(Options{})
 	old := s.Join(start, Registration{WorkerID: "old", Functions: []string{"f"}, Slots: 1, MaxPayload: 10, Text: true})

@@ -1,7 +1,8 @@
 // Package blob describes stores for payloads and results that are too large for messages.
 //
-// The bytes never pass through the balancer. It returns requests that are signed and expire,
-// and clients and workers make them at the store:
+// The balancer returns signed HTTP requests that expire, and clients and workers send them
+// to the store. With S3 these requests bypass the balancer; a store in a directory serves
+// them on the balancer's HTTP port.
 //
 //	store, err := stores.Open(ctx, "s3://bucket/prefix", stores.Options{})
 //
@@ -32,7 +33,7 @@ import (
 // size is uploaded with one request.
 const PartSize = 64 << 20
 
-// MaxSize is the largest size of an object.
+// MaxSize is the largest size of an object in bytes: 256 GiB.
 const MaxSize = 4096 * PartSize
 
 // MaxTTL is the longest time for which S3 accepts a signed request.
@@ -61,7 +62,7 @@ type Object struct {
 	Parts [][32]byte
 }
 
-// Info is what a store knows about an object.
+// Info is the metadata of a stored object.
 type Info struct {
 	Key     string
 	Size    int64
@@ -92,8 +93,8 @@ type Part struct {
 	Offset, Size int64
 }
 
-// Upload lists the requests that are left to make. After all have succeeded, the upload is to
-// be completed.
+// Upload lists the requests that are left to make. After all have succeeded, call
+// Store.Complete.
 type Upload struct {
 	ID    string // continues and completes the upload; empty if it has one part
 	Parts []Part
@@ -115,26 +116,26 @@ type Store interface {
 	// Upload returns the requests that upload o. An empty id begins an upload; the ID of an
 	// earlier one continues it, and only the missing parts are returned, with new requests.
 	// If that upload is gone, the error is ErrNotFound; if it was for another content,
-	// ErrDamaged. o must be valid (Object.Check).
+	// ErrDamaged. o must be valid (Object.Check). The requests expire after ttl, at most MaxTTL.
 	Upload(ctx context.Context, o Object, id string, ttl time.Duration) (Upload, error)
 	// Complete returns nil if the store has the whole of o, and joins its parts if they are
 	// not joined yet. It may be repeated. The error is ErrNotFound or ErrIncomplete if bytes
 	// are missing, and ErrDamaged if the store has another content.
 	Complete(ctx context.Context, o Object, id string) error
-	// Download returns a GET request, which supports ranges. It does not ask the store, so
-	// the object may be missing.
+	// Download returns a GET request, which supports ranges and expires after ttl. It does not
+	// ask the store, so the object may be missing.
 	Download(ctx context.Context, key string, ttl time.Duration) (Request, error)
 
-	// Stat returns what the store knows about a completed object, or ErrNotFound.
+	// Stat returns the metadata of a completed object, or ErrNotFound.
 	Stat(ctx context.Context, key string) (Info, error)
 	// Read returns the content, for peers that can't download it themselves. The reader
 	// returns ErrDamaged in place of io.EOF if the content is not o. ctx must stay valid until
 	// the reader is closed.
 	Read(ctx context.Context, o Object) (io.ReadCloser, error)
 
-	// Delete deletes objects. Missing ones are no error.
+	// Delete deletes objects. It ignores missing ones.
 	Delete(ctx context.Context, keys ...string) error
-	// Abort deletes an upload that is not completed. A missing one is no error.
+	// Abort deletes an upload that is not completed. It ignores a missing one.
 	Abort(ctx context.Context, key, id string) error
 	// List yields the completed objects in the order of their keys, beginning after a key. An
 	// error ends it.
@@ -144,7 +145,7 @@ type Store interface {
 	Unfinished(ctx context.Context) iter.Seq2[Unfinished, error]
 
 	// Check looks for faults in the setup: access, rights, clock, and rules that delete
-	// objects before they are keep old, or never.
+	// objects too early or never. keep is how long objects must be retained.
 	Check(ctx context.Context, keep time.Duration) []Problem
 	// Close releases connections and files. Requests that were signed stay valid.
 	Close() error

@@ -65,7 +65,7 @@ func (o Object) Check() error {
 // PartCount returns the number of requests that upload the object.
 func (o Object) PartCount() int { return int(max(1, (o.Size+PartSize-1)/PartSize)) }
 
-// Part returns the place and the digest of a part. The first is part 0.
+// Part returns the byte range and the digest of part n, from 0 to PartCount()-1.
 func (o Object) Part(n int) (offset, size int64, digest [32]byte) {
 	if len(o.Parts) == 0 {
 		return 0, o.Size, o.SHA256
@@ -74,8 +74,8 @@ func (o Object) Part(n int) (offset, size int64, digest [32]byte) {
 	return offset, min(PartSize, o.Size-offset), o.Parts[n]
 }
 
-// NewKey returns a key that is unique and can't be guessed: the day, the task and random
-// characters. The task may be empty.
+// NewKey returns a key that is unique and can't be guessed: the day, the task's ID and
+// random characters. The ID may be empty.
 func NewKey(now time.Time, task string) string {
 	task = strings.Map(func(r rune) rune {
 		if r < 0x80 && plain(byte(r)) {
@@ -89,8 +89,8 @@ func NewKey(now time.Time, task string) string {
 	return now.UTC().Format("2006-01-02") + "/" + task[:min(len(task), 200)] + "/" + rand.Text()
 }
 
-// CheckKey returns an error unless key is a relative path of letters, digits and ._- whose
-// parts don't begin with a dot.
+// CheckKey returns an error unless key is a relative path of letters, digits and ._- of at
+// most 512 bytes. No path segment may be empty or begin with a dot.
 func CheckKey(key string) error {
 	valid := len(key) <= maxKeyLen
 	for part := range strings.SplitSeq(key, "/") {
@@ -129,7 +129,7 @@ func (v *verifier) Read(p []byte) (int, error) {
 		return 0, v.err
 	}
 	if int64(len(p)) > v.left+1 {
-		p = p[:v.left+1] // one more, to notice what is too long
+		p = p[:v.left+1] // one extra byte detects oversized content
 	}
 	n, err := v.r.Read(p)
 	if int64(n) > v.left {

@@ -77,7 +77,7 @@ var flagGroups = []flagGroup{
 	{"Text protocol", words("legacy-clients legacy-workers legacy-function legacy-tls"), words("legacy-* text-peers-for")},
 	{"Output", words("output log log-level"), words("log-rate metrics-functions")},
 	{"Configuration", words("config print-config"), nil},
-	// The way to the balancer, for a command that has --balancer; else who may connect.
+	// TLS flags belong to Connection if the command has --balancer, else to Security.
 	{"Security", words("auth tls-cert tls-key insecure"), words("tls-*")},
 	{"Connection", words("balancer tls tls-ca token-file connect-timeout"), words("tls-* insecure")},
 	{"Help", words("help help-all version"), nil},

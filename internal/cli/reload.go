@@ -25,7 +25,7 @@ type Reloader struct {
 	Log        *slog.Logger
 }
 
-// LogReloadable is Reloader.Reloadable for commands whose other settings need a restart.
+// LogReloadable is Reloader.Reloadable for commands that need a restart for all other settings.
 var LogReloadable = []string{"log-level"}
 
 // LogReloader returns a Reloader for such a command. fresh returns a new instance of the

@@ -83,7 +83,7 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	return next, nil
 }
 
-// adopting records that this balancer has adopted a journal, whose tasks must be loaded.
+// adopting records that this balancer has adopted a journal and must load its tasks.
 func (c *Cluster) adopting(j task.JournalInfo) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,7 +162,7 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 	}
 }
 
-// toLoad returns the journals whose tasks are not loaded yet.
+// toLoad returns the journals that have yet to be loaded.
 func (c *Cluster) toLoad() (ids []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

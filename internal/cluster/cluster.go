@@ -91,7 +91,7 @@ type Cluster struct {
 	server   string             // of the store, as of the last beat
 	own      uint32             // a journal that this balancer holds, for answers; 0 before the first beat
 	held     map[uint32]bool    // the journals that this balancer holds, and whether their tasks are loaded
-	// previous are the adopted journals whose tasks are not loaded yet, as they were before.
+	// previous holds each adopted journal's state before adoption, until its tasks are loaded.
 	previous map[uint32]task.JournalInfo
 	renewed  time.Time        // start of the last beat that the store confirmed
 	counts   dispatch.Sharing // without what follows from the other fields

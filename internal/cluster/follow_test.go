@@ -72,7 +72,7 @@ func TestFollow_HolderDies_OutcomeArrivesFromTheAdopter(t *testing.T) {
 	})
 }
 
-// The first client still watches the task, whose first outcome it has.
+// The first client has the task's first outcome and still watches the task.
 func TestFollow_TaskRetriedAfterItsOutcome_LaterFollowerGetsTheNext(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *balancer) {
 		defer b.Follow(&follower{}, dispatch.Followed{IDs: []string{"t"}})()

@@ -35,7 +35,7 @@ func (c *Cluster) Nodes() []dispatch.NodeInfo {
 	return nodes
 }
 
-// Journals returns the journals whose tasks this balancer has loaded. The first one is its
+// Journals returns the journals that this balancer has loaded. The first one is its
 // own, for new tasks.
 func (c *Cluster) Journals() (held []task.Journal) {
 	c.mu.Lock()

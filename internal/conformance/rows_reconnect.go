@@ -88,8 +88,9 @@ func cutAtEachFrame(x *scene) {
 	}
 }
 
-// backoff refuses a worker whose waits have a cap of 400 ms. A busy machine only lengthens
-// the waits, so the bound for them is just below what they would be without the cap.
+// backoff refuses a worker that waits at most 400 ms between tries. A busy machine only
+// lengthens the waits, so the bound for them is just below what they would be without the
+// cap.
 func backoff(x *scene) {
 	const growing, capped = 4, 7 // numbers of waits
 	x.start(script.Worker{})

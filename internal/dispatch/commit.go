@@ -260,9 +260,9 @@ func (d *Dispatcher) checkFull() {
 	}
 }
 
-// writeFailed handles a failed write. It undoes new tasks and assignments, which nobody
-// has seen yet, and keeps the rest for the next write: results are neither lost nor
-// acknowledged. The caller holds d.mu.
+// writeFailed handles a failed write. It undoes new tasks and assignments, which no client
+// or worker has seen yet, and keeps the rest for the next write: results are neither lost
+// nor acknowledged. The caller holds d.mu.
 func (d *Dispatcher) writeFailed(g *group, err error) {
 	if d.storeErr == nil {
 		if !errors.Is(err, task.ErrFenced) { // else the balancer ends, and its owner logs why

@@ -21,7 +21,7 @@ func (d *Dispatcher) Linger(w Waiter, linger time.Duration, tickets ...Ticket) {
 	}
 }
 
-// absentClient waits for a task in place of a client whose connection has broken.
+// absentClient waits for a task in place of a disconnected client.
 type absentClient struct{}
 
 // Done implements Waiter.

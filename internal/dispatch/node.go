@@ -57,7 +57,7 @@ type Sharing struct {
 type ClusterLoad struct {
 	Totals    Counts
 	Functions []FunctionInfo
-	// Missing has the names of the balancers that did not answer, whose numbers are
+	// Missing has the names of the balancers that did not answer. Their numbers are
 	// missing.
 	Missing []string
 }

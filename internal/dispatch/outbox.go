@@ -239,8 +239,8 @@ func (o *outbox) takeAssigned(f *Frame) bool {
 	return o.takeLocked(f)
 }
 
-// take moves what is ready into f, reusing f's slices. It reports whether there was
-// anything.
+// take moves the pending messages into f, reusing f's slices. It reports whether there were
+// any.
 func (o *outbox) take(f *Frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

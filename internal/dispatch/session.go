@@ -84,10 +84,10 @@ type Session interface {
 	// no more tasks, and receives a drain notice after its last assignment.
 	Drain()
 
-	// SetSlots, Return and Lost are for sessions with Registration.Node only, whose worker is
-	// another balancer. SetSlots sets how many slots that one has for this session: the free
-	// ones, and those in which it runs assignments of the session. An answer frees no slot:
-	// call SetSlots after each.
+	// SetSlots, Return and Lost are for sessions with Registration.Node only. Such a session's
+	// worker is another balancer. SetSlots sets how many slots that one has for this session:
+	// the free ones, and those in which it runs assignments of the session. An answer frees no
+	// slot: call SetSlots after each.
 	SetSlots(slots int)
 	// Return gives back assignments that the other balancer did not take: each task is where
 	// it was before, and nothing is counted. The session has no free slot until the next
@@ -258,7 +258,7 @@ func (s *session) Results(results []Result) {
 func (s *session) ResultsAndNext(results []Result, f *Frame) bool {
 	s.suppressWake.Store(true)
 	s.Results(results)
-	s.suppressWake.Store(false) // takeAssigned finds what was added until here
+	s.suppressWake.Store(false) // takeAssigned finds all assignments added so far
 	if !s.takeAssigned(f) {
 		return false
 	}

@@ -25,7 +25,7 @@ const (
 	volumeCut                 // a stream was cut after a number of bytes
 	noHTTP2                   // only HTTP/1, without TLS
 	noALPN                    // only HTTP/1, over TLS
-	badPage                   // an HTTP error page instead of a gRPC answer; fault.what is its status
+	badPage                   // an HTTP error page instead of a gRPC answer; its status is in fault.what
 	scattered                 // calls of one connection reach several balancers
 )
 

@@ -36,7 +36,7 @@ func ExamineDatabase(ctx context.Context, location, cluster string, notify func(
 	return &e.report
 }
 
-// remedy splits an error of the form "what is wrong: what to do".
+// remedy splits an error of the form "problem: remedy".
 func remedy(err error) (said, do string) {
 	said, do, _ = strings.Cut(oneLine(err.Error()), ": ")
 	return said, do

@@ -27,7 +27,7 @@ type databaseFault struct {
 	begin, end func()
 }
 
-// databaseFaults returns the faults of a server whose data of the balancers is in disk.
+// databaseFaults returns the faults of a server that keeps the balancers' data in disk.
 func databaseFaults(t *testing.T, server *services.Postgres, url, disk string) []databaseFault {
 	var lock *pgx.Conn
 	nothing := func() {}

@@ -169,7 +169,7 @@ func startEnqueuing(b *balancer, clients int) *enqueuing {
 	return l
 }
 
-// stored reports whether the database has a task whose answer does not come. It takes
+// stored reports whether the database has a task that is still unanswered. It takes
 // some time.
 func (l *enqueuing) stored(b *balancer) bool {
 	for i := range l.unanswered {

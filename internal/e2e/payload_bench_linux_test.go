@@ -28,7 +28,7 @@ import (
 	"reparto/worker"
 )
 
-// BenchmarkPayload_64MiB compares a task whose payload is in S3 with a bare upload and
+// BenchmarkPayload_64MiB compares a task that has its payload in S3 with a bare upload and
 // download of the same bytes. It reports the ratio of their speeds, and the processor time
 // and the input and output of the balancer for each task.
 func BenchmarkPayload_64MiB(b *testing.B) {

@@ -156,7 +156,7 @@ func TestClient_ClosedBothSides_IsNoticed(t *testing.T) {
 	<-cancelled
 }
 
-// A client that has closed its connection can't be told from one that still reads, until
+// A client that has closed its connection looks like one that still reads, until
 // it has been sent something. The reset may be late, so several clients try.
 func TestClient_ClosedBeforeItsResult_ResultIsUndelivered(t *testing.T) {
 	h := open(t, Options{AckGap: -1})

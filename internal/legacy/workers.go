@@ -51,7 +51,7 @@ func (a *Adapter) serveWorker(ctx, hard context.Context, conn net.Conn, balancer
 	}
 }
 
-// errRegistration ends the connection of a worker whose first line is no registration.
+// errRegistration ends a worker's connection if its first line is not a registration.
 var errRegistration = errors.New("no valid registration")
 
 // register waits for REGISTER and answers with ACK. It returns an error if the first line

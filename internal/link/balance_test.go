@@ -125,7 +125,7 @@ func (l *idleness) percentile(p int) time.Duration {
 	return all[(len(all)-1)*p/100]
 }
 
-// join connects a worker whose tasks take 50 ms on average.
+// join connects a worker that takes 50 ms per task on average.
 func (l *idleness) join(t *testing.T, b *node, slots int) {
 	if slots == 0 {
 		return

@@ -11,7 +11,7 @@ import (
 	"reparto/internal/task"
 )
 
-// fakeBlobs is a blob store whose objects are all "copied".
+// fakeBlobs is a blob store in which every object is "copied".
 type fakeBlobs struct{}
 
 func (fakeBlobs) Download(_ context.Context, b *task.Blob, _ time.Duration) (*dispatch.Download, error) {

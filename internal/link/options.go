@@ -22,8 +22,8 @@ type Options struct {
 	// balancers share. The first one must be its own, for new tasks. It must not block.
 	// Default: none.
 	Journals func() []task.Journal
-	// Blobs identifies the blob store. Balancers with the same one need not exchange what is
-	// there. Default: there is none.
+	// Blobs identifies the blob store. Balancers that share one need not copy its objects to
+	// each other. Default: there is none.
 	Blobs string
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger

@@ -1,5 +1,5 @@
-// Package payloads manages the payloads and results that are in a blob store: who may upload
-// and use them, for how long they stay, and how workers get them.
+// Package payloads manages the payloads and results that are in a blob store: the rights to
+// upload and use them, their retention, and their delivery to workers.
 //
 //	p := payloads.New(store, payloads.Options{})
 //	up, err := p.Upload(ctx, payloads.Request{…})    // a client will upload a payload

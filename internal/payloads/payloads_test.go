@@ -96,7 +96,7 @@ func TestUpload_AboveTheLimit_IsRefused(t *testing.T) {
 	if err := upload("alice", 41); !errors.Is(err, ErrTooMuch) {
 		t.Errorf("beyond the limit: %v", err)
 	}
-	for range 2 { // what was begun before a search counts until the next one
+	for range 2 { // an upload begun before a search counts until the next one
 		if err := upload("alice", 41); !errors.Is(err, ErrTooMuch) {
 			t.Errorf("after a search: %v", err)
 		}

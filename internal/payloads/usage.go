@@ -7,9 +7,9 @@ import (
 	"reparto/internal/task"
 )
 
-// usage estimates how many bytes each owner has in the blob store. Collect lists what is
-// there, with the objects of other balancers and of earlier runs. Uploads that may be too new
-// for the last listing are counted when they are prepared.
+// usage estimates how many bytes each owner has in the blob store. Collect lists all
+// objects, including those of other balancers and of earlier runs. Uploads that may be too
+// new for the last listing are counted when they are prepared.
 type usage struct {
 	mu     sync.Mutex
 	listed map[string]int64

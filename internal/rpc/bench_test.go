@@ -96,7 +96,7 @@ func benchmarkStreams(b *testing.B, frames int) {
 	b.StopTimer()
 }
 
-// link is a stream whose peer is a function.
+// link is a stream with a function as its peer.
 type link struct {
 	grpc.ServerStream
 	ctx context.Context

@@ -178,8 +178,8 @@ func TestBulkCalls_CallerWithoutRight_ChangeOnlyItsOwnTasks(t *testing.T) {
 	cancel(as(h.ctx, "boss"), 1)
 }
 
-// TestListTasks_ContentInBlobStore_IsNotDescribed: the hash of a payload tells an observer
-// whether it is one that the observer knows.
+// TestListTasks_ContentInBlobStore_IsNotDescribed: with a payload's hash, an observer could
+// confirm a guess of its content.
 func TestListTasks_ContentInBlobStore_IsNotDescribed(t *testing.T) {
 	store := memory.New()
 	r := storetest.Full("done", task.Succeeded)

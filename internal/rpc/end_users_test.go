@@ -111,8 +111,8 @@ func TestEndUsers_OfOneApp_AreSeparate(t *testing.T) {
 	}
 }
 
-// TestWatchTasks_Observer_GetsNoResults: who may see all tasks, but not their content, does
-// not get it from a watch either.
+// TestWatchTasks_Observer_GetsNoResults: a watch hides results from a principal that may see
+// all tasks but not their content.
 func TestWatchTasks_Observer_GetsNoResults(t *testing.T) {
 	d, as := principals(t, map[string]string{"shop": `submit: [f]`, "ops": `observe: true`, "scaler": `work: [f]`})
 	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})

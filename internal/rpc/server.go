@@ -117,7 +117,7 @@ func NewServer(b api.Backend, o Options) *Server {
 // Services returns the unary calls of the Server, for other borders.
 func (s *Server) Services() *api.Services { return s.services }
 
-// enqueueHealth is the service name whose health shows whether Enqueue can write.
+// enqueueHealth is the service name for health checks of whether Enqueue can write.
 const enqueueHealth = "reparto.v1.TaskService/Enqueue"
 
 // StoreHealth sets the health of "reparto.v1.TaskService/Enqueue". Call it whenever the

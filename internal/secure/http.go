@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// HTTP returns a client for large payloads. They come from the balancer's HTTP port, whose
-// certificate has the same CA as that of the gRPC port, or from a server such as S3, whose
-// certificate usually has a public one. Both are accepted.
+// HTTP returns a client for large payloads. They come from the balancer's HTTP port, which
+// uses the same CA as the gRPC port, or from a server such as S3, whose certificate usually
+// has a public one. Both are accepted.
 func (c *Client) HTTP() *http.Client {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if c.files != nil {

@@ -28,7 +28,7 @@ type Cluster struct {
 	// Connections is how many connections to the database are opened for reads, in
 	// addition to up to five others. Default: 4.
 	Connections int
-	// KeepTables refuses a database whose tables are missing or older. Default: they are
+	// KeepTables refuses a database if its tables are missing or outdated. Default: they are
 	// created or changed.
 	KeepTables bool
 }

@@ -196,7 +196,7 @@ func TestLink_PeerKilled_TasksRunElsewhere(t *testing.T) {
 	}
 }
 
-// TestLink_OwnerKilled_TasksAreCancelled: nobody waits for submitted tasks any more.
+// TestLink_OwnerKilled_TasksAreCancelled: the tasks have lost their clients.
 func TestLink_OwnerKilled_TasksAreCancelled(t *testing.T) {
 	t.Parallel()
 	r := services.SharedRabbitMQ(t)

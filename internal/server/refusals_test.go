@@ -7,7 +7,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-// An operator must see in the log whose right is missing, at each port.
+// At each port, the log must name the principal that lacks a right.
 func TestRefusals_MissingRight_LogNamesThePrincipal(t *testing.T) {
 	w := newTown(t, `  - {name: text, work: [other]}`+"\n")
 	if _, err := pb.NewAdminServiceClient(w.conn).ListWorkers(w.as("client"), &pb.ListWorkersRequest{}); err == nil {

@@ -169,7 +169,7 @@ func TestWrite_Empty_ProbesTheConnection(t *testing.T) {
 }
 
 // Concurrent writes do not mix.
-func TestWrite_ManyBytes_ArriveWhole(t *testing.T) {
+func TestWrite_Concurrent_DoesNotInterleave(t *testing.T) {
 	c, peer := pair(t)
 	const writers, times, size = 8, 200, 3000
 	var wrote sync.WaitGroup

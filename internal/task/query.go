@@ -74,7 +74,7 @@ func (r *Record) lastWorker() string {
 	return ""
 }
 
-// Reasons of cancelled and expired tasks whose outcome names none.
+// Default reasons of cancelled and expired tasks, used if the outcome has no reason.
 const (
 	ReasonTaskCancelled = "TASK_CANCELLED"
 	ReasonTaskExpired   = "TASK_EXPIRED"

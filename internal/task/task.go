@@ -189,7 +189,7 @@ const (
 	// The attempt counts neither as a failure nor as a loss.
 	ReasonPeerLost = "PEER_LOST"
 
-	// ReasonBlobMissing ends an attempt whose payload or result is not in the blob store, or
+	// ReasonBlobMissing ends an attempt if its payload or result is not in the blob store, or
 	// is damaged there.
 	ReasonBlobMissing = "BLOB_MISSING"
 

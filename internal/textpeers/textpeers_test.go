@@ -46,7 +46,7 @@ func all(t *testing.T, p *Inventory, at time.Duration, n int) map[string]Listed 
 	return got
 }
 
-func TestCounts_AdapterGone_AreKept(t *testing.T) {
+func TestCounts_AdapterRestarts_AreKept(t *testing.T) {
 	p := New(week)
 	accept(t, p, 0, "a", "1", seen("10.0.0.1", 5), seen("10.0.0.2", 7))
 	accept(t, p, 10*time.Second, "a", "1", seen("10.0.0.1", 6), seen("10.0.0.2", 7)) // the same run: replaces the count

@@ -11,7 +11,7 @@ import (
 
 // openGearmanBlocking works like the common libraries: each call in flight uses its own
 // connection for one task and its result.
-func openGearmanBlocking(ctx context.Context, c config, _ told) (way, error) {
+func openGearmanBlocking(ctx context.Context, c config, _ resultFunc) (way, error) {
 	conns := make([]*gearman.Conn, c.InFlight)
 	for i := range conns {
 		var err error
@@ -62,7 +62,7 @@ func completed(p gearman.Packet) (handle string, result []byte, err error) {
 type pipelined struct {
 	conn *gearman.Conn
 	out  *queue[pipelinedTask]
-	tell told
+	tell resultFunc
 
 	mu      sync.Mutex
 	unnamed []int          // slots of sent tasks that have no handle yet, in order
@@ -74,7 +74,7 @@ type pipelinedTask struct {
 	payload []byte
 }
 
-func openGearmanPipelined(ctx context.Context, c config, tell told) (way, error) {
+func openGearmanPipelined(ctx context.Context, c config, tell resultFunc) (way, error) {
 	conn, err := gearman.Dial(ctx, c.Address)
 	if err != nil {
 		return way{}, err

@@ -11,7 +11,7 @@ import (
 
 const natsSubject = "tasks"
 
-func openNATSBlocking(_ context.Context, c config, _ told) (way, error) {
+func openNATSBlocking(_ context.Context, c config, _ resultFunc) (way, error) {
 	conn, err := nats.Connect(c.Address)
 	if err != nil {
 		return way{}, err
@@ -29,7 +29,7 @@ func openNATSBlocking(_ context.Context, c config, _ told) (way, error) {
 }
 
 // openNATSAsync publishes with a reply subject that ends with the slot.
-func openNATSAsync(_ context.Context, c config, tell told) (way, error) {
+func openNATSAsync(_ context.Context, c config, tell resultFunc) (way, error) {
 	conn, err := nats.Connect(c.Address)
 	if err != nil {
 		return way{}, err

@@ -28,7 +28,7 @@ func rpcChannel(address string) (*amqp.Connection, *amqp.Channel, error) {
 }
 
 // openRabbit publishes without confirms. The correlation id is the slot.
-func openRabbit(ctx context.Context, c config, tell told) (way, error) {
+func openRabbit(ctx context.Context, c config, tell resultFunc) (way, error) {
 	conn, ch, err := rpcChannel(c.Address)
 	if err != nil {
 		return way{}, err

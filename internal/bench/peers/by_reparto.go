@@ -17,7 +17,7 @@ func dial(address string) (*grpc.ClientConn, error) {
 	return grpc.NewClient(address, worker.DialOptions(nil)...)
 }
 
-func openUnary(_ context.Context, c config, _ told) (way, error) {
+func openUnary(_ context.Context, c config, _ resultFunc) (way, error) {
 	conn, err := dial(c.Address)
 	if err != nil {
 		return way{}, err
@@ -41,7 +41,7 @@ const (
 
 // openFramed uses the raw stream. Each frame contains the waiting tasks, whose numbers
 // are the slots.
-func openFramed(ctx context.Context, c config, tell told) (way, error) {
+func openFramed(ctx context.Context, c config, tell resultFunc) (way, error) {
 	conn, err := dial(c.Address)
 	if err != nil {
 		return way{}, err
@@ -92,7 +92,7 @@ func openFramed(ctx context.Context, c config, tell told) (way, error) {
 
 // openBlocking uses the raw stream with one blocked goroutine for each call. An SDK's
 // Submit can't be cheaper.
-func openBlocking(ctx context.Context, c config, tell told) (way, error) {
+func openBlocking(ctx context.Context, c config, tell resultFunc) (way, error) {
 	type answer struct {
 		result []byte
 		err    error
@@ -129,7 +129,7 @@ func failure(o *pb.StreamOutcome) error {
 	return fmt.Errorf("no result: %v %v", o.Error, o.Failure)
 }
 
-func openSDK(_ context.Context, c config, _ told) (way, error) {
+func openSDK(_ context.Context, c config, _ resultFunc) (way, error) {
 	sdk, err := client.Dial(c.Address)
 	if err != nil {
 		return way{}, err
@@ -146,7 +146,7 @@ func openSDK(_ context.Context, c config, _ told) (way, error) {
 // openSDKFunc allows an open loop as many tasks in flight as it has slots. A closed
 // loop sends a slot's next task from the done function of the previous one, which
 // requires SubmitNext.
-func openSDKFunc(ctx context.Context, c config, tell told) (way, error) {
+func openSDKFunc(ctx context.Context, c config, tell resultFunc) (way, error) {
 	sdk, err := client.Dial(c.Address, client.WithMaxInFlight(openSlots))
 	if err != nil {
 		return way{}, err

@@ -31,7 +31,7 @@ func (p *textPeer) dial(ctx context.Context, address string) (err error) {
 }
 
 // openText uses one connection for each task in flight.
-func openText(ctx context.Context, c config, _ told) (way, error) {
+func openText(ctx context.Context, c config, _ resultFunc) (way, error) {
 	return textPeers(ctx, c, func(_ context.Context, p *textPeer, id string) ([]byte, error) {
 		answer, err := p.in.ReadString('\n')
 		if err != nil {
@@ -47,7 +47,7 @@ func openText(ctx context.Context, c config, _ told) (way, error) {
 
 // openLossyText is like openText, but for a balancer that loses results or merges
 // several into one message. A client without a result reconnects after textPatience.
-func openLossyText(ctx context.Context, c config, _ told) (way, error) {
+func openLossyText(ctx context.Context, c config, _ resultFunc) (way, error) {
 	return textPeers(ctx, c, func(ctx context.Context, p *textPeer, id string) ([]byte, error) {
 		if err := p.SetReadDeadline(time.Now().Add(textPatience)); err != nil {
 			return nil, err

@@ -41,7 +41,7 @@ func runClient(ctx context.Context, c config, tell say) error {
 		latencies: newLatencies(), began: make([]time.Time, c.InFlight), idle: make(chan struct{}, c.InFlight),
 	}
 	var err error
-	if l.way, err = ways[c.Kind](ctx, c, l.told); err != nil {
+	if l.way, err = ways[c.Kind](ctx, c, l.resultFunc); err != nil {
 		return err
 	}
 	defer l.way.close()
@@ -128,7 +128,7 @@ func (l *closed) send(slot int) {
 	}
 }
 
-func (l *closed) told(slot int, result []byte, err error) {
+func (l *closed) resultFunc(slot int, result []byte, err error) {
 	if slot < 0 {
 		l.fail(err)
 		return

@@ -15,11 +15,11 @@ import (
 
 // loop runs a client with a way that needs no network, inside synctest, and returns its
 // report.
-func loop(t *testing.T, c config, open func(told) way) (r report) {
+func loop(t *testing.T, c config, open func(resultFunc) way) (r report) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c.Kind = "test"
-		ways[c.Kind] = func(_ context.Context, _ config, tell told) (way, error) {
+		ways[c.Kind] = func(_ context.Context, _ config, tell resultFunc) (way, error) {
 			w := open(tell)
 			w.close = func() {}
 			return w, nil
@@ -48,14 +48,14 @@ func near(us float64, d time.Duration) bool {
 func TestClosedLoop_FixedTaskTime_MeasuresRate(t *testing.T) {
 	const takes = 10 * time.Millisecond
 	c := config{InFlight: 4, Size: 9, Warmup: 105 * time.Millisecond, Window: time.Second}
-	for name, open := range map[string]func(told) way{
-		"calls that block": func(told) way {
+	for name, open := range map[string]func(resultFunc) way{
+		"calls that block": func(resultFunc) way {
 			return way{call: func(_ context.Context, _ int, payload []byte) ([]byte, error) {
 				time.Sleep(takes)
 				return payload, nil
 			}}
 		},
-		"calls back": func(tell told) way {
+		"calls back": func(tell resultFunc) way {
 			return way{send: func(slot int, payload []byte) error {
 				time.AfterFunc(takes, func() { tell(slot, payload, nil) })
 				return nil
@@ -69,7 +69,7 @@ func TestClosedLoop_FixedTaskTime_MeasuresRate(t *testing.T) {
 }
 
 func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
-	r := loop(t, config{InFlight: 4, Size: 9, Window: time.Second}, func(tell told) way {
+	r := loop(t, config{InFlight: 4, Size: 9, Window: time.Second}, func(tell resultFunc) way {
 		return way{send: func(slot int, payload []byte) error {
 			if slot != 3 {
 				time.AfterFunc(10*time.Millisecond, func() { tell(slot, payload, nil) })
@@ -86,7 +86,7 @@ func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
 // when they were due.
 func TestOpenLoop_LateTasks_LatencyCountsFromDueTime(t *testing.T) {
 	sent := 0
-	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell told) way {
+	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell resultFunc) way {
 		return way{send: func(slot int, payload []byte) error {
 			if sent++; sent == 100 {
 				time.Sleep(400 * time.Millisecond)
@@ -102,7 +102,7 @@ func TestOpenLoop_LateTasks_LatencyCountsFromDueTime(t *testing.T) {
 
 func TestOpenLoop_RefusedAndFailed_AreCountedSeparately(t *testing.T) {
 	sent := 0
-	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell told) way {
+	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell resultFunc) way {
 		return way{send: func(slot int, payload []byte) error {
 			var err error
 			switch sent++; {

@@ -12,6 +12,9 @@
 // part's markers in docs/lab/benchmarks.md, and plots are written to docs/plots. The
 // summary in docs/benchmarks.md is edited by hand. This is a separate module, so that no
 // other package depends on its requirements.
+//
+// Large because each compared system needs its own broker setup, client and worker, and all
+// of them share the load loops and process control that make their numbers comparable.
 package main
 
 import (

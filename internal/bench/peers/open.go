@@ -48,7 +48,7 @@ func runOpen(ctx context.Context, c config, tell say) error {
 		o.free[i] = openSlots - 1 - i
 	}
 	var err error
-	if o.way, err = ways[c.Kind](ctx, c, o.told); err != nil {
+	if o.way, err = ways[c.Kind](ctx, c, o.resultFunc); err != nil {
 		return err
 	}
 	defer o.way.close()
@@ -123,7 +123,7 @@ func (o *openLoop) offer(at time.Duration, payload []byte) error {
 	return o.way.send(slot, payload)
 }
 
-func (o *openLoop) told(slot int, _ []byte, err error) {
+func (o *openLoop) resultFunc(slot int, _ []byte, err error) {
 	if slot < 0 {
 		o.fail(err)
 		return

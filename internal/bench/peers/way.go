@@ -12,20 +12,20 @@ import (
 var errLost = errors.New("lost")
 
 // way is how a client submits tasks. call blocks until it has the result. send returns
-// at once, and the result is passed to told later. Each way has one of the two.
+// at once, and the result is passed to a resultFunc later. Each way has one of the two.
 type way struct {
 	call  func(ctx context.Context, slot int, payload []byte) ([]byte, error)
 	send  func(slot int, payload []byte) error
 	close func()
 }
 
-// told receives the result of a task that a slot has sent. It may send the slot's next
+// resultFunc receives the result of a task that a slot has sent. It may send the slot's next
 // task.
-type told func(slot int, result []byte, err error)
+type resultFunc func(slot int, result []byte, err error)
 
 // ways are the kinds of clients by name. close ends them. They report an error that
 // occurs after opening with slot -1.
-var ways = map[string]func(ctx context.Context, c config, tell told) (way, error){
+var ways = map[string]func(ctx context.Context, c config, tell resultFunc) (way, error){
 	"gearman-blocking":  openGearmanBlocking,
 	"gearman-pipelined": openGearmanPipelined,
 	"nats-blocking":     openNATSBlocking,

@@ -32,7 +32,8 @@ import (
 
 var _ blob.Store = (*Store)(nil)
 
-// Names of files next to the parts of an object. Keys contain no plus sign.
+// Names in the store. The directory objects and keyFile, the signing secret, are at the top.
+// The file about is next to an object's parts; its plus sign can't occur in a key.
 const (
 	objects = "objects"
 	about   = "+about"
@@ -43,7 +44,7 @@ const (
 const maxIdle = time.Minute
 
 // Store is a blob.Store in a directory. It also is the http.Handler of the requests that it
-// signs. Several stores may use the same directory: each accepts what the others signed.
+// signs. Several stores may use the same directory: each accepts the requests of the others.
 type Store struct {
 	dir    string
 	root   *os.Root // confines all paths
@@ -135,7 +136,7 @@ func (s *Store) write(dir string, content io.Reader) (name string, err error) {
 // sync makes changes of a directory survive a crash of the machine, and those of all
 // directories above it.
 func (s *Store) sync(dir string) error {
-	if runtime.GOOS == "windows" { // can't, and doesn't need it
+	if runtime.GOOS == "windows" { // Windows can't sync a directory
 		return nil
 	}
 	for {

@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// open returns a store in dir whose handler is served.
+// open returns a store in dir and serves its handler.
 func open(t testing.TB, dir string) *Store {
 	t.Helper()
 	mux := http.NewServeMux()

@@ -100,7 +100,7 @@ func (s *Store) walk(ctx context.Context, prefix, after string, visit func(key s
 	return true
 }
 
-// files returns the files of an object. Those of a missing one are none.
+// files returns the files of an object, or none if the object is missing.
 func (s *Store) files(dir string) ([]fs.DirEntry, error) {
 	entries, err := s.entries(dir)
 	return slices.DeleteFunc(entries, fs.DirEntry.IsDir), err

@@ -67,8 +67,8 @@ func (s *Store) put(w http.ResponseWriter, r *http.Request, g grant, c idleLimit
 	}
 }
 
-// receive writes a part to the disk. The part gets its name only if it is right, so a file with
-// that name is always complete.
+// receive writes a part to the disk. The part gets its name only if its size and digest
+// match, so a file with that name is always complete.
 func (s *Store) receive(body io.Reader, g grant) error {
 	name := partName(g.whole, g.part)
 	content := blob.Verify(body, blob.Object{Size: g.size, SHA256: g.digest})

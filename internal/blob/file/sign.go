@@ -13,7 +13,7 @@ import (
 	"reparto/internal/blob"
 )
 
-// grant is what a signed request allows.
+// grant is the operation that a signed request allows.
 type grant struct {
 	method string
 	key    string
@@ -50,7 +50,8 @@ func (s *Store) signature(method, key string, q url.Values) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// verify returns what a request may do. The error is for the client.
+// verify checks a request's signature and expiry, and returns its grant. The error is for
+// the client.
 func (s *Store) verify(method, key string, q url.Values) (g grant, err error) {
 	if method == http.MethodHead {
 		method = http.MethodGet

@@ -65,7 +65,7 @@ func (s *Store) Complete(_ context.Context, o blob.Object, _ string) error {
 	return fmt.Errorf("%w: %d of %d parts are missing", blob.ErrIncomplete, missing, o.PartCount())
 }
 
-// finish writes the description of an object whose parts are on the disk.
+// finish completes an object by writing its description. All parts must be on disk.
 func (s *Store) finish(o blob.Object) error {
 	text, err := json.Marshal(record{Size: o.Size, SHA256: hex.EncodeToString(o.SHA256[:])})
 	if err != nil {

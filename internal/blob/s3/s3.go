@@ -73,8 +73,8 @@ func Open(ctx context.Context, at Location, limit time.Duration) (*Store, error)
 	return s, nil
 }
 
-// plainClient returns a client whose connections can be closed. The SDK's own client hides them,
-// but only that one is configured with AWS_CA_BUNDLE.
+// plainClient returns a client that lets the store close its connections. The SDK's own
+// client hides them, but only that one is configured with AWS_CA_BUNDLE.
 func plainClient(configured aws.HTTPClient) *http.Client {
 	c := &http.Client{CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if code := r.Response.StatusCode; len(via) < 5 && (code == http.StatusTemporaryRedirect || code == http.StatusPermanentRedirect) {

@@ -61,7 +61,7 @@ func (q *queue[T]) next() (item T, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.items) == 0 {
-		q.items = nil // free the array, whose start is out of reach
+		q.items = nil // free the array: its consumed start can't be reused
 		return item, false
 	}
 	first := q.items[0]

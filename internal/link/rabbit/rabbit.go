@@ -4,8 +4,8 @@
 //	defer t.Close()
 //	err = link.New(dispatcher, t, link.Options{}).Run(ctx)
 //
-// Each process has a queue, whose name is its address. The queue disappears with the
-// process. An exchange copies messages to the queues of all.
+// Each process has a queue and uses the queue's name as its address. The queue disappears
+// with the process. An exchange copies messages to the queues of all.
 package rabbit
 
 import (

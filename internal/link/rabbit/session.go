@@ -143,7 +143,7 @@ func (t *Transport) dial(ctx context.Context, does string) (*connection, error) 
 	return c, nil
 }
 
-// limited is a connection whose writes take at most writeLimit.
+// limited wraps a connection and fails any write that takes longer than writeLimit.
 type limited struct{ net.Conn }
 
 func (c limited) Write(p []byte) (int, error) {

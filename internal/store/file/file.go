@@ -8,7 +8,7 @@
 //	verdicts, err := s.Write(ctx, changes)                 // on disk when it returns
 //
 // After a failed Write, reads fail too until a Write has succeeded. The next Write
-// reopens the database, so later reads return what is really on disk.
+// reopens the database, so later reads return the actual state of the disk.
 //
 // A disk that does not answer never blocks a caller for good: each call returns when
 // its context ends, and Close after a time limit. The pending operation continues in a

@@ -35,8 +35,8 @@ var remedies = map[string]string{
 	"57014": "the server is slow, or another session holds a lock",
 }
 
-// explain adds to an error what was attempted and what to do. It replaces the errors of a
-// call whose context has ended by the cause of that.
+// explain adds the attempted operation and a remedy to an error. If ctx has ended, the cause
+// of ctx replaces the error.
 func (s *Store) explain(ctx context.Context, attempt string, err error) error {
 	if err == nil || errors.Is(err, task.ErrFenced) || errors.Is(err, errClosed) {
 		return err

@@ -7,8 +7,8 @@ import (
 	"reparto/internal/task"
 )
 
-// entry is the effect of all changes of one task, or of one setting, in a Write: what is
-// deleted first, and what is then stored.
+// entry is the effect of all changes of one task, or of one setting, in a Write: the rows to
+// delete first, and the rows to store afterwards.
 type entry struct {
 	id     string
 	forget forgetting
@@ -16,7 +16,7 @@ type entry struct {
 	// after is the index of the last change that deletes the task, or -1. The verdict does
 	// not apply to earlier changes.
 	after int
-	// payload is that of a new task, whose record may have been replaced since.
+	// payload is that of a new task. The task's record may have been replaced since.
 	payload  []byte
 	metadata map[string]string
 	verdict  task.Verdict

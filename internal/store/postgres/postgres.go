@@ -6,7 +6,7 @@
 //
 // Each task belongs to a journal, and each journal to one balancer. A balancer holds the
 // journal that it took in Open and those that it adopts. Every Write compares the epochs
-// of these journals, so a balancer whose journal was adopted can't write any more.
+// of these journals, so a balancer can't write once its journal has been adopted.
 package postgres
 
 import (

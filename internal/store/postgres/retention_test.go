@@ -63,7 +63,7 @@ func TestPartition_DaysPass_DropsTheirOutcomes(t *testing.T) {
 	}
 }
 
-// TestPartition_MissingForSomeTime_IsCreatedLater: outcomes whose partition is missing are
+// TestPartition_MissingForSomeTime_IsCreatedLater: outcomes without a partition are
 // stored elsewhere, and don't prevent its creation.
 func TestPartition_MissingForSomeTime_IsCreatedLater(t *testing.T) {
 	url := database(t)

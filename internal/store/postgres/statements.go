@@ -1,6 +1,6 @@
 package postgres
 
-// The statements of a Write. Each handles many tasks, whose columns are arrays. They lock
+// The statements of a Write. Each handles many tasks, with one array per column. They lock
 // rows in the order of the arrays.
 //
 // After a vacuum of a nearly empty table, the server expects hardly any rows in it, however

@@ -60,9 +60,9 @@ func completed(p gearman.Packet) (handle string, result []byte, err error) {
 // pipelined is one connection with many tasks in flight. It sends all waiting tasks
 // with one write, and matches results by the handle that the server assigned.
 type pipelined struct {
-	conn *gearman.Conn
-	out  *queue[pipelinedTask]
-	tell resultFunc
+	conn     *gearman.Conn
+	out      *queue[pipelinedTask]
+	onResult resultFunc
 
 	mu      sync.Mutex
 	unnamed []int          // slots of sent tasks that have no handle yet, in order
@@ -74,18 +74,18 @@ type pipelinedTask struct {
 	payload []byte
 }
 
-func openGearmanPipelined(ctx context.Context, c config, tell resultFunc) (way, error) {
+func openGearmanPipelined(ctx context.Context, c config, onResult resultFunc) (way, error) {
 	conn, err := gearman.Dial(ctx, c.Address)
 	if err != nil {
 		return way{}, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	g := &pipelined{conn: conn, out: newQueue[pipelinedTask](), tell: tell, slots: map[string]int{}}
+	g := &pipelined{conn: conn, out: newQueue[pipelinedTask](), onResult: onResult, slots: map[string]int{}}
 	var wg sync.WaitGroup
 	both := func(do func() error) {
 		wg.Go(func() {
 			if err := do(); err != nil && ctx.Err() == nil {
-				tell(-1, nil, err)
+				onResult(-1, nil, err)
 			}
 		})
 	}
@@ -140,7 +140,7 @@ func (g *pipelined) read() error {
 		if !ok {
 			return fmt.Errorf("gearmand answered %q, which nobody sent", handle)
 		}
-		g.tell(slot, result, nil)
+		g.onResult(slot, result, nil)
 	}
 }
 

@@ -29,7 +29,7 @@ func openNATSBlocking(_ context.Context, c config, _ resultFunc) (way, error) {
 }
 
 // openNATSAsync publishes with a reply subject that ends with the slot.
-func openNATSAsync(_ context.Context, c config, tell resultFunc) (way, error) {
+func openNATSAsync(_ context.Context, c config, onResult resultFunc) (way, error) {
 	conn, err := nats.Connect(c.Address)
 	if err != nil {
 		return way{}, err
@@ -40,7 +40,7 @@ func openNATSAsync(_ context.Context, c config, tell resultFunc) (way, error) {
 		if err != nil {
 			slot = -1
 		}
-		tell(slot, m.Data, err)
+		onResult(slot, m.Data, err)
 	})
 	if err != nil {
 		return way{}, err

@@ -28,7 +28,7 @@ func rpcChannel(address string) (*amqp.Connection, *amqp.Channel, error) {
 }
 
 // openRabbit publishes without confirms. The correlation id is the slot.
-func openRabbit(ctx context.Context, c config, tell resultFunc) (way, error) {
+func openRabbit(ctx context.Context, c config, onResult resultFunc) (way, error) {
 	conn, ch, err := rpcChannel(c.Address)
 	if err != nil {
 		return way{}, err
@@ -45,7 +45,7 @@ func openRabbit(ctx context.Context, c config, tell resultFunc) (way, error) {
 			if err != nil {
 				slot = -1
 			}
-			tell(slot, d.Body, err)
+			onResult(slot, d.Body, err)
 		}
 	}()
 	return way{

@@ -41,7 +41,7 @@ const (
 
 // openFramed uses the raw stream. Each frame contains the waiting tasks, whose numbers
 // are the slots.
-func openFramed(ctx context.Context, c config, tell resultFunc) (way, error) {
+func openFramed(ctx context.Context, c config, onResult resultFunc) (way, error) {
 	conn, err := dial(c.Address)
 	if err != nil {
 		return way{}, err
@@ -57,7 +57,7 @@ func openFramed(ctx context.Context, c config, tell resultFunc) (way, error) {
 	both := func(do func() error) {
 		wg.Go(func() {
 			if err := do(); err != nil && ctx.Err() == nil {
-				tell(-1, nil, err)
+				onResult(-1, nil, err)
 			}
 		})
 	}
@@ -73,7 +73,7 @@ func openFramed(ctx context.Context, c config, tell resultFunc) (way, error) {
 				return err
 			}
 			for _, o := range frame.Outcomes {
-				tell(int(o.Number), o.Result, failure(o))
+				onResult(int(o.Number), o.Result, failure(o))
 			}
 		}
 	})
@@ -92,7 +92,7 @@ func openFramed(ctx context.Context, c config, tell resultFunc) (way, error) {
 
 // openBlocking uses the raw stream with one blocked goroutine for each call. An SDK's
 // Submit can't be cheaper.
-func openBlocking(ctx context.Context, c config, tell resultFunc) (way, error) {
+func openBlocking(ctx context.Context, c config, onResult resultFunc) (way, error) {
 	type answer struct {
 		result []byte
 		err    error
@@ -103,7 +103,7 @@ func openBlocking(ctx context.Context, c config, tell resultFunc) (way, error) {
 	}
 	w, err := openFramed(ctx, c, func(slot int, result []byte, err error) {
 		if slot < 0 {
-			tell(slot, result, err)
+			onResult(slot, result, err)
 			return
 		}
 		answers[slot] <- answer{result, err}
@@ -146,7 +146,7 @@ func openSDK(_ context.Context, c config, _ resultFunc) (way, error) {
 // openSDKFunc allows an open loop as many tasks in flight as it has slots. A closed
 // loop sends a slot's next task from the done function of the previous one, which
 // requires SubmitNext.
-func openSDKFunc(ctx context.Context, c config, tell resultFunc) (way, error) {
+func openSDKFunc(ctx context.Context, c config, onResult resultFunc) (way, error) {
 	sdk, err := client.Dial(c.Address, client.WithMaxInFlight(openSlots))
 	if err != nil {
 		return way{}, err
@@ -154,7 +154,7 @@ func openSDKFunc(ctx context.Context, c config, tell resultFunc) (way, error) {
 	return way{
 		send: func(slot int, payload []byte) error {
 			sdk.SubmitNext(ctx, client.Task{Function: function, Payload: payload}, func(out client.Outcome, err error) {
-				tell(slot, out.Result, err)
+				onResult(slot, out.Result, err)
 			})
 			return nil
 		},

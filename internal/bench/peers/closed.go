@@ -30,9 +30,9 @@ const patience = 10 * time.Second
 
 // runClient sends "go" after the warm-up, "end" at the end of the window, and then its
 // report.
-func runClient(ctx context.Context, c config, tell say) error {
+func runClient(ctx context.Context, c config, onResult say) error {
 	if c.Rate > 0 {
-		return runOpen(ctx, c, tell)
+		return runOpen(ctx, c, onResult)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -41,11 +41,11 @@ func runClient(ctx context.Context, c config, tell say) error {
 		latencies: newLatencies(), began: make([]time.Time, c.InFlight), idle: make(chan struct{}, c.InFlight),
 	}
 	var err error
-	if l.way, err = ways[c.Kind](ctx, c, l.resultFunc); err != nil {
+	if l.way, err = ways[c.Kind](ctx, c, l.onResult); err != nil {
 		return err
 	}
 	defer l.way.close()
-	return l.run(ctx, c, tell)
+	return l.run(ctx, c, onResult)
 }
 
 // closed keeps a constant number of tasks in flight. Each slot sends its next task once
@@ -62,7 +62,7 @@ type closed struct {
 	lost               atomic.Uint64 // tasks in the window without a result, after which the client continued
 }
 
-func (l *closed) run(ctx context.Context, c config, tell say) error {
+func (l *closed) run(ctx context.Context, c config, onResult say) error {
 	var wg sync.WaitGroup
 	for slot := range c.InFlight {
 		if l.way.send != nil {
@@ -72,13 +72,13 @@ func (l *closed) run(ctx context.Context, c config, tell say) error {
 		wg.Go(func() { l.calls(ctx, slot) })
 	}
 	spend(ctx, c.Warmup)
-	tell("go", nil)
+	onResult("go", nil)
 	began := time.Now()
 	l.measuring.Store(true)
 	spend(ctx, c.Window)
 	l.measuring.Store(false)
 	took := time.Since(began)
-	tell("end", nil)
+	onResult("end", nil)
 	l.stopped.Store(true)
 	r := report{Lost: uint64(c.InFlight)}
 	for limit := time.After(patience); r.Lost > 0; r.Lost-- {
@@ -100,7 +100,7 @@ func (l *closed) run(ctx context.Context, c config, tell say) error {
 	r.Tasks, r.quantiles = l.latencies.sum()
 	r.Lost += l.lost.Load()
 	r.Rate = float64(r.Tasks) / took.Seconds()
-	tell("report", r)
+	onResult("report", r)
 	return nil
 }
 
@@ -128,7 +128,7 @@ func (l *closed) send(slot int) {
 	}
 }
 
-func (l *closed) resultFunc(slot int, result []byte, err error) {
+func (l *closed) onResult(slot int, result []byte, err error) {
 	if slot < 0 {
 		l.fail(err)
 		return

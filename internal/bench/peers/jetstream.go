@@ -115,7 +115,7 @@ func (j *jetStream) stop() {
 	j.server.end()
 }
 
-func jetStreamWorker(ctx context.Context, c config, tell say) error {
+func jetStreamWorker(ctx context.Context, c config, onResult say) error {
 	conn, err := nats.Connect(c.Address)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func jetStreamWorker(ctx context.Context, c config, tell say) error {
 	if _, err := consumer.Consume(func(m jetstream.Msg) { _ = m.Ack() }, jetstream.PullMaxMessages(2048)); err != nil {
 		return err
 	}
-	tell("ready", nil)
+	onResult("ready", nil)
 	<-ctx.Done()
 	return nil
 }

@@ -19,8 +19,8 @@ func loop(t *testing.T, c config, open func(resultFunc) way) (r report) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c.Kind = "test"
-		ways[c.Kind] = func(_ context.Context, _ config, tell resultFunc) (way, error) {
-			w := open(tell)
+		ways[c.Kind] = func(_ context.Context, _ config, onResult resultFunc) (way, error) {
+			w := open(onResult)
 			w.close = func() {}
 			return w, nil
 		}
@@ -55,9 +55,9 @@ func TestClosedLoop_FixedTaskTime_MeasuresRate(t *testing.T) {
 				return payload, nil
 			}}
 		},
-		"calls back": func(tell resultFunc) way {
+		"calls back": func(onResult resultFunc) way {
 			return way{send: func(slot int, payload []byte) error {
-				time.AfterFunc(takes, func() { tell(slot, payload, nil) })
+				time.AfterFunc(takes, func() { onResult(slot, payload, nil) })
 				return nil
 			}}
 		},
@@ -69,10 +69,10 @@ func TestClosedLoop_FixedTaskTime_MeasuresRate(t *testing.T) {
 }
 
 func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
-	r := loop(t, config{InFlight: 4, Size: 9, Window: time.Second}, func(tell resultFunc) way {
+	r := loop(t, config{InFlight: 4, Size: 9, Window: time.Second}, func(onResult resultFunc) way {
 		return way{send: func(slot int, payload []byte) error {
 			if slot != 3 {
-				time.AfterFunc(10*time.Millisecond, func() { tell(slot, payload, nil) })
+				time.AfterFunc(10*time.Millisecond, func() { onResult(slot, payload, nil) })
 			}
 			return nil
 		}}
@@ -86,12 +86,12 @@ func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
 // when they were due.
 func TestOpenLoop_LateTasks_LatencyCountsFromDueTime(t *testing.T) {
 	sent := 0
-	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell resultFunc) way {
+	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(onResult resultFunc) way {
 		return way{send: func(slot int, payload []byte) error {
 			if sent++; sent == 100 {
 				time.Sleep(400 * time.Millisecond)
 			}
-			time.AfterFunc(time.Millisecond, func() { tell(slot, payload, nil) })
+			time.AfterFunc(time.Millisecond, func() { onResult(slot, payload, nil) })
 			return nil
 		}}
 	})
@@ -102,7 +102,7 @@ func TestOpenLoop_LateTasks_LatencyCountsFromDueTime(t *testing.T) {
 
 func TestOpenLoop_RefusedAndFailed_AreCountedSeparately(t *testing.T) {
 	sent := 0
-	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(tell resultFunc) way {
+	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(onResult resultFunc) way {
 		return way{send: func(slot int, payload []byte) error {
 			var err error
 			switch sent++; {
@@ -113,7 +113,7 @@ func TestOpenLoop_RefusedAndFailed_AreCountedSeparately(t *testing.T) {
 			case sent == 2: // never answered
 				return nil
 			}
-			go tell(slot, payload, err)
+			go onResult(slot, payload, err)
 			return nil
 		}}
 	})

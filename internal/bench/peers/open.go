@@ -37,7 +37,7 @@ type openLoop struct {
 	inTime                         atomic.Uint64 // results that arrived within the window
 }
 
-func runOpen(ctx context.Context, c config, tell say) error {
+func runOpen(ctx context.Context, c config, onResult say) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	o := &openLoop{
@@ -48,17 +48,17 @@ func runOpen(ctx context.Context, c config, tell say) error {
 		o.free[i] = openSlots - 1 - i
 	}
 	var err error
-	if o.way, err = ways[c.Kind](ctx, c, o.resultFunc); err != nil {
+	if o.way, err = ways[c.Kind](ctx, c, o.onResult); err != nil {
 		return err
 	}
 	defer o.way.close()
 	if o.way.send == nil {
 		return fmt.Errorf("%s blocks: an open loop must not", c.Kind)
 	}
-	return o.run(ctx, c, tell)
+	return o.run(ctx, c, onResult)
 }
 
-func (o *openLoop) run(ctx context.Context, c config, tell say) error {
+func (o *openLoop) run(ctx context.Context, c config, onResult say) error {
 	payload := []byte(strings.Repeat("1,2,", c.Size/4+1))[:c.Size]
 	s := newSchedule(c.Rate, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())))
 	o.start = time.Now()
@@ -67,7 +67,7 @@ func (o *openLoop) run(ctx context.Context, c config, tell say) error {
 		elapsed := time.Since(o.start)
 		if !going && elapsed >= o.warmup {
 			going = true
-			tell("go", nil)
+			onResult("go", nil)
 		}
 		if elapsed >= o.warmup+o.window {
 			break
@@ -81,7 +81,7 @@ func (o *openLoop) run(ctx context.Context, c config, tell say) error {
 			return err
 		}
 	}
-	tell("end", nil)
+	onResult("end", nil)
 	seconds := o.window.Seconds()
 	r := report{Asked: c.Rate, Offered: float64(o.offered.Load()) / seconds}
 	r.Lost = o.settle(ctx)
@@ -91,7 +91,7 @@ func (o *openLoop) run(ctx context.Context, c config, tell say) error {
 	_, r.quantiles = o.latencies.sum()
 	r.Tasks, r.Rate = o.inTime.Load(), float64(o.inTime.Load())/seconds
 	r.Refused, r.Failed = float64(o.refused.Load())/seconds, o.failed.Load()
-	tell("report", r)
+	onResult("report", r)
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (o *openLoop) offer(at time.Duration, payload []byte) error {
 	return o.way.send(slot, payload)
 }
 
-func (o *openLoop) resultFunc(slot int, _ []byte, err error) {
+func (o *openLoop) onResult(slot int, _ []byte, err error) {
 	if slot < 0 {
 		o.fail(err)
 		return

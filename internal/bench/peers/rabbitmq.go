@@ -103,7 +103,7 @@ func (r *rabbitMQ) stop() {
 	r.server.end()
 }
 
-func rabbitWorker(ctx context.Context, c config, tell say) error {
+func rabbitWorker(ctx context.Context, c config, onResult say) error {
 	conn, err := amqp.Dial(rabbitURL(c.Address))
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func rabbitWorker(ctx context.Context, c config, tell say) error {
 	if err != nil {
 		return err
 	}
-	tell("ready", nil)
+	onResult("ready", nil)
 	for d := range deliveries {
 		if err := d.Ack(false); err != nil {
 			return err

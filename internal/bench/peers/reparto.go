@@ -105,12 +105,12 @@ func (r *reparto) stop() {
 	r.server.end()
 }
 
-func repartoWorker(ctx context.Context, c config, tell say) error {
+func repartoWorker(ctx context.Context, c config, onResult say) error {
 	conn, err := grpc.NewClient(c.Address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return err
 	}
 	return worker.Run(ctx, conn, worker.Handlers{
 		"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil },
-	}, worker.Options{OnRegistered: func(worker.Registration) { tell("ready", nil) }})
+	}, worker.Options{OnRegistered: func(worker.Registration) { onResult("ready", nil) }})
 }

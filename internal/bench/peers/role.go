@@ -43,7 +43,7 @@ type line struct {
 
 // roles are the roles of this program. Each returns when its work is done or ctx ends.
 // ctx ends when the parent closes the child's standard input.
-var roles map[string]func(ctx context.Context, c config, tell say) error
+var roles map[string]func(ctx context.Context, c config, onResult say) error
 
 func init() { // not in the declaration, because the roles themselves refer to it
 	roles = map[string]func(context.Context, config, say) error{

@@ -43,7 +43,7 @@ const maxOwed = 1 << 16
 const lockStep = "lock-step"
 
 // runTextRelay runs the relay and reports its addresses for clients and workers.
-func runTextRelay(ctx context.Context, c config, tell say) error {
+func runTextRelay(ctx context.Context, c config, onResult say) error {
 	r := lineRelay{most: maxOwed}
 	if c.Kind == lockStep {
 		r.most = 1
@@ -75,7 +75,7 @@ func runTextRelay(ctx context.Context, c config, tell say) error {
 			}
 		}()
 	}
-	tell("listening", []string{doors[0].Addr().String(), doors[1].Addr().String()})
+	onResult("listening", []string{doors[0].Addr().String(), doors[1].Addr().String()})
 	<-ctx.Done()
 	return nil
 }

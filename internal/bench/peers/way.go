@@ -25,7 +25,7 @@ type resultFunc func(slot int, result []byte, err error)
 
 // ways are the kinds of clients by name. close ends them. They report an error that
 // occurs after opening with slot -1.
-var ways = map[string]func(ctx context.Context, c config, tell resultFunc) (way, error){
+var ways = map[string]func(ctx context.Context, c config, onResult resultFunc) (way, error){
 	"gearman-blocking":  openGearmanBlocking,
 	"gearman-pipelined": openGearmanPipelined,
 	"nats-blocking":     openNATSBlocking,
@@ -54,7 +54,7 @@ var crafts = map[string]func(ctx context.Context, c config, ready func()) error{
 const function = "echo"
 
 // runWorker runs one or more workers in this process, each with its own connection.
-func runWorker(ctx context.Context, c config, tell say) error {
+func runWorker(ctx context.Context, c config, onResult say) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ready := make(chan struct{}, c.Workers)
@@ -75,7 +75,7 @@ func runWorker(ctx context.Context, c config, tell say) error {
 			return context.Cause(ctx)
 		}
 	}
-	tell("ready", nil)
+	onResult("ready", nil)
 	wg.Wait()
 	return context.Cause(ctx)
 }

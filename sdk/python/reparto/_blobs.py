@@ -18,6 +18,7 @@ from typing import IO, Any, AsyncIterator, Callable, Iterator
 
 from ._codecs import Content
 from ._errors import Code, NoVerdict
+from ._status import closed
 from ._threads import Threads
 from ._time import backoff
 from ._unary import Unary
@@ -71,8 +72,10 @@ class Blobs:
     def __init__(self, unary: Unary) -> None:
         self._unary = unary
         self._threads = Threads("blobs", 32)
+        self._closed = False
 
     def close(self) -> None:
+        self._closed = True
         self._threads.close()
 
     @contextlib.asynccontextmanager
@@ -131,6 +134,8 @@ class Blobs:
     async def _repeat(self, transfer: Callable[..., None], *args: object) -> None:
         give_up = None
         for wait in backoff(5):
+            if self._closed:
+                raise closed()
             try:
                 return await self._threads.run(transfer, *args)
             except urllib.error.HTTPError as answer:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import weakref
 from contextlib import nullcontext
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, ContextManager, TypeVar, overload
@@ -106,7 +107,8 @@ class Client:
 
         Raises:
             TaskFailed: The handler failed, or no attempts are left.
-            TaskFateUnknown: The connection broke, and the task is not `idempotent`.
+            TaskFateUnknown: The connection broke, and the task is not `idempotent`; or the
+                timeout passed without an answer from the balancer.
             NoVerdict: The task was refused or expired, or no balancer could be reached.
             ValueError: The result is not of the type `returns`.
         """
@@ -166,7 +168,7 @@ class Client:
 
         It continues while the balancer is unreachable or restarts; only `timeout` limits it. Any
         client may wait for a task, repeatedly, until its retention has passed. Cancelling this
-        call does not affect the task.
+        call does not affect the task. The timeout includes the round trip: to poll, use `get`.
 
         Raises:
             TaskFailed: The handler failed, or no attempts are left.
@@ -237,6 +239,9 @@ class Client:
 
         Pending and later calls raise `NoVerdict` (CLIENT_CLOSED). Closing again does nothing.
         """
+        if self._connection and self._connection.loop.is_closed():
+            self._connection.abandon()
+            self._connection = None
         connection = self._connection and self._connect()
         self._connection, self._closed = None, True
         if connection:
@@ -262,6 +267,7 @@ class Client:
                 "make one for each loop, or share a Client.sync() between threads"
             )
         self._connection = Connection(self._endpoint, self._connect_timeout)
+        weakref.finalize(self, self._connection.abandon).atexit = False
         return self._connection
 
     def _span(self, verb: str, function: str, options: TaskOptions) -> ContextManager[None]:

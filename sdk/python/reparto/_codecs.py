@@ -71,6 +71,10 @@ def decoder(kind: Any) -> Callable[[bytes], Any]:
 def _decoder(annotation: Any) -> Callable[[bytes], Any]:
     if annotation is bytes:
         return bytes
+    if annotation is None:
+        return _decoder(type(None))
+    if annotation == bytes | None:
+        return lambda data: data or None
     if annotation is str:
         return bytes.decode
     if is_file(annotation):

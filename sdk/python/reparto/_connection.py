@@ -1,6 +1,8 @@
 """The parts of a client that belong to its event loop, and its calls with large content."""
 
 import asyncio
+import math
+import os
 import threading
 import time
 from typing import Any
@@ -11,8 +13,9 @@ from ._endpoint import Endpoint
 from ._enqueue import Enqueuer
 from ._errors import Code, NoVerdict
 from ._info import error_of, failure_in
-from ._submit import Call, Submitter
-from ._time import backoff
+from ._submit import EXPIRY_GRACE, Call, Submitter
+from ._threads import post
+from ._time import backoff, milliseconds
 from ._unary import Unary
 from .v1 import payload_pb2
 from .v1 import task_pb2 as pb
@@ -21,6 +24,7 @@ from .v1 import task_pb2 as pb
 INLINE = 3 << 20
 _INLINE_FILE = 256 << 10
 _POLL_SECONDS = 25  # most proxies allow that
+_JOIN_SECONDS = 120  # for the blob store to join the parts of an upload
 
 
 class Connection:
@@ -33,11 +37,22 @@ class Connection:
         self.unary = Unary(endpoint, connect_timeout)
         self._enqueuer = Enqueuer(self.unary)
         self._blobs = Blobs(self.unary)
+        self._pid = os.getpid()
 
     async def close(self) -> None:
         self.unary.close()
         self._blobs.close()
         await asyncio.gather(self.submitter.close(), self._enqueuer.close())
+
+    def abandon(self) -> None:
+        """End the threads of a client that has no calls. Any thread may call it."""
+        if os.getpid() != self._pid:  # gRPC could hang after a fork
+            return
+        self._blobs.close()
+        if self.loop.is_closed():
+            self.submitter.abandon()
+        else:
+            post(self.loop, self.submitter.abandon)
 
     async def submit(
         self, function: str, payload: _codecs.Content, returns: Any, options: _options.SubmitOptions
@@ -85,25 +100,44 @@ class Connection:
 
     async def _submit_alone(self, task: pb.SubmitRequest, idempotent: bool, returns: Any) -> Any:
         """Submit with a unary call, since SubmitStream has no references to blobs."""
-        waits, give_up = backoff(2), None
-        while True:
-            try:
-                outcome = await self.unary.once("TaskService/Submit", task, pb.SubmitResponse, None)
-                break
-            except NoVerdict as error:
-                if _status.may_have_arrived(error) and not idempotent:
-                    raise _status.for_task(_status.fate_unknown(error), task.task_id) from None
-                if not _status.is_break(error) and not _status.may_move(error, idempotent):
-                    raise
-                give_up = give_up or time.monotonic() + self.unary.connect_timeout
-                if time.monotonic() > give_up:
-                    raise _status.no_connection(self.unary.endpoint.address, error) from None
-            await asyncio.sleep(next(waits))
+        try:
+            outcome = await self._repeat_submit(task, idempotent)
+        except NoVerdict as error:
+            raise _status.for_task(error, task.task_id) from None
         if outcome.HasField("failure"):
             raise failure_in(outcome)
         if outcome.HasField("result_download"):
             return await self._download(outcome.result_download, returns)
         return _codecs.decoder(returns)(outcome.result)
+
+    async def _repeat_submit(self, task: pb.SubmitRequest, idempotent: bool) -> pb.SubmitResponse:
+        """Call Submit until there is an outcome, or the timeout or connect timeout has passed."""
+        waits, patience, now = backoff(2), self.unary.connect_timeout, time.monotonic()
+        deadline = now + (task.timeout.ToMilliseconds() / 1000 or math.inf)
+        give_up = now + patience
+        while True:
+            began, limit = time.monotonic(), None
+            if deadline != math.inf:
+                left = max(0.001, deadline - began)
+                task.timeout.FromMilliseconds(milliseconds(left))
+                limit = left + (_JOIN_SECONDS if task.payload_ref else EXPIRY_GRACE)
+            try:
+                return await self.unary.once("TaskService/Submit", task, pb.SubmitResponse, limit)
+            except NoVerdict as error:
+                now, arrived = time.monotonic(), _status.may_have_arrived(error)
+                moves = _status.may_move(error, idempotent)
+                if arrived and now >= deadline:
+                    raise _status.unanswered()
+                if arrived and not idempotent:
+                    raise _status.fate_unknown(error)
+                if not _status.is_break(error) and not moves:
+                    raise
+                if arrived or moves:
+                    give_up += now - began  # the time with a balancer does not count
+                wait = next(waits)
+                if now + wait > min(give_up, deadline):
+                    raise _status.no_connection(self.unary.endpoint.address, error)
+            await asyncio.sleep(wait)
 
     async def wait(self, task_id: str, returns: Any) -> Any:
         decode, call = _codecs.decoder(returns), self.unary.call

@@ -22,10 +22,13 @@ def from_rpc(rpc: grpc.RpcError) -> NoVerdict:
                 info.ParseFromString(detail.value)
             elif detail.type_url.endswith("/google.rpc.RetryInfo"):
                 retry.ParseFromString(detail.value)
+    message = rpc.details() or ""
+    if not info.reason and message.endswith("status: 404"):
+        message += ": give the balancer's gRPC port, not its HTTP port"
     return NoVerdict(
         Code(rpc.code().value[0]),
         info.reason if info.domain == "reparto" else "",
-        rpc.details() or "",
+        message,
         retry_after=retry.retry_delay.ToNanoseconds() / 1e9 or None,
         metadata=info.metadata,
     )
@@ -65,6 +68,11 @@ def no_connection(address: str, last: NoVerdict | None) -> NoVerdict:
 def fate_unknown(cause: NoVerdict) -> TaskFateUnknown:
     message = f"the task may or may not have reached a worker ({cause})"
     return TaskFateUnknown(Code.UNAVAILABLE, "FATE_UNKNOWN", message)
+
+
+def unanswered() -> TaskFateUnknown:
+    message = "the task's timeout has passed without an answer: it may have run"
+    return TaskFateUnknown(Code.DEADLINE_EXCEEDED, "TASK_EXPIRED", message)
 
 
 def is_final(error: NoVerdict, accepted: bool) -> bool:

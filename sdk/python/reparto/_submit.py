@@ -20,7 +20,7 @@ from .v1 import task_pb2 as pb
 log = logging.getLogger("reparto")
 
 _TICK = 0.1
-_EXPIRY_GRACE = 2.0  # seconds for the balancer's own, more detailed report of a timeout
+EXPIRY_GRACE = 2.0  # seconds for the balancer's own, more detailed report of a timeout
 _SLOWEST_LINK = 16 << 10  # bytes a second
 
 
@@ -90,6 +90,11 @@ class Submitter:
             session.stream.abort("the client is closed")
         if self._sessions:
             await asyncio.wait([session.stream.ended for session in self._sessions])
+
+    def abandon(self) -> None:
+        """End the streams without waiting for them. This works with a closed loop too."""
+        for session in self._sessions:
+            session.stream.abort("the client is no longer used")
 
     def queue(self, call: Call) -> None:
         call.waiting_since = call.waiting_since or time.monotonic()
@@ -216,10 +221,10 @@ class Session:
             # The balancer's heartbeats begin only when the first task has arrived.
             if excess > len(next(iter(self.calls.values())).frame) / _SLOWEST_LINK:
                 stream.abort(f"the balancer has been silent for {stream.silence:.1f} s")
-        overdue = now - _EXPIRY_GRACE
+        overdue = now - EXPIRY_GRACE
         for call in self.calls.values():
             if call.deadline < overdue and not call.result.done():
-                call.fail(_expired())
+                call.fail(_status.unanswered())
                 owner.cancel(call)
 
     def _receive(self, encoded: bytes) -> None:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import threading
+import weakref
 from typing import TYPE_CHECKING, Any, Callable, Coroutine, TypeVar, overload
 
 from . import _status
@@ -12,6 +14,7 @@ from ._codecs import Codec
 from ._endpoint import refuse_fork
 from ._info import TaskInfo
 from ._options import ClientOptions, EnqueueOptions, SubmitOptions
+from ._threads import post
 from ._time import Duration
 
 if TYPE_CHECKING:
@@ -124,10 +127,8 @@ class SyncClient:
             background, self._background, self._closed = self._background, None, True
         if background and background[1].is_alive():  # it is not after a fork
             loop, thread = background
-            asyncio.run_coroutine_threadsafe(self._finish(), loop).result()
-            loop.call_soon_threadsafe(loop.stop)
+            post(loop, loop.stop)
             thread.join()
-            loop.close()
 
     def __enter__(self) -> SyncClient:
         return self
@@ -142,8 +143,11 @@ class SyncClient:
                 raise _status.closed()
             if not self._background:
                 loop = asyncio.new_event_loop()
-                thread = threading.Thread(target=loop.run_forever, name="reparto", daemon=True)
+                thread = threading.Thread(
+                    target=_serve, args=(loop, self._client), name="reparto", daemon=True
+                )
                 thread.start()
+                weakref.finalize(self, post, loop, loop.stop).atexit = False
                 self._background = loop, thread
             future = asyncio.run_coroutine_threadsafe(call(), self._background[0])
         try:
@@ -151,7 +155,15 @@ class SyncClient:
         finally:
             future.cancel()
 
-    async def _finish(self) -> None:
-        await self._client.close()
-        if calls := asyncio.all_tasks() - {asyncio.current_task()}:
-            await asyncio.wait(calls)  # their threads must get an answer before the loop stops
+
+def _serve(loop: asyncio.AbstractEventLoop, client: Client) -> None:
+    """Run the loop until the blocking client is closed or garbage-collected."""
+    with contextlib.closing(loop):
+        loop.run_forever()
+        loop.run_until_complete(_finish(client))
+
+
+async def _finish(client: Client) -> None:
+    await client.close()
+    if calls := asyncio.all_tasks() - {asyncio.current_task()}:
+        await asyncio.wait(calls)  # their threads must get an answer before the loop stops

@@ -19,6 +19,8 @@ log = logging.getLogger("reparto")
 M = TypeVar("M", bound=Message)
 
 _ANSWER_TIMEOUT = 60.0
+_WARN_EVERY = 60.0
+_TEMPORARY = {"DRAINING", "BLOBS_UNAVAILABLE", "ISSUER_UNREACHABLE"}
 
 
 class Unary:
@@ -31,6 +33,7 @@ class Unary:
         self._certificates: list[bytes | None] = []
         self._failed = False
         self._closed = False
+        self._warn_at = 0.0
 
     async def call(
         self, method: str, request: Message, response: type[M], *, forever: bool = False
@@ -51,7 +54,10 @@ class Unary:
                 wait = max(next(waits), min(error.retry_after or 0, 2))
                 if not forever and time.monotonic() + wait > give_up:
                     raise _status.no_connection(self.endpoint.address, error) from None
-                log.info("%s: %s; trying again in %.1f s", method, error, wait)
+                level, now = logging.INFO, time.monotonic()
+                if now > max(give_up, self._warn_at):  # otherwise a wrong address looks like a hang
+                    level, self._warn_at = logging.WARNING, now + _WARN_EVERY
+                log.log(level, "%s: %s; trying again in %.1f s", method, error, wait)
             await asyncio.sleep(wait)
 
     async def once(
@@ -96,4 +102,4 @@ class Unary:
 
 def is_temporary(error: NoVerdict) -> bool:
     """Report whether a call should be repeated without troubling its caller."""
-    return _status.is_break(error) or error.reason in ("DRAINING", "BLOBS_UNAVAILABLE")
+    return _status.is_break(error) or error.reason in _TEMPORARY

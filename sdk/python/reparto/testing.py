@@ -102,14 +102,14 @@ def balancer(*flags: str, binary: str | None = None, timeout: float = 60) -> Ite
 
     Args:
         flags: Further arguments for the balancer, which override these defaults.
-        binary: The program. Default: $REPARTO_BALANCER_BINARY, or `balancer` on the PATH.
+        binary: The program. Default: $REPARTO_BALANCER_BINARY, or reparto-balancer on the PATH.
         timeout: How many seconds to block until it listens.
 
     Raises:
         FileNotFoundError: There is no such program.
         RuntimeError: It did not start; the message has its log.
     """
-    name = binary or os.environ.get("REPARTO_BALANCER_BINARY") or "balancer"
+    name = binary or os.environ.get("REPARTO_BALANCER_BINARY") or "reparto-balancer"
     if not (program := shutil.which(name)):
         raise FileNotFoundError(f"no program {name!r}: set REPARTO_BALANCER_BINARY to its path")
     # The developer's own settings must not connect a test to a real store.

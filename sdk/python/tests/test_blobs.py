@@ -76,3 +76,10 @@ async def test_cut_download_continues(client):
         assert b"Range: bytes=3-" in requests[-1]
         with pytest.raises(NoVerdict, match="^BLOBS_UNAVAILABLE: the blob store answered 403$"):
             await download(blob)
+
+
+async def test_close_ends_a_failing_download(client):
+    blob = Download(url="http://127.0.0.1:2/")  # a privileged port on which nothing listens
+    download = client._connect()._blobs.download_bytes(blob)
+    with pytest.raises(NoVerdict, match="CLIENT_CLOSED"):
+        await asyncio.gather(download, client.close())

@@ -1,10 +1,11 @@
 import asyncio
+import gc
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 
 import pytest
-from conftest import until
+from conftest import PATIENCE, until
 
 from reparto import TLS, Backoff, Client, Code, NoVerdict, Retry, State, TaskFailed
 
@@ -85,13 +86,55 @@ async def test_close_ends_calls_and_threads(client, worker):
     await until(lambda: set(threading.enumerate()) <= before)
 
 
+@pytest.mark.parametrize("kind", ["blocking", "this loop", "ended loop", "closed late"])
+async def test_client_that_is_not_closed_on_its_loop_leaves_no_threads(balancer, worker, kind):
+    async with worker:
+        await worker.ready()
+        before = set(threading.enumerate())
+        make = Client.sync if kind == "blocking" else Client
+        client = make(balancer.address, connect_timeout=PATIENCE)
+        with ThreadPoolExecutor() as threads:
+            if kind == "blocking":
+                await asyncio.wrap_future(threads.submit(client.submit, "echo"))
+            elif kind == "this loop":
+                await client.submit("echo")
+            else:
+                await asyncio.wrap_future(threads.submit(asyncio.run, client.submit("echo")))
+        if kind == "closed late":
+            await client.close()
+        else:
+            del client
+    await until(lambda: gc.collect() >= 0 and set(threading.enumerate()) <= before)
+
+
+async def test_empty_result_is_none(client, worker):
+    async with worker:
+        assert await client.submit("echo", returns=None) is None
+        assert await client.submit("echo", returns=bytes | None) is None
+        assert await client.submit("echo", b"x", returns=bytes | None) == b"x"
+
+
+@pytest.mark.parametrize("flags", [["--http=127.0.0.1:0"]])
+async def test_wrong_port_is_named(balancer):
+    async with Client(balancer.addresses["http"], connect_timeout=PATIENCE) as client:
+        with pytest.raises(NoVerdict, match="not its HTTP port"):
+            await client.submit("f")
+
+
+async def test_wait_without_a_balancer_warns(tmp_path, caplog):
+    async with Client(f"unix:{tmp_path}/absent", connect_timeout=0.01) as client:
+        waiting = asyncio.create_task(client.wait("a"))
+        await until(lambda: "WARNING" in caplog.text and "trying again" in caplog.text)
+        waiting.cancel()
+
+
 async def test_each_event_loop_needs_its_own_client(balancer, client, worker):
     async def elsewhere():
         with pytest.raises(RuntimeError, match="another event loop"):
             await client.submit("echo")
         with pytest.raises(RuntimeError, match="running already"):
             await worker.serve()
-        async with Client(balancer.address) as own:
+        async with Client(balancer.address, connect_timeout=PATIENCE) as own:
             return await own.submit("echo", "there")
 
     async with worker:
@@ -100,7 +143,8 @@ async def test_each_event_loop_needs_its_own_client(balancer, client, worker):
 
 
 def test_threads_share_a_sync_client(balancer, worker):
-    with ThreadPoolExecutor(8) as threads, Client.sync(balancer.address) as client:
+    client = Client.sync(balancer.address, connect_timeout=PATIENCE)
+    with ThreadPoolExecutor(8) as threads, client:
         working = threads.submit(worker.run)
         pending = threads.submit(client.submit, "absent")
         try:

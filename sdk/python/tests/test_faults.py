@@ -1,13 +1,15 @@
 import asyncio
+import os
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from typing import BinaryIO
 
 import grpc
 import pytest
 from conftest import PATIENCE, output, until
 
-from reparto import Client, Context, TaskFateUnknown, Worker, testing
+from reparto import Client, Context, NoVerdict, TaskFateUnknown, Worker, testing
 from reparto.v1 import task_pb2
 
 
@@ -34,6 +36,7 @@ async def test_killed_balancer_loses_no_stored_task(proxy, tmp_path):
             repeated = asyncio.create_task(client.submit("hold", id="repeated", idempotent=True))
             lost = asyncio.create_task(client.submit("hold", id="lost"))
             await until(lambda: len(begun) == 3)
+            await client.enqueue("other")  # so the assignment before it is on the disk too
             proxy.target = None
             first.process.kill()
         with pytest.raises(TaskFateUnknown):
@@ -58,6 +61,24 @@ async def test_cut_stream_runs_no_task_twice(proxy, balancer, client):
         release.set()
         assert await call == b"a"
     assert begun == ["a"]
+
+
+async def test_timeout_holds_if_the_balancer_is_frozen(balancer, client):
+    kinds = bytes, BinaryIO
+    for kind in kinds:  # each has its own connection
+        with pytest.raises(NoVerdict, match="NO_WORKER"):
+            await client.submit("absent", returns=kind, fail_fast=True)
+    balancer.process.send_signal(signal.SIGSTOP)
+    os.waitpid(balancer.process.pid, os.WUNTRACED)
+    calls = (client.submit("absent", returns=kind, timeout="1ms") for kind in kinds)
+    for error in await asyncio.gather(*calls, return_exceptions=True):
+        assert (type(error), error.reason) == (TaskFateUnknown, "TASK_EXPIRED")
+
+
+async def test_timeout_holds_for_a_file_without_a_balancer(tmp_path):
+    async with Client(f"unix:{tmp_path}/absent", connect_timeout="1h") as client:
+        with pytest.raises(NoVerdict, match="NO_CONNECTION|TASK_EXPIRED"):
+            await client.submit("f", returns=BinaryIO, timeout="10ms")
 
 
 async def test_goaway_moves_new_tasks_and_keeps_the_old():

@@ -18,3 +18,9 @@ export function strings(name: string, values: Record<string, string> | undefined
   for (const key in copy) string(`${name}.${key}`, copy[key]!, 16 << 10);
   return copy;
 }
+
+/** Throws if an option of another call is set. Ignoring it would end in a hang, or a task that runs early. */
+export function absent(options: object, name: string, advice: string): void {
+  if ((options as Record<string, unknown>)[name] !== undefined)
+    throw new TypeError(`this call has no option ${name}: ${advice}`);
+}

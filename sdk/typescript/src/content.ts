@@ -72,7 +72,10 @@ export class Content<T = unknown> {
     return this.#source instanceof Uint8Array ? this.#source.length : this.#source.size;
   }
 
-  /** Returns the bytes. Like `text` and `json`, it throws for a blob above the option `maxInMemory`. */
+  /**
+   * Returns the bytes. Other tasks may share their `buffer`: to use or transfer a buffer, copy them with
+   * `new Uint8Array(bytes)`. Like `text` and `json`, it throws for a blob above the option `maxInMemory`.
+   */
   bytes(): Uint8Array<ArrayBuffer> {
     if (this.#source instanceof Uint8Array) return this.#source as Uint8Array<ArrayBuffer>;
     throw new RangeError(

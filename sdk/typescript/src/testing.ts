@@ -58,6 +58,8 @@ export async function startBalancer(options: BalancerOptions = {}): Promise<Test
   const ports = ["--grpc=127.0.0.1:0", "--http=127.0.0.1:0", "--legacy-clients=", "--legacy-workers="];
   const child = spawn(binary, [...ports, "--store=memory:", `--ready-file=${readyFile}`, ...args], {
     stdio: ["ignore", "ignore", "pipe"],
+    // The developer's own settings must not connect a test to a real blob store, for example.
+    env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("REPARTO_"))),
   });
   let log = "";
   child.stderr.on("data", (chunk) => (log = (log + chunk).slice(-8192)));

@@ -64,6 +64,16 @@ describe.each(["grpc", "http"] as const)("the client for %s", (port) => {
     },
   );
 
+  test("misplaced options and very long times don't end in a hang", async () => {
+    const { c } = await start({ echo });
+    await expect(c.run("echo", "", { timeout: 1 } as never)).rejects.toThrow("AbortSignal.timeout");
+    await expect(c.submit("echo", "", { delay: "1h" } as never)).rejects.toThrow("use enqueue");
+    expect((await c.run("echo", "x", { wait: "30d" })).text()).toBe("x");
+    await expect(c.submit("echo", new Blob([]), { timeout: "30d" })).rejects.toMatchObject({
+      code: Code.InvalidArgument,
+    });
+  });
+
   test("an aborted signal and close cancel submitted tasks", async () => {
     const g = gate();
     const { c } = await start({ gate: g.handler });

@@ -1,8 +1,8 @@
 // The exam covers the protocol. These tests cover the API, and the worker with a real balancer.
 
-import { defineFunction, Worker } from "@reparto/sdk/node";
+import { defineFunction, Worker, type Task } from "@reparto/sdk/node";
 import { call, startBalancer } from "@reparto/sdk/testing";
-import { describe, expect, expectTypeOf, test } from "vitest";
+import { describe, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { balancer, client, directory, echo, gate, logger, proxy, worker } from "./setup.js";
 
 describe.each([0, 60_000])("with stallTimeout %i", (stallTimeout) => {
@@ -22,6 +22,24 @@ describe.each([0, 60_000])("with stallTimeout %i", (stallTimeout) => {
     network.target = (await balancer(...flags)).grpc;
     expect((await result).text()).toBe("released");
     expect(g.signals).toHaveLength(1);
+  });
+
+  test("transferring a payload or a result does not empty its neighbours", async () => {
+    function readAndTransfer(content: Pick<Task, "text" | "bytes">) {
+      const text = content.text();
+      try {
+        structuredClone(null, { transfer: [content.bytes().buffer] });
+      } catch {
+        // Node 20 ignores a protected buffer, and later versions throw.
+      }
+      return text;
+    }
+    const b = await balancer();
+    worker(b.grpc, { readAndTransfer }, { stallTimeout });
+    const c = client(b.grpc);
+    const payloads = [..."abcdefgh"];
+    const results = await Promise.all(payloads.map((payload) => c.submit("readAndTransfer", payload)));
+    expect(results.map(readAndTransfer)).toEqual(payloads);
   });
 
   test("the worker reconnects after a cut in the middle of a frame", async () => {
@@ -95,6 +113,8 @@ test("mistakes in the setup are named", async () => {
   expect(() => new Worker({ balancer: "http://x", tls: {} })).toThrow("use https");
   expect(() => new Worker().task("_x", echo)).toThrow("invalid function");
   expect(() => new Worker().task("x", echo).task("x", echo)).toThrow("has a handler already");
+  expect(() => new Worker("localhost:9090" as never)).toThrow("pass an object");
+  await expect(new Worker().task("x", echo).run({ signal: true as never })).rejects.toThrow("signals: true");
   await expect(new Worker().run()).rejects.toThrow("offers no function");
   await expect(startBalancer({ binary: "/none" })).rejects.toThrow("REPARTO_BALANCER_BINARY");
   await expect(startBalancer({ args: ["--nonsense"] })).rejects.toThrow("nonsense");
@@ -105,4 +125,10 @@ test("call runs a handler without a balancer", async () => {
   await expect(call((task) => task.text(), Uint8Array.of(0xff))).rejects.toMatchObject({
     reason: "INVALID_PAYLOAD",
   });
+});
+
+test("startBalancer ignores the settings in the environment", async () => {
+  vi.stubEnv("REPARTO_MAX_PAYLOAD", "1000");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await client((await balancer()).grpc).enqueue("f", "x".repeat(1001), { id: "a" })).toBe("a");
 });

@@ -2,7 +2,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { createClient, type Client as Stub, type Transport } from "@connectrpc/connect";
 import { pause, Scope } from "../abort.js";
 import type { Blobs } from "../blobs.js";
-import { string } from "../check.js";
+import { absent, string } from "../check.js";
 import type { Data, Source, TypedFunction } from "../content.js";
 import { fromCall, NoVerdict, TaskFailed } from "../errors.js";
 import {
@@ -31,6 +31,9 @@ const MIN_UPLOAD_BYTES = 256 << 10;
 const MAX_MESSAGE_BYTES = 64 << 20;
 /** Three of the balancer's heartbeats. */
 const WATCH_SILENCE_MS = 45_000;
+const LONGEST_WAIT_MS = 600_000;
+/** Connect writes milliseconds into gRPC's header, which allows eight digits. */
+const LONGEST_CALL_MS = 99_999_999;
 
 type Parser<T> = (value: unknown) => T;
 
@@ -80,6 +83,8 @@ export class Client {
     options: SubmitOptions = {},
   ): Promise<Result<Out>> {
     try {
+      absent(options, "delay", "use enqueue or run");
+      absent(options, "runAt", "use enqueue or run");
       const payload = payloadOf(fn, input);
       return this.#stream && payload instanceof Uint8Array
         ? this.#stream.submit(streamTask(fn, payload, options), options, parserOf(fn))
@@ -229,7 +234,7 @@ export class Client {
       const left = Math.max(Math.ceil(deadline - performance.now()), 1);
       return this.#tasks.submit(
         { ...request, timeout: durationFromMs(left) },
-        { signal, timeoutMs: left + ANSWER_MS },
+        { signal, timeoutMs: left + ANSWER_MS > LONGEST_CALL_MS ? undefined : left + ANSWER_MS },
       );
     });
     if (response.failure) throw new TaskFailed(response.failure, taskId);
@@ -295,8 +300,9 @@ export class Client {
   }
 }
 
-function waitOf({ wait }: WaitOptions): number {
-  return milliseconds("wait", wait) || 25_000;
+function waitOf(options: WaitOptions): number {
+  absent(options, "timeout", "pass signal: AbortSignal.timeout(ms)");
+  return Math.min(milliseconds("wait", options.wait) || 25_000, LONGEST_WAIT_MS);
 }
 
 /** Allows for a slow network, and for a blob store that joins the parts of an upload. */

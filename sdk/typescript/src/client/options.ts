@@ -48,7 +48,7 @@ export interface TaskOptions extends CallOptions {
 }
 
 export interface SubmitOptions extends TaskOptions {
-  /** The time limit, with queueing and retries but without uploads. Default: the balancer's (5 minutes). */
+  /** The time limit, with queueing and retries but without uploads. Default or 0: the balancer's (5 minutes). */
   timeout?: Duration;
   /** Rejects with NO_WORKER instead of waiting for a worker that offers the function. */
   failFast?: boolean;

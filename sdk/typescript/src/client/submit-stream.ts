@@ -12,6 +12,7 @@ import {
 } from "../gen/reparto/v1/task_pb.js";
 import { Connection, type Endpoint } from "../grpc/connection.js";
 import { Outbox } from "../grpc/outbox.js";
+import { protectBuffer } from "../grpc/shared-buffer.js";
 import type { Queue } from "../queue.js";
 import { Table } from "../table.js";
 import { after } from "../time.js";
@@ -116,6 +117,7 @@ export class SubmitStream {
 
   #receive(outcomes: StreamOutcome[]): void {
     this.#ticksSinceReceived = 0;
+    protectBuffer(outcomes.find(({ result }) => result.length > 0)?.result);
     for (const outcome of outcomes) {
       const number = Number(outcome.number);
       const call = this.sent.get(number);

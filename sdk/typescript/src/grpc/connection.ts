@@ -29,6 +29,8 @@ export interface Endpoint extends Pick<GrpcOptions, "token" | "tls"> {
 }
 
 export function endpointOf(options: GrpcOptions): Endpoint {
+  if (typeof options !== "object")
+    throw new TypeError('invalid options: pass an object such as { balancer: "http://localhost:9090" }');
   const { balancer = "localhost:9090", tokenFile, tls } = options;
   const url = String(balancer).includes("://") ? balancer : `${tls ? "https" : "http"}://${balancer}`;
   if (!/^https?:/.test(url) || !URL.canParse(url)) {

@@ -11,6 +11,7 @@ import {
   type WorkerLimits,
   type WorkRequest,
 } from "../gen/reparto/v1/worker_pb.js";
+import { protectBuffer } from "../grpc/shared-buffer.js";
 import { Queue } from "../queue.js";
 import { Table } from "../table.js";
 import { cut, failureOf, tooLarge } from "./failure.js";
@@ -66,6 +67,7 @@ export class Pool {
   /** Queues the tasks of a frame. Throws if the balancer violates the protocol. */
   add(tasks: AssignTask[]): void {
     const now = performance.now();
+    protectBuffer(tasks.find(({ payload }) => payload.length > 0)?.payload);
     for (const task of tasks) {
       const other = this.#jobs.get(task.token);
       if (other && other.state !== "sent") throw new Error(`the balancer used token ${task.token} twice`);

@@ -77,6 +77,8 @@ export class Worker {
   async run(options: WorkerRunOptions = {}): Promise<void> {
     if (this.#running) throw new Error("run() was called twice: make a new Worker");
     if (this.#offers.size === 0) throw new Error("the worker offers no function: call task() before run()");
+    if (options.signal && !options.signal.addEventListener)
+      throw new TypeError("invalid signal: pass an AbortSignal, or signals: true for Ctrl-C");
     await (this.#running = this.#run(options));
   }
 

@@ -37,7 +37,7 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * How long the event loop may be blocked without the worker losing its tasks. With this option, a
    * thread holds the stream and sends heartbeats meanwhile. That slows down very short tasks, and the
    * SDK must not be bundled. Default or 0: no such thread, and the balancer reassigns the tasks after
-   * three missed heartbeats (15 s by default).
+   * three missed heartbeats (30 s by default).
    */
   stallTimeout?: Duration;
   /**

@@ -72,7 +72,7 @@ def _decoder(annotation: Any) -> Callable[[bytes], Any]:
     if annotation is bytes:
         return bytes
     if annotation is None:
-        return _decoder(type(None))
+        return _json.decoder(type(None))
     if annotation == bytes | None:
         return lambda data: data or None
     if annotation is str:

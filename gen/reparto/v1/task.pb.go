@@ -2784,6 +2784,134 @@ func (x *RetryTasksResponse) GetNextPageToken() string {
 	return ""
 }
 
+// DeleteTasksRequest selects the tasks to delete.
+type DeleteTasksRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Must select by something: an empty filter is refused.
+	Filter *TaskFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// Only count the tasks.
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// `next_page_token` of the previous response; empty for the first tasks.
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteTasksRequest) Reset() {
+	*x = DeleteTasksRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteTasksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteTasksRequest) ProtoMessage() {}
+
+func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
+func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *DeleteTasksRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *DeleteTasksRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// DeleteTasksResponse counts the tasks.
+type DeleteTasksResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Tasks that the filter selected and that have their outcome.
+	Matched int64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
+	// Those of them that are deleted now. Others were retried meanwhile.
+	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Pass it as `page_token` to continue. Empty: there are no more tasks.
+	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteTasksResponse) Reset() {
+	*x = DeleteTasksResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteTasksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteTasksResponse) ProtoMessage() {}
+
+func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
+func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *DeleteTasksResponse) GetMatched() int64 {
+	if x != nil {
+		return x.Matched
+	}
+	return 0
+}
+
+func (x *DeleteTasksResponse) GetChanged() int64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *DeleteTasksResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
 type ListFailureReasonsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only tasks that match. Its state must be FAILED or not set.
@@ -2796,7 +2924,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2936,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2949,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -2851,7 +2979,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2991,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +3004,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -2917,7 +3045,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3057,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3070,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -2997,7 +3125,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3009,7 +3137,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3022,7 +3150,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -3063,7 +3191,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3203,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3216,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -3196,7 +3324,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3336,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3349,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -3253,7 +3381,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3265,7 +3393,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3278,7 +3406,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -3317,7 +3445,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3457,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3470,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -3380,7 +3508,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3520,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3533,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -3657,6 +3785,15 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"|\n" +
+	"\x12DeleteTasksRequest\x12.\n" +
+	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"q\n" +
+	"\x13DeleteTasksResponse\x12\x18\n" +
+	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"j\n" +
 	"\x19ListFailureReasonsRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x1d\n" +
@@ -3719,7 +3856,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x12TASK_STATE_EXPIRED\x10\a*9\n" +
 	"\bTaskView\x12\x19\n" +
 	"\x15TASK_VIEW_UNSPECIFIED\x10\x00\x12\x12\n" +
-	"\x0eTASK_VIEW_FULL\x10\x012\xd3\b\n" +
+	"\x0eTASK_VIEW_FULL\x10\x012\xa3\t\n" +
 	"\vTaskService\x12?\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\x12U\n" +
 	"\fSubmitStream\x12\x1f.reparto.v1.SubmitStreamRequest\x1a .reparto.v1.SubmitStreamResponse(\x010\x01\x12B\n" +
@@ -3732,7 +3869,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\x12N\n" +
 	"\vCancelTasks\x12\x1e.reparto.v1.CancelTasksRequest\x1a\x1f.reparto.v1.CancelTasksResponse\x12K\n" +
 	"\n" +
-	"RetryTasks\x12\x1d.reparto.v1.RetryTasksRequest\x1a\x1e.reparto.v1.RetryTasksResponse\x12h\n" +
+	"RetryTasks\x12\x1d.reparto.v1.RetryTasksRequest\x1a\x1e.reparto.v1.RetryTasksResponse\x12N\n" +
+	"\vDeleteTasks\x12\x1e.reparto.v1.DeleteTasksRequest\x1a\x1f.reparto.v1.DeleteTasksResponse\x12h\n" +
 	"\x12ListFailureReasons\x12%.reparto.v1.ListFailureReasonsRequest\x1a&.reparto.v1.ListFailureReasonsResponse\"\x03\x90\x02\x01\x12S\n" +
 	"\vExplainTask\x12\x1e.reparto.v1.ExplainTaskRequest\x1a\x1f.reparto.v1.ExplainTaskResponse\"\x03\x90\x02\x01\x12B\n" +
 	"\aRunTask\x12\x1a.reparto.v1.RunTaskRequest\x1a\x1b.reparto.v1.RunTaskResponse\x12M\n" +
@@ -3752,7 +3890,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(TaskView)(0),                      // 1: reparto.v1.TaskView
@@ -3787,129 +3925,134 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*CancelTasksResponse)(nil),        // 30: reparto.v1.CancelTasksResponse
 	(*RetryTasksRequest)(nil),          // 31: reparto.v1.RetryTasksRequest
 	(*RetryTasksResponse)(nil),         // 32: reparto.v1.RetryTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 33: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 34: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 35: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 36: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 37: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 38: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 39: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 40: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 41: reparto.v1.WatchTasksResponse
-	nil,                                // 42: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 43: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 44: reparto.v1.Error.MetadataEntry
-	nil,                                // 45: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 46: reparto.v1.Task.MetadataEntry
-	nil,                                // 47: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 48: google.protobuf.Duration
-	(*Download)(nil),                   // 49: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 50: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 51: reparto.v1.Blob
+	(*DeleteTasksRequest)(nil),         // 33: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 34: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 35: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 36: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 37: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 38: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 39: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 40: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 41: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 42: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 43: reparto.v1.WatchTasksResponse
+	nil,                                // 44: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 45: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 46: reparto.v1.Error.MetadataEntry
+	nil,                                // 47: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 48: reparto.v1.Task.MetadataEntry
+	nil,                                // 49: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 50: google.protobuf.Duration
+	(*Download)(nil),                   // 51: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 52: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 53: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	42, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	48, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	48, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	48, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	44, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	50, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	50, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	50, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	4,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	49, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	51, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
 	6,  // 6: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	43, // 7: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	45, // 7: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	8,  // 8: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	9,  // 9: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	4,  // 10: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	10, // 11: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	44, // 12: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	46, // 12: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	12, // 13: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	45, // 14: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	50, // 15: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	48, // 16: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	47, // 14: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	52, // 15: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	50, // 16: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	13, // 17: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	48, // 18: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	50, // 19: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	48, // 20: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	48, // 21: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	48, // 22: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	48, // 23: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	50, // 18: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	52, // 19: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	50, // 20: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	50, // 21: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	50, // 22: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	50, // 23: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
 	15, // 24: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
 	10, // 25: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,  // 26: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	50, // 27: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	52, // 27: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,  // 28: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	50, // 29: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	50, // 30: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	50, // 31: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	50, // 32: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	50, // 33: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	52, // 29: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	52, // 30: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	52, // 31: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	52, // 32: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	52, // 33: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
 	17, // 34: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	46, // 35: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	48, // 35: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
 	4,  // 36: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	51, // 37: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	51, // 38: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	50, // 39: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	50, // 40: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	53, // 37: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	53, // 38: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	52, // 39: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	52, // 40: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
 	4,  // 41: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
 	1,  // 42: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
 	16, // 43: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	48, // 44: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	50, // 44: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
 	1,  // 45: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
 	16, // 46: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
 	0,  // 47: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
 	23, // 48: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
 	0,  // 49: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	50, // 50: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	50, // 51: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	47, // 52: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	52, // 50: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	52, // 51: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	49, // 52: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
 	16, // 53: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
 	16, // 54: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
 	16, // 55: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
 	23, // 56: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
 	23, // 57: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 58: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	35, // 59: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	50, // 60: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 61: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	50, // 62: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	48, // 63: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	48, // 64: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	12, // 65: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	48, // 66: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	16, // 67: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	16, // 68: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,  // 69: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,  // 70: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11, // 71: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	18, // 72: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	20, // 73: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	22, // 74: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	25, // 75: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	27, // 76: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	29, // 77: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	31, // 78: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	33, // 79: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	36, // 80: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	38, // 81: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	40, // 82: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,  // 83: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,  // 84: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	14, // 85: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	19, // 86: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	21, // 87: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	24, // 88: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	26, // 89: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	28, // 90: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	30, // 91: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	32, // 92: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	34, // 93: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	37, // 94: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	39, // 95: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	41, // 96: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	83, // [83:97] is the sub-list for method output_type
-	69, // [69:83] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	23, // 58: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	23, // 59: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	37, // 60: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	52, // 61: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,  // 62: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	52, // 63: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	50, // 64: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	50, // 65: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	12, // 66: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	50, // 67: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	16, // 68: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	16, // 69: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	2,  // 70: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	5,  // 71: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	11, // 72: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	18, // 73: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	20, // 74: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	22, // 75: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	25, // 76: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	27, // 77: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	29, // 78: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	31, // 79: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	33, // 80: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	35, // 81: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	38, // 82: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	40, // 83: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	42, // 84: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	3,  // 85: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	7,  // 86: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	14, // 87: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	19, // 88: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	21, // 89: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	24, // 90: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	26, // 91: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	28, // 92: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	30, // 93: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	32, // 94: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	34, // 95: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	36, // 96: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	39, // 97: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	41, // 98: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	43, // 99: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	85, // [85:100] is the sub-list for method output_type
+	70, // [70:85] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -3939,7 +4082,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   46,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,7 @@ const (
 	TaskService_RetryTask_FullMethodName          = "/reparto.v1.TaskService/RetryTask"
 	TaskService_CancelTasks_FullMethodName        = "/reparto.v1.TaskService/CancelTasks"
 	TaskService_RetryTasks_FullMethodName         = "/reparto.v1.TaskService/RetryTasks"
+	TaskService_DeleteTasks_FullMethodName        = "/reparto.v1.TaskService/DeleteTasks"
 	TaskService_ListFailureReasons_FullMethodName = "/reparto.v1.TaskService/ListFailureReasons"
 	TaskService_ExplainTask_FullMethodName        = "/reparto.v1.TaskService/ExplainTask"
 	TaskService_RunTask_FullMethodName            = "/reparto.v1.TaskService/RunTask"
@@ -141,6 +142,11 @@ type TaskServiceClient interface {
 	// RetryTasks retries all FAILED, CANCELLED and EXPIRED tasks that a filter selects, like
 	// RetryTask. It handles as many tasks in a call as CancelTasks.
 	RetryTasks(ctx context.Context, in *RetryTasksRequest, opts ...grpc.CallOption) (*RetryTasksResponse, error)
+	// DeleteTasks deletes all tasks that a filter selects and that have their outcome, as if
+	// their retention had ended: they can't be read or retried any more, and their ids are free.
+	// It never deletes a task that waits or runs. It handles as many tasks in a call as
+	// CancelTasks.
+	DeleteTasks(ctx context.Context, in *DeleteTasksRequest, opts ...grpc.CallOption) (*DeleteTasksResponse, error)
 	// ListFailureReasons groups the FAILED tasks by function and reason, with the largest
 	// groups first. A call counts at most 10,000 tasks, the highest ids first;
 	// `next_page_token` continues the count.
@@ -280,6 +286,16 @@ func (c *taskServiceClient) RetryTasks(ctx context.Context, in *RetryTasksReques
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RetryTasksResponse)
 	err := c.cc.Invoke(ctx, TaskService_RetryTasks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) DeleteTasks(ctx context.Context, in *DeleteTasksRequest, opts ...grpc.CallOption) (*DeleteTasksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteTasksResponse)
+	err := c.cc.Invoke(ctx, TaskService_DeleteTasks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -441,6 +457,11 @@ type TaskServiceServer interface {
 	// RetryTasks retries all FAILED, CANCELLED and EXPIRED tasks that a filter selects, like
 	// RetryTask. It handles as many tasks in a call as CancelTasks.
 	RetryTasks(context.Context, *RetryTasksRequest) (*RetryTasksResponse, error)
+	// DeleteTasks deletes all tasks that a filter selects and that have their outcome, as if
+	// their retention had ended: they can't be read or retried any more, and their ids are free.
+	// It never deletes a task that waits or runs. It handles as many tasks in a call as
+	// CancelTasks.
+	DeleteTasks(context.Context, *DeleteTasksRequest) (*DeleteTasksResponse, error)
 	// ListFailureReasons groups the FAILED tasks by function and reason, with the largest
 	// groups first. A call counts at most 10,000 tasks, the highest ids first;
 	// `next_page_token` continues the count.
@@ -512,6 +533,9 @@ func (UnimplementedTaskServiceServer) CancelTasks(context.Context, *CancelTasksR
 }
 func (UnimplementedTaskServiceServer) RetryTasks(context.Context, *RetryTasksRequest) (*RetryTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) DeleteTasks(context.Context, *DeleteTasksRequest) (*DeleteTasksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteTasks not implemented")
 }
 func (UnimplementedTaskServiceServer) ListFailureReasons(context.Context, *ListFailureReasonsRequest) (*ListFailureReasonsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListFailureReasons not implemented")
@@ -715,6 +739,24 @@ func _TaskService_RetryTasks_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_DeleteTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteTasksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).DeleteTasks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_DeleteTasks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).DeleteTasks(ctx, req.(*DeleteTasksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_ListFailureReasons_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListFailureReasonsRequest)
 	if err := dec(in); err != nil {
@@ -822,6 +864,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RetryTasks",
 			Handler:    _TaskService_RetryTasks_Handler,
+		},
+		{
+			MethodName: "DeleteTasks",
+			Handler:    _TaskService_DeleteTasks_Handler,
 		},
 		{
 			MethodName: "ListFailureReasons",

@@ -101,6 +101,9 @@ func (in *instance) list(ctx context.Context, q task.Query) (page []task.Record,
 			return nil, "", fmt.Errorf("task %s: %w", next, err)
 		}
 		if matches {
+			if page == nil { // records are large, so growing the page is slow
+				page = make([]task.Record, 0, min(q.Limit, maxLooks))
+			}
 			page = append(page, r)
 		}
 		if !c.it.Prev() && c.it.Error() != nil {

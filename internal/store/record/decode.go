@@ -120,7 +120,7 @@ func (d *Decoder) durablePart(flags uint64) *task.Durable {
 	v.TTL = d.duration()
 	v.Retention = d.duration()
 	if d.durable == nil || *d.durable != v {
-		d.durable = &v
+		d.durable = new(v) // &v would allocate for every record
 	}
 	return d.durable
 }

@@ -44,6 +44,8 @@ type DurableTasks interface {
 	ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error)
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
+	// DeleteTask deletes a finished task that ListTasks has returned, unless it has changed.
+	DeleteTask(ctx context.Context, listed *task.Record) error
 	// Follow passes changes of tasks to f until stop is called. Position returns a time
 	// before which every change has been passed on; see dispatch.Dispatcher.
 	Follow(f dispatch.Follower, which dispatch.Followed) (stop func())

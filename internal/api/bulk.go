@@ -40,11 +40,16 @@ func (s *Services) scan(ctx context.Context, q task.Query, token string, keep fu
 		if err != nil {
 			return "", failed(ctx, s.log.log, err)
 		}
-		records = slices.DeleteFunc(records, func(r task.Record) bool { return !keep(&r) })
-		if err := use(records); err != nil {
+		kept := records[:0]
+		for i := range records { // slices.DeleteFunc would copy each record to the heap
+			if keep(&records[i]) {
+				kept = append(kept, records[i])
+			}
+		}
+		if err := use(kept); err != nil {
 			return "", failed(ctx, s.log.log, err)
 		}
-		if found += len(records); before == "" || found == maxBulk || time.Since(start) > maxBulkTime {
+		if found += len(kept); before == "" || found == maxBulk || time.Since(start) > maxBulkTime {
 			return pageToken(before), nil
 		}
 		q.Before = before
@@ -53,8 +58,8 @@ func (s *Services) scan(ctx context.Context, q task.Query, token string, keep fu
 
 func (s *Services) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) {
 	unfinished := func(r *task.Record) bool { return !r.State.Terminal() }
-	b, err := s.changeAll(ctx, req, unfinished, func(ctx context.Context, id string) (bool, error) {
-		r, err := s.backend.CancelTask(ctx, id)
+	b, err := s.changeAll(ctx, req, unfinished, func(ctx context.Context, listed *task.Record) (bool, error) {
+		r, err := s.backend.CancelTask(ctx, listed.ID)
 		return err == nil && r.State == task.Cancelled, err
 	})
 	if err != nil {
@@ -69,14 +74,26 @@ func (s *Services) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*
 	retryable := func(r *task.Record) bool {
 		return r.State.Terminal() && r.State != task.Succeeded && (all || who.MaySubmit(r.Function) == nil)
 	}
-	b, err := s.changeAll(ctx, req, retryable, func(ctx context.Context, id string) (bool, error) {
-		_, err := s.backend.RetryTask(ctx, id)
+	b, err := s.changeAll(ctx, req, retryable, func(ctx context.Context, listed *task.Record) (bool, error) {
+		_, err := s.backend.RetryTask(ctx, listed.ID)
 		return err == nil, err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &pb.RetryTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+}
+
+func (s *Services) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
+	finished := func(r *task.Record) bool { return r.State.Terminal() }
+	b, err := s.changeAll(ctx, req, finished, func(ctx context.Context, listed *task.Record) (bool, error) {
+		err := s.backend.DeleteTask(ctx, listed)
+		return err == nil, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.DeleteTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
 // bulk is the result of changeAll.
@@ -91,7 +108,7 @@ func (s *Services) changeAll(ctx context.Context, req interface {
 	GetFilter() *pb.TaskFilter
 	GetDryRun() bool
 	GetPageToken() string
-}, keep func(*task.Record) bool, change func(context.Context, string) (bool, error)) (*bulk, error) {
+}, keep func(*task.Record) bool, change func(context.Context, *task.Record) (bool, error)) (*bulk, error) {
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err
@@ -114,12 +131,12 @@ func (s *Services) changeAll(ctx context.Context, req interface {
 
 // change changes some tasks at the same time. It returns an error that would concern other
 // tasks as well.
-func (b *bulk) change(ctx context.Context, some []task.Record, change func(context.Context, string) (bool, error)) error {
+func (b *bulk) change(ctx context.Context, some []task.Record, change func(context.Context, *task.Record) (bool, error)) error {
 	errs := make([]error, len(some))
 	var changing sync.WaitGroup
 	for i := range some {
 		changing.Go(func() {
-			done, err := change(ctx, some[i].ID)
+			done, err := change(ctx, &some[i])
 			if done {
 				b.changed.Add(1)
 			}

@@ -28,6 +28,7 @@ var rightTo = map[string]admission.Right{
 	pb.TaskService_CancelTask_FullMethodName:     admission.Manage,
 	pb.TaskService_RetryTask_FullMethodName:      admission.Manage,
 	pb.TaskService_CancelTasks_FullMethodName:    admission.Manage,
+	pb.TaskService_DeleteTasks_FullMethodName:    admission.Manage,
 	pb.TaskService_RetryTasks_FullMethodName:     admission.Manage,
 	pb.WorkerService_Work_FullMethodName:         admission.Work,
 	pb.AdminService_ListWorkers_FullMethodName:   admission.Observe,

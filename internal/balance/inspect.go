@@ -60,6 +60,14 @@ func (s *State) ForgetKept(id string) {
 	}
 }
 
+// ForgetStoredBefore drops the kept outcome of a durable task if it was written before
+// the given time. If a later read does not find the task, it has been deleted.
+func (s *State) ForgetStoredBefore(id string, at time.Time) {
+	if e := s.byID[id]; e != nil && e.d != nil && !e.keptUntil().IsZero() && e.completion.finished.Before(at) {
+		s.dropKept(e)
+	}
+}
+
 // MayForget reports whether the store may delete the durable task with that ID: not
 // while it waits or runs here, or while its outcome is unwritten. If it returns true,
 // it has also dropped any kept outcome of the task.

@@ -84,6 +84,7 @@ type Dispatcher struct {
 	reload         bool                    // the store may have tasks that were refused; see Options.Reload
 	writing        *group                  // the group that is being written
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
+	retrying       map[string]int          // calls of RetryTask in progress, by task ID
 	droppedTokens  map[uint64]bool         // tokens of dropped assignments; set only during changeRefused
 	reads          reads
 	links, copies  blobReads // URLs and contents of payloads in the blob store

@@ -228,15 +228,13 @@ func (d *Dispatcher) loadRecords(ctx context.Context, batch []*Enqueuing) (map[s
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
 	defer cancel()
+	began := d.now()
 	stored, err := d.opt.Store.GetMany(ctx, ids)
 	if err != nil {
 		return nil, &StoreError{err}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(stored) == 0 && len(d.unrecorded) == 0 {
-		return nil, nil
-	}
 	byID := make(map[string]*task.Record, len(stored))
 	for i := range stored {
 		byID[stored[i].ID] = &stored[i]
@@ -244,6 +242,8 @@ func (d *Dispatcher) loadRecords(ctx context.Context, batch []*Enqueuing) (map[s
 	for _, id := range ids {
 		if r := d.unrecorded[id]; r != nil {
 			byID[id] = r
+		} else if byID[id] == nil { // another balancer may have deleted it
+			d.state.ForgetStoredBefore(id, began)
 		}
 	}
 	return byID, nil

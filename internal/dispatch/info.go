@@ -90,6 +90,13 @@ func (d *Dispatcher) Measures() (m Measures) {
 	return m
 }
 
+// Slots returns the number of slots of all workers that are not draining, and of free ones.
+func (d *Dispatcher) Slots() (all, free int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Slots()
+}
+
 // maxRunning is how many assignments are listed with each worker.
 const maxRunning = 100
 

@@ -108,6 +108,10 @@ func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, e
 // RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is
 // on disk. In any other state it returns ErrNotFinished.
 func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, error) {
+	if !d.beginRetry(id) {
+		return nil, ErrTaskNotFound
+	}
+	defer d.endRetry(id)
 	if _, ok := d.find(id); ok {
 		r, err := d.Task(ctx, id)
 		if err != nil || !r.State.Terminal() {

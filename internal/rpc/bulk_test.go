@@ -112,6 +112,8 @@ func TestTaskFilter_Invalid_IsRefused(t *testing.T) {
 	for _, f := range []*pb.TaskFilter{nil, {}} {
 		_, err := h.tasks.CancelTasks(h.ctx, &pb.CancelTasksRequest{Filter: f, DryRun: true})
 		wants(t, err, invalidField("filter"))
+		_, err = h.tasks.DeleteTasks(h.ctx, &pb.DeleteTasksRequest{Filter: f})
+		wants(t, err, invalidField("filter"))
 		_, err = h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: f})
 		wants(t, err, invalidField("filter"))
 	}

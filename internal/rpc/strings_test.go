@@ -126,6 +126,8 @@ func (b *border) addTasks() {
 		func() *pb.CancelTasksRequest { return &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}} })
 	unary(b, "RetryTasks", func(r *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) { return h.tasks.RetryTasks(h.ctx, r) },
 		func() *pb.RetryTasksRequest { return &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}} })
+	unary(b, "DeleteTasks", func(r *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) { return h.tasks.DeleteTasks(h.ctx, r) },
+		func() *pb.DeleteTasksRequest { return &pb.DeleteTasksRequest{Filter: &pb.TaskFilter{Function: "f"}} })
 	unary(b, "ListFailureReasons", func(r *pb.ListFailureReasonsRequest) (*pb.ListFailureReasonsResponse, error) {
 		return h.tasks.ListFailureReasons(h.ctx, r)
 	}, func() *pb.ListFailureReasonsRequest { return &pb.ListFailureReasonsRequest{} })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 
 	"google.golang.org/grpc/metadata"
@@ -68,6 +69,32 @@ func (w *town) console(ctx context.Context, method, path, form string) error {
 		return err
 	}
 	defer resp.Body.Close()
+	return consoleRefusal(resp)
+}
+
+// byCookie returns a call that signs in with the token of its context, and then sends a request
+// with the cookie alone. Each call has its own console, which allows few sign-ins per address.
+func (w *town) byCookie(method, path, site string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		console := w.s.newConsole()
+		defer console.Close()
+		pages, signedIn, answer := w.s.pages(console), httptest.NewRecorder(), httptest.NewRecorder()
+		shown, _ := metadata.FromOutgoingContext(ctx)
+		token := strings.TrimPrefix(strings.Join(shown.Get("authorization"), ""), "Bearer ")
+		form := httptest.NewRequestWithContext(w.ctx, http.MethodPost, "/console/signin", strings.NewReader("token="+token))
+		form.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		pages.ServeHTTP(signedIn, form)
+		req := httptest.NewRequestWithContext(w.ctx, method, path, nil)
+		req.Header.Set("Sec-Fetch-Site", site)
+		for _, cookie := range signedIn.Result().Cookies() {
+			req.AddCookie(cookie)
+		}
+		pages.ServeHTTP(answer, req)
+		return consoleRefusal(answer.Result())
+	}
+}
+
+func consoleRefusal(resp *http.Response) error {
 	switch to := resp.Header.Get("Location"); {
 	case strings.HasPrefix(to, "/console/signin"):
 		return httpRefusal("303 · asks for a token")

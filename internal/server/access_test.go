@@ -274,6 +274,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.RetryTasks(ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Owner: "other"}})
 			return err
 		}},
+		{"TaskService.DeleteTasks, of that task's owner", func(ctx context.Context) error {
+			_, err := tasks.DeleteTasks(ctx, &pb.DeleteTasksRequest{Filter: &pb.TaskFilter{Owner: "other"}, DryRun: true}) // later rows need the task
+			return err
+		}},
 		{"POST /v1/functions/sum", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/functions/sum") }},
 		{"GET /v1/tasks", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks") }},
 		{"GET /v1/tasks/ID", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs) }},
@@ -381,6 +385,12 @@ func (w *town) calls(theirs string) []row {
 		{"POST /console/functions/pause", func(ctx context.Context) error {
 			return w.console(ctx, http.MethodPost, "functions/pause", "function=idle&to=resume")
 		}},
+		{"GET /console/workers, by cookie", w.byCookie("GET", "/console/workers", "same-origin")},
+		{"GET /console/tasks/ID/payload, by cookie", w.byCookie("GET", "/console/tasks/"+theirs+"/payload", "same-origin")},
+		{"POST /console/tasks/ID/cancel, by cookie", w.byCookie("POST", "/console/tasks/"+theirs+"/cancel", "same-origin")},
+		{"POST /console/tasks/ID/cancel, by cookie from another site", w.byCookie("POST", "/console/tasks/"+theirs+"/cancel", "cross-site")},
+		{"GET /v1/tasks, by cookie", w.byCookie("GET", "/v1/tasks", "same-origin")},
+		{"GET /metrics, by cookie", w.byCookie("GET", "/metrics", "same-origin")},
 		{"GET /healthz", func(ctx context.Context) error { return w.get(ctx, "/healthz") }},
 		{"GET /readyz", func(ctx context.Context) error { return w.get(ctx, "/readyz") }},
 	}

@@ -12,7 +12,9 @@ type Change struct {
 	// later changes leave the stored ones as they are.
 	Record *Record
 	New    bool
-	// Was is the task's state in the store; None if New.
+	// Was is the task's state in the store; None if New. With Forget it is None, or a final
+	// state: the task is then deleted only if it is stored in that state. In a Write, such a
+	// change must precede all records of the task.
 	Was State
 	// FromAttempt is the lowest number of an attempt in Record that may differ from the
 	// stored one. If it is above the last number, none differs. Record contains all
@@ -22,7 +24,7 @@ type Change struct {
 	// again or has ended differently. The store must discard the stored end.
 	Resumed bool
 
-	// Forget is the ID of a task to delete, in whatever state. It is no error if the task
+	// Forget is the ID of a task to delete; see also Was. It is no error if the task
 	// does not exist.
 	Forget string
 	// Unfinished restricts Forget to a task that this balancer holds and that has no

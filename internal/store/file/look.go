@@ -130,7 +130,11 @@ func (w *writer) unfinished(id string) (there bool, err error) {
 	if keys, seen := w.seen[id]; seen {
 		return len(keys.done) == 0, nil
 	}
-	key := appendKey(nil, unfinishedPrefix, id)
+	return w.exists(appendKey(nil, unfinishedPrefix, id))
+}
+
+// exists reports whether a key is on disk.
+func (w *writer) exists(key []byte) (there bool, err error) {
 	err = w.blocking(func() (err error) {
 		there, err = w.in.value(key, func([]byte) error { return nil })
 		return err

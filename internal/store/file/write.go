@@ -240,6 +240,11 @@ func (w *writer) change(c *task.Change) error {
 				return err
 			}
 		}
+		if c.Was.Terminal() {
+			if there, err := w.exists(appendFinishedKey(nil, c.Was, c.Forget)); err != nil || !there {
+				return err
+			}
+		}
 		if err := w.look(c.Forget, true); err != nil {
 			return err
 		}

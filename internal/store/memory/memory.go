@@ -83,7 +83,8 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 		case c.Setting != nil:
 			s.set(c)
 		case c.Forget != "":
-			if old := s.tasks[c.Forget]; old == nil || c.Unfinished && (old.State.Terminal() || !s.holds(old)) {
+			old := s.tasks[c.Forget]
+			if old == nil || c.Was.Terminal() && old.State != c.Was || c.Unfinished && (old.State.Terminal() || !s.holds(old)) {
 				continue
 			}
 			delete(s.tasks, c.Forget)

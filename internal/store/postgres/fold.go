@@ -10,9 +10,10 @@ import (
 // entry is the effect of all changes of one task, or of one setting, in a Write: what is
 // deleted first, and what is then stored.
 type entry struct {
-	id     string
-	forget forgetting
-	change task.Change // its Record or Setting may be nil
+	id       string
+	forget   forgetting
+	forgetIn []task.State // final states in which the task is deleted, regardless of forget
+	change   task.Change  // its Record or Setting may be nil
 	// after is the index of the last change that deletes the task, or -1. The verdict does
 	// not apply to earlier changes.
 	after int
@@ -91,6 +92,8 @@ func fold(changes []task.Change) *folded {
 func (e *entry) forgetTask(c *task.Change, i int) {
 	r := e.change.Record
 	switch {
+	case c.Was.Terminal():
+		e.forgetIn = append(e.forgetIn, c.Was)
 	case !c.Unfinished || r != nil && !e.change.New && e.change.Was.Terminal() && !r.State.Terminal():
 		e.forget = always
 	case r != nil && r.State.Terminal():

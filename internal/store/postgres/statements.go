@@ -54,6 +54,10 @@ RETURNING o.id`
 	deleteOutcomes   = `DELETE FROM reparto.outcome WHERE id = ANY($1::text[])`
 	deleteUnfinished = `DELETE FROM reparto.task WHERE id = ANY($1::text[]) AND journal = ANY($2::int[])`
 
+	// deleteInState spares tasks that another balancer has revived meanwhile.
+	deleteInState = `DELETE FROM reparto.outcome o USING unnest($1::text[], $2::smallint[]) u (id, state)
+WHERE o.id = ANY(ARRAY[u.id]) AND o.state + 0 = u.state`
+
 	setSetting    = `INSERT INTO reparto.setting (kind, name, body) VALUES ($1, $2, $3) ON CONFLICT (kind, name) DO UPDATE SET body = excluded.body`
 	deleteSetting = `DELETE FROM reparto.setting WHERE kind = $1 AND name = $2`
 )

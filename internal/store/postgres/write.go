@@ -180,6 +180,8 @@ type transaction struct {
 	epochs   []int64
 
 	deleted, unfinished      []string
+	finished                 []string // to delete if they are in finishedStates
+	finishedStates           []int16
 	settings                 []*task.Change
 	fresh, bornFinished      columns // new tasks; those that have already finished
 	moved, ended             columns // stored tasks that stay unfinished; that finish
@@ -195,6 +197,9 @@ func (t *transaction) sort(entries []*entry) error {
 			t.deleted = append(t.deleted, e.id)
 		case unfinished:
 			t.unfinished = append(t.unfinished, e.id)
+		}
+		for _, state := range e.forgetIn {
+			t.finished, t.finishedStates = append(t.finished, e.id), append(t.finishedStates, int16(state))
 		}
 		c := &e.change
 		if c.Setting != nil {
@@ -248,6 +253,9 @@ func (t *transaction) queueDeletions() {
 	if len(t.deleted) > 0 {
 		t.batch.Queue(deleteTasks, t.deleted)
 		t.batch.Queue(deleteOutcomes, t.deleted)
+	}
+	if len(t.finished) > 0 {
+		t.batch.Queue(deleteInState, t.finished, t.finishedStates)
 	}
 	if len(t.unfinished) > 0 {
 		t.batch.Queue(deleteUnfinished, t.unfinished, t.journals)

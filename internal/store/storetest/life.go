@@ -176,6 +176,16 @@ func forgetUnfinished(t T, b Backend) {
 	check(t, b, map[string]*task.Record{"queued": queued, "done": done, "moved": moved, "new": nil})
 }
 
+// forgetInState: a task can be deleted on the condition that it has a certain final state.
+func forgetInState(t T, b Backend) {
+	queued, done, again := Full("queued", task.Queued), Full("done", task.Succeeded), Small("again", task.Queued)
+	Write(t, b, New(queued), New(done), New(Full("failed", task.Failed)), New(Full("again", task.Failed)))
+	ifFailed := func(id string) task.Change { return task.Change{Forget: id, Was: task.Failed} }
+	Write(t, b, ifFailed("queued"), ifFailed("done"), ifFailed("failed"), ifFailed("failed"), ifFailed("never-was"), ifFailed("again"), New(again))
+	wantForgettable(t, b, "done")
+	check(t, b, map[string]*task.Record{"queued": queued, "done": done, "failed": nil, "again": again})
+}
+
 func large(t T, b Backend) {
 	want := map[string]*task.Record{}
 	var changes []task.Change

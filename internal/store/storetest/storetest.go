@@ -84,6 +84,7 @@ var Cases = []Case{
 	{"a change may be written twice", twice},
 	{"a new task replaces none", taken},
 	{"only unfinished tasks are forgotten on that condition", forgetUnfinished},
+	{"only tasks in the expected state are deleted", forgetInState},
 	{"large payloads and results", large},
 	{"payloads and results in the blob store", blobs},
 	{"what is given stays the caller's", ownership},

@@ -74,8 +74,9 @@ func play(ctx context.Context, s *server.Server, out io.Writer) error {
 	return report(out, results)
 }
 
+// byGRPC enqueues the task, so that the console lists it.
 func (p *played) byGRPC(ctx context.Context, c *client.Client) {
-	o, err := c.Submit(ctx, client.Task{Function: p.function, Payload: []byte(p.payload)})
+	o, err := c.Run(ctx, client.DurableTask{Function: p.function, Payload: []byte(p.payload)})
 	p.got, p.worker = string(o.Result), o.WorkerID
 	if failed, ok := errors.AsType[*client.TaskError](err); ok && p.fails {
 		p.got, p.worker, err = failed.Message, failed.WorkerID, nil

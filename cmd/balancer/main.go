@@ -234,6 +234,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.StringSliceVar(&o.HTTP.Hosts, "http-host", nil, "without --auth: further host names by which clients reach the HTTP port")
 	f.BoolVar(&o.HTTP.TLS, "http-tls", false, "the HTTP port speaks TLS too, with the same certificate and CA")
 	f.StringVar(&o.metrics, "http-metrics", "monitor", "with --auth: who may read /metrics; monitor: principals with this right, open: everyone who reaches the HTTP port")
+	f.StringVar(&o.HTTP.TraceURL, "http-trace-url", "", "address of a trace in your trace viewer, for links in the console, such as http://localhost:16686/trace/{trace_id}")
 	f.BoolVar(&o.HTTP.Pprof, "pprof", false, "with --http: serve profiles of the process under /debug/pprof/, with --auth to administrators")
 	f.BoolVar(&o.BypassScheduler, "bypass-scheduler", false, "read and write sockets by direct system calls, which takes less CPU time with many short tasks, but can delay other goroutines; Linux only")
 	f.BoolVar(&o.RPC.Channelz, "channelz", false, "serve grpc.channelz.v1, which shows connections and sockets, to administrators")

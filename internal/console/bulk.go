@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -42,9 +43,12 @@ func (p *page) dryRun() (any, error) {
 		count = fmt.Sprintf(p.T["AtLeast"], count)
 	}
 	d := &bulkData{Conditions: p.conditions(f), Matched: matched, Back: "/console/tasks?" + f.query().Encode()}
-	if do == "retry" {
+	switch do {
+	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
-	} else {
+	case "delete":
+		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldDelete"], count), p.T["DeleteThem"]
+	default:
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldCancel"], count), p.T["CancelThem"]
 	}
 	query := f.query()
@@ -95,6 +99,8 @@ func (p *page) bulk(do string, f *filter, dry bool) (matched, changed int64, mor
 		switch do {
 		case "retry":
 			resp, err = p.tasks.RetryTasks(p.r.Context(), &pb.RetryTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
+		case "delete":
+			resp, err = p.tasks.DeleteTasks(p.r.Context(), &pb.DeleteTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		case "cancel":
 			resp, err = p.tasks.CancelTasks(p.r.Context(), &pb.CancelTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		default:
@@ -118,8 +124,8 @@ type failuresData struct {
 }
 
 type failureRow struct {
-	Function, Reason, Count, Tasks, Retry, LastID, Message string
-	Last                                                   template.HTML
+	Function, Reason, Count, Tasks, Retry, Delete, LastID, Message string
+	Last                                                           template.HTML
 }
 
 func (p *page) failures() (any, error) {
@@ -141,9 +147,13 @@ func (p *page) failures() (any, error) {
 		}
 		group := *f
 		group.State, group.Function, group.Reason = "FAILED", g.Function, g.Reason
+		remove := ""
+		if g.Reason != "" && g.Reason == strings.TrimSpace(g.Reason) { // else the filter would select other groups
+			remove = bulkPath("delete", &group)
+		}
 		d.Groups = append(d.Groups, failureRow{
 			Function: g.Function, Reason: short(g.Reason, 128), Count: p.number(g.Tasks), Tasks: "/console/tasks?" + group.query().Encode(),
-			Retry: bulkPath("retry", &group), LastID: g.LastTaskId, Message: cmp.Or(short(g.LastMessage, 200), g.LastTaskId), Last: moment(g.LastTime),
+			Retry: bulkPath("retry", &group), Delete: remove, LastID: g.LastTaskId, Message: cmp.Or(short(g.LastMessage, 200), g.LastTaskId), Last: moment(g.LastTime),
 		})
 	}
 	if others > 0 {

@@ -12,6 +12,9 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/store/memory"
+	"reparto/internal/store/storetest"
+	"reparto/internal/task"
 )
 
 // endless is a balancer that always has more tasks to retry.
@@ -37,4 +40,22 @@ func TestBulk_TimeRunsOut_SaysThatTasksRemain(t *testing.T) {
 			t.Errorf("the page is %s", shown.Body)
 		}
 	})
+}
+
+func TestBulk_Delete_RemovesOnlyFinishedTasksThatMatch(t *testing.T) {
+	store, waits := memory.New(), full("a-waits", task.Queued)
+	waits.Deadline = time.Now().Add(time.Hour)
+	storetest.Write(t, store, storetest.New(waits), storetest.New(full("a-failed", task.Failed)), storetest.New(full("b-failed", task.Failed)))
+	s := open(t, store, nil)
+	if _, _, text := s.get("bulk?do=delete&id=a-"); !strings.Contains(text, "would be deleted: 1.") {
+		t.Errorf("the dry run: %s", text)
+	}
+	if _, _, text := s.post("bulk", "do", "delete", "id", "a-"); !strings.Contains(text, "Tasks deleted: 1.") {
+		t.Errorf("after deleting: %s", text)
+	}
+	for id, want := range map[string]int{"a-failed": http.StatusNotFound, "a-waits": http.StatusOK, "b-failed": http.StatusOK} {
+		if code, _, _ := s.get("tasks/" + id); code != want {
+			t.Errorf("%s: status %d, want %d", id, code, want)
+		}
+	}
 }

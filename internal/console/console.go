@@ -6,7 +6,10 @@
 //	defer c.Close()
 //
 // A Console makes all its calls as the signed-in caller, so it shows and does nothing that
-// this caller could not do by gRPC. The pages are HTML from templates; forms and links work
+// this caller could not do by gRPC. Only the charts and the number of slots come directly from
+// the balancer, on pages whose calls need the right to observe.
+//
+// The pages are HTML from templates; forms and links work
 // without a script. The script only updates numbers on open pages.
 package console
 
@@ -29,6 +32,15 @@ type Options struct {
 	Connect func(r *http.Request, token string) grpc.ClientConnInterface
 	// Balancer is the address of the gRPC port, for the command lines that pages show.
 	Balancer string
+	// TraceURL is the address of a trace in a viewer, with {trace_id} in place of its ID; see
+	// CheckTraceURL. Default: pages show the ID without a link.
+	TraceURL string
+	// Sample returns the balancer's present numbers. It is called every 5 s until Close, also
+	// while no page is open. Default: the charts are empty.
+	Sample func() Sample
+	// Slots returns the number of all slots and of the free ones. It is called concurrently.
+	// Default: the overview shows no number.
+	Slots func() (all, free int)
 	// Interval is the time between two updates of an open page. Default: 1 s.
 	Interval time.Duration
 	// Log receives a line for each change that a user makes or tries. Default: none.
@@ -43,6 +55,7 @@ type Console struct {
 	templates *template.Template
 	sessions  sessions
 	shared    sharedUpdates
+	history   history
 	assets    map[string]asset
 
 	closing sync.Once
@@ -52,7 +65,7 @@ type Console struct {
 //go:embed templates/*.html
 var templates embed.FS
 
-// New returns a Console. Close ends its streams.
+// New returns a Console. The caller must close it.
 func New(o Options) *Console {
 	if o.Interval == 0 {
 		o.Interval = time.Second
@@ -65,10 +78,13 @@ func New(o Options) *Console {
 	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }}
 	c.templates = template.Must(template.New("").Funcs(functions).Option("missingkey=error").ParseFS(templates, "templates/*.html"))
 	c.addRoutes()
+	if o.Sample != nil {
+		go c.history.record(o.Sample, c.closed)
+	}
 	return c
 }
 
-// Close ends the updates of all open pages. It does not block.
+// Close ends the updates of all open pages, and the sampling. It does not block.
 func (c *Console) Close() { c.closing.Do(func() { close(c.closed) }) }
 
 func (c *Console) addRoutes() {
@@ -85,6 +101,7 @@ func (c *Console) addRoutes() {
 	c.page("/console/functions", view{"functions", "Functions", true, (*page).functions})
 	c.page("/console/function", view{"function", "Function", true, (*page).function})
 	c.page("/console/workers", view{"workers", "Workers", true, (*page).workers})
+	c.page("/console/worker", view{"worker", "Worker", true, (*page).worker})
 	c.page("/console/tasks", view{"tasks", "Tasks", false, (*page).listTasks})
 	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
 	c.page("/console/bulk", view{"bulk", "ChangeTasks", false, (*page).dryRun})

@@ -129,7 +129,7 @@ func full(id string, state task.State) *task.Record {
 // nasty is text that tries to be more than text.
 const nasty = "<script>alert(1)</script>\x1b[31m\u202e\"'><b>"
 
-// fields matches what people may edit, which must be the original text.
+// fields matches the editable fields, which must contain the original text.
 var fields = regexp.MustCompile(`(?s) value="[^"]*"|<textarea.*?</textarea>`)
 
 func TestPages_TextOfOthers_IsShownAsText(t *testing.T) {

@@ -48,6 +48,8 @@ func (p *page) rows(functions []*pb.Function) []functionRow {
 type overviewData struct {
 	Server                                                       *pb.GetServerInfoResponse
 	Queued, Running, Scheduled, In, Out, Oldest, Workers, Uptime string
+	Failed, Slots                                                string
+	Charts                                                       []chart
 	Problems                                                     []problem
 	Functions                                                    []functionRow
 }
@@ -99,6 +101,12 @@ func (p *page) overview() (any, error) {
 		}
 	}
 	d.In, d.Out, d.Oldest = p.decimal(in), p.decimal(out), p.duration(oldest)
+	points := p.c.history.points("")
+	d.Charts, d.Failed, d.Slots = p.charts(points, p.T["SlowestP99"]), p.decimal(failuresPerSecond(points)), "–"
+	if p.c.o.Slots != nil {
+		all, free := p.c.o.Slots()
+		d.Slots = p.number(int64(free)) + " / " + p.number(int64(all))
+	}
 	slices.SortStableFunc(resp.Functions, func(a, b *pb.Function) int {
 		return cmp.Or(cmp.Compare(b.Queued+b.Running, a.Queued+a.Running), cmp.Compare(b.Submitted, a.Submitted))
 	})
@@ -133,6 +141,7 @@ type named struct{ Name, Value string }
 type functionData struct {
 	Name, Tasks, Failures, Workers, Try string
 	Paused                              bool
+	Charts                              []chart
 	Numbers                             []named
 }
 
@@ -148,7 +157,7 @@ func (p *page) function() (any, error) {
 	query := url.Values{"function": {f.Name}}.Encode()
 	return &functionData{
 		Name: f.Name, Paused: f.Paused, Tasks: "/console/tasks?" + query, Failures: "/console/failures?" + query, Try: "/console/try?" + query,
-		Workers: "/console/workers?" + query,
+		Workers: "/console/workers?" + query, Charts: p.charts(p.c.history.points(f.Name), p.T["TimesP99"]),
 		Numbers: []named{
 			{p.T["Queued"], p.number(f.Queued)}, {p.T["Running"], p.number(f.Running)}, {p.T["Scheduled"], p.number(f.Scheduled)},
 			{p.T["OldestWait"], p.span(f.OldestAge)}, {p.T["Workers"], p.number(int64(f.Workers))}, {p.T["FreeSlots"], p.number(int64(f.FreeSlots))},

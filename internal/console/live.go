@@ -7,12 +7,19 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"sync"
 	"time"
+	"weak"
 )
 
 // cells are the parts of a page that change while it is open, by key. The template records
 // them while it is executed: for the page, and again for each update of it.
-type cells struct{ texts, points map[string]string }
+type cells struct {
+	texts, points map[string]string
+	// events caches the results of event for viewers that share updates. The keys are weak
+	// pointers, or each update would keep all earlier ones in memory.
+	events sync.Map
+}
 
 // Cell returns an element whose text is updated. The key must be unique within the page. If
 // a key appears or disappears, the browser loads the page again.
@@ -42,7 +49,7 @@ type change struct {
 	Points map[string]string `json:"points,omitempty"`
 }
 
-// since returns what has changed; ok is false if nothing has.
+// since returns the changed cells; ok is false if there are none.
 func (c *cells) since(last *cells) (ch change, ok bool) {
 	same := func(a, b map[string]string) bool {
 		return maps.EqualFunc(a, b, func(string, string) bool { return true })
@@ -52,6 +59,21 @@ func (c *cells) since(last *cells) (ch change, ok bool) {
 	}
 	ch = change{false, changed(c.texts, last.texts), changed(c.points, last.points)}
 	return ch, len(ch.Cells)+len(ch.Points) > 0
+}
+
+// event returns the event for a viewer that has the cells last; empty if none has changed.
+func (c *cells) event(last *cells) string {
+	key := weak.Make(last)
+	if event, ok := c.events.Load(key); ok {
+		return event.(string)
+	}
+	event := ""
+	if ch, ok := c.since(last); ok {
+		data, _ := json.Marshal(ch) // never fails with strings
+		event = "data: " + string(data) + "\n\n"
+	}
+	c.events.Store(key, event)
+	return event
 }
 
 func changed(now, before map[string]string) map[string]string {
@@ -83,8 +105,6 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 		_, err := io.WriteString(w, event)
 		return err == nil && to.Flush() == nil
 	}
-	tick := time.NewTicker(c.o.Interval)
-	defer tick.Stop()
 	var last *cells
 	for sent := time.Now(); ; {
 		now, err := c.update(r, v, last == nil)
@@ -92,14 +112,8 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 			send("event: end\ndata:\n\n")
 			return
 		}
-		event := ""
-		if ch, ok := now.since(last); ok {
-			data, err := json.Marshal(ch)
-			if err != nil {
-				return // never happens with strings
-			}
-			event = "data: " + string(data) + "\n\n"
-		} else if time.Since(sent) > heartbeat {
+		event := now.event(last)
+		if event == "" && time.Since(sent) > heartbeat {
 			event = ":\n\n"
 		}
 		if event != "" {
@@ -110,7 +124,7 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 		}
 		last = now
 		select {
-		case <-tick.C:
+		case <-time.After(time.Until(time.Now().Truncate(c.o.Interval).Add(c.o.Interval))): // all streams wake together
 		case <-r.Context().Done():
 			return
 		case <-c.closed:

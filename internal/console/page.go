@@ -52,7 +52,7 @@ type link struct {
 	Current    bool
 }
 
-// rights are what the caller may do. They only decide which buttons a page shows.
+// rights are the caller's permissions. They only decide which buttons a page shows.
 type rights struct{ Administer, Observe, Submit bool }
 
 // open returns the page for a request, without its data.
@@ -93,7 +93,7 @@ func (c *Console) page(path string, v view) {
 	})
 }
 
-// load fills in what the template of a view needs.
+// load fills in the data of a view's template.
 func (p *page) load(v view) (err error) {
 	p.Title, p.Live = p.T[v.title], v.live
 	p.Data, err = v.load(p)

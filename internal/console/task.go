@@ -99,6 +99,9 @@ func (p *page) facts(t *pb.Task) []fact {
 	}
 	all = append(all, fact{Name: p.T["Priority"], Value: t.Priority},
 		fact{Name: p.T["Attempts"], Value: fmt.Sprintf(p.T["AttemptsText"], t.FailedAttempts, t.MaxAttempts, t.LostAttempts)})
+	if trace, ok := p.trace(t.Metadata); ok {
+		all = append(all, trace)
+	}
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
 		all = append(all, fact{Name: p.T["Metadata"], Value: clean(k + "=" + t.Metadata[k])})
 	}
@@ -139,7 +142,7 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 	return rows
 }
 
-// commands returns command lines that do what the page does.
+// commands returns command lines that read or repeat the task.
 func (p *page) commands(t *pb.Task) []string {
 	scheme := "http://"
 	if p.r.TLS != nil {

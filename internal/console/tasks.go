@@ -94,8 +94,8 @@ func (p *page) changeOne(id, do string) (err error) {
 	return err
 }
 
-// noticeOf are the notices after a change, by what the form did.
-var noticeOf = map[string]string{"retry": "HasRetried", "cancel": "HasCancelled"}
+// noticeOf are the notices after a change, by the form's action.
+var noticeOf = map[string]string{"retry": "HasRetried", "cancel": "HasCancelled", "delete": "HasDeleted"}
 
 // withNotice returns a path of the Console with a notice for the page to show.
 func withNotice(path, notice string, n int64) string {
@@ -114,7 +114,7 @@ func withNotice(path, notice string, n int64) string {
 func (p *page) notice() string {
 	n, _ := strconv.ParseInt(p.r.FormValue("n"), 10, 64) // 0 if there is none
 	switch key := p.r.FormValue("notice"); key {
-	case "HasRetried", "HasCancelled":
+	case "HasRetried", "HasCancelled", "HasDeleted":
 		text := fmt.Sprintf(p.T[key], p.number(n))
 		if p.r.FormValue("more") != "" {
 			text += " " + p.T["MoreRemain"]

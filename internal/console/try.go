@@ -42,7 +42,7 @@ func (p *page) try() (any, error) {
 	return d, nil
 }
 
-// submit enqueues the task of the form. The page of the task then shows what happens to it.
+// submit enqueues the task of the form. The page of the task then shows its progress.
 func (p *page) submit() (next string, err error) {
 	seconds, err := strconv.Atoi(p.r.PostFormValue("limit"))
 	if err != nil || seconds < 1 {

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	pb "reparto/gen/reparto/v1"
 )
 
-// workerData is a worker in the template "workers".
+// workerData is a worker in the templates "workers" and "worker".
 type workerData struct {
 	ID                           string
 	Draining                     bool
@@ -30,26 +33,56 @@ func (p *page) workers() (any, error) {
 	}
 	all := make([]workerData, len(resp.Workers))
 	for i, w := range resp.Workers {
-		all[i] = workerData{
-			ID: w.WorkerId, Draining: w.Draining, Free: p.number(int64(w.FreeSlots)) + " / " + p.number(int64(w.Slots)), Done: p.number(w.TasksDone),
-			Heard: p.span(w.LastHeardAgo), Connected: p.span(w.ConnectedFor), About: p.about(w), Functions: w.Functions,
-		}
-		if p.update {
-			continue
-		}
-		all[i].RunningTitle = fmt.Sprintf(p.T["RunningThen"], p.number(int64(w.Slots-w.FreeSlots)))
-		for _, r := range w.Running {
-			progress := ""
-			if r.ProgressPercent > 0 || r.ProgressMessage != "" {
-				progress = p.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
-			}
-			all[i].Running = append(all[i].Running, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress})
+		all[i] = p.describe(w)
+		if !p.update {
+			all[i].Running = p.running(w)
 		}
 	}
 	return struct {
 		Workers []workerData
 		Next    string
 	}{all, p.next(resp.NextPageToken)}, nil
+}
+
+// worker shows one worker, with the progress of its tasks.
+func (p *page) worker() (any, error) {
+	id := p.r.FormValue("id")
+	for token := ""; ; {
+		resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageToken: token})
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range resp.Workers {
+			if w.WorkerId == id {
+				d := p.describe(w)
+				p.Title, d.Running = p.T["Worker"]+" "+id, p.running(w)
+				return d, nil
+			}
+		}
+		if token = resp.NextPageToken; token == "" {
+			return nil, status.Errorf(codes.NotFound, "worker %s is not connected to this balancer", short(id, 128))
+		}
+	}
+}
+
+// describe formats a worker without its tasks.
+func (p *page) describe(w *pb.Worker) workerData {
+	return workerData{
+		ID: w.WorkerId, Draining: w.Draining, Free: p.number(int64(w.FreeSlots)) + " / " + p.number(int64(w.Slots)), Done: p.number(w.TasksDone),
+		Heard: p.span(w.LastHeardAgo), Connected: p.span(w.ConnectedFor), About: p.about(w), Functions: w.Functions,
+		RunningTitle: fmt.Sprintf(p.T["RunningThen"], p.number(int64(w.Slots-w.FreeSlots))),
+	}
+}
+
+func (p *page) running(w *pb.Worker) (all []runningData) {
+	for _, r := range w.Running {
+		progress := ""
+		if r.ProgressPercent > 0 || r.ProgressMessage != "" {
+			progress = p.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
+		}
+		all = append(all, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress})
+	}
+	return all
 }
 
 func (p *page) about(w *pb.Worker) string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"reparto/internal/admission"
+	"reparto/internal/console"
 	"reparto/internal/listen"
 	"reparto/internal/metrics"
 	"reparto/internal/web"
@@ -33,6 +34,8 @@ type HTTP struct {
 	OpenMetrics bool
 	// Pprof serves Go's profiles under /debug/pprof/.
 	Pprof bool
+	// TraceURL is described in console.Options.
+	TraceURL string
 }
 
 // listenHTTP binds the HTTP port and creates the metrics, which must count from the
@@ -40,6 +43,9 @@ type HTTP struct {
 func (s *Server) listenHTTP() (err error) {
 	if s.o.HTTP.Address == "" {
 		return nil
+	}
+	if err := console.CheckTraceURL(s.o.HTTP.TraceURL); err != nil {
+		return fmt.Errorf("--http-trace-url: %w", err)
 	}
 	if s.web, err = listen.Open(s.o.HTTP.Address); err != nil {
 		if s.o.HTTP.Optional && !s.o.Blobs.InDirectory() {

@@ -136,8 +136,8 @@ func TestEvents_TokenRevoked_EndsWithinASecond(t *testing.T) {
 	}
 }
 
-// TestEvents_2000ViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded also checks what an event
-// holds: a large result would be in memory once for each viewer.
+// TestEvents_2000ViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded also checks the size of
+// an event: a large result would be in memory once for each viewer.
 func TestEvents_2000ViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded(t *testing.T) {
 	testkit.Slow(t)
 	p := open(t, api.Options{}, Options{WriteLimit: 2 * time.Second})

@@ -56,7 +56,7 @@ func TestCheckOrigins_OnlySingleOrigins_AreValid(t *testing.T) {
 	}
 }
 
-// TestCORS_Preflight_AllowsOnlyConfiguredOrigins sends what a browser asks before a call.
+// TestCORS_Preflight_AllowsOnlyConfiguredOrigins sends a browser's preflight request.
 func TestCORS_Preflight_AllowsOnlyConfiguredOrigins(t *testing.T) {
 	for origins, want := range map[string]string{"https://app.example.com": "https://app.example.com", "": ""} {
 		var o Options

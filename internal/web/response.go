@@ -12,7 +12,7 @@ type response struct {
 	limit  time.Duration
 	status int // 0: not known yet
 	// instead replaces the status that the handler sets, unless it is 0. Connect has no
-	// code for some errors that HTTP tells apart.
+	// code for some errors that HTTP distinguishes.
 	instead int
 }
 
@@ -41,7 +41,7 @@ func (w *response) Write(data []byte) (int, error) {
 // Flush implements http.Flusher.
 func (w *response) Flush() { _ = http.NewResponseController(w.ResponseWriter).Flush() } // the next Write reports the error
 
-// extend gives the client the full time to read what follows.
+// extend gives the client the full time to read the next part of the response.
 func (w *response) extend() {
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.limit)) // fails only in tests with a recorder
 }

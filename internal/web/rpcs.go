@@ -126,7 +126,7 @@ func (b *Border) addHandler(procedure string, handler http.Handler) {
 	})
 }
 
-// request is what the handler of an RPC needs of its HTTP request.
+// request has the parts of an HTTP request that the handler of an RPC needs.
 type request struct {
 	*http.Request
 	w *response

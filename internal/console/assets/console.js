@@ -17,7 +17,7 @@ const cells = byKey("cell"), lines = byKey("points");
 const loaded = Date.now();
 let events, outdated = false;
 
-// reload loads the page again if rows have come or gone, but not while somebody uses it.
+// reload loads the page again if rows have come or gone, but not while it is in use.
 function reload() {
   const used = document.activeElement && document.activeElement.matches("input, select, textarea") || document.querySelector("details[open]:not(.content)");
   if (outdated && !paused() && !document.hidden && !used && Date.now() - loaded > 3000) location.reload();

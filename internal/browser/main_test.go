@@ -4,11 +4,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -35,7 +35,7 @@ func run(m *testing.M) int {
 		panic(err)
 	}
 	defer os.RemoveAll(programs)
-	build := exec.Command("go", "build", "-o", programs, "./cmd/balancer", "./cmd/worker", "./cmd/client")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", programs, "./cmd/balancer", "./cmd/worker", "./cmd/client")
 	build.Dir = filepath.Join("..", "..")
 	if out, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
@@ -54,10 +54,11 @@ type balancer struct {
 // startBalancer starts a balancer and a worker, which stop when the test ends.
 func startBalancer(t *testing.T, token string, options ...string) *balancer {
 	t.Helper()
-	b := &balancer{t: t, grpc: freeAddress(t), http: freeAddress(t), token: token}
-	b.start("balancer", append([]string{
-		"--grpc", b.grpc, "--http", b.http, "--legacy-clients", "", "--legacy-workers", "", "--store", "memory:", "--drain-timeout", "1s",
+	b := &balancer{t: t, token: token}
+	log := b.start("balancer", append([]string{
+		"--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0", "--legacy-clients", "", "--legacy-workers", "", "--store", "memory:", "--drain-timeout", "1s",
 	}, options...)...)
+	b.grpc, b.http = b.address(log, "gRPC"), b.address(log, "HTTP")
 	b.eventually("the balancer answers", func() bool {
 		resp, err := http.Get("http://" + b.http + "/readyz")
 		if err != nil {
@@ -74,23 +75,32 @@ func startBalancer(t *testing.T, token string, options ...string) *balancer {
 	return b
 }
 
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return strings.Replace(l.Addr().String(), "127.0.0.1", "localhost", 1)
+// address waits until the balancer has logged the port of a protocol.
+func (b *balancer) address(log func() string, protocol string) string {
+	b.t.Helper()
+	line := regexp.MustCompile(`listening for ` + protocol + `.*127\.0\.0\.1:(\d+)\D`)
+	b.eventually("the balancer listens for "+protocol, func() bool { return line.MatchString(log()) })
+	return "localhost:" + line.FindStringSubmatch(log())[1]
 }
 
-// start runs a program until the test ends.
-func (b *balancer) start(name string, args ...string) {
+// start runs a program until the test ends. log returns its output so far.
+func (b *balancer) start(name string, args ...string) (log func() string) {
 	b.t.Helper()
-	var log strings.Builder
+	out, err := os.Create(filepath.Join(b.t.TempDir(), "log"))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer out.Close()
+	log = func() string {
+		text, err := os.ReadFile(out.Name())
+		if err != nil {
+			b.t.Error(err)
+		}
+		return string(text)
+	}
 	cmd := exec.Command(filepath.Join(programs, name), args...)
 	cmd.Env = append(os.Environ(), "REPARTO_TOKEN="+b.token)
-	cmd.Stdout, cmd.Stderr = &log, &log
+	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Start(); err != nil {
 		b.t.Fatal(err)
 	}
@@ -98,9 +108,10 @@ func (b *balancer) start(name string, args ...string) {
 		_ = cmd.Process.Signal(os.Interrupt)
 		_ = cmd.Wait() // it may report tasks that were cut off
 		if b.t.Failed() {
-			b.t.Logf("%s:\n%s", name, log.String())
+			b.t.Logf("%s:\n%s", name, log())
 		}
 	})
+	return log
 }
 
 func (b *balancer) command(args ...string) *exec.Cmd {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/cdproto/emulation"
@@ -12,7 +13,7 @@ import (
 )
 
 // TestConsole_WithAndWithoutScript_Works finds failed tasks, counts and retries them, pauses
-// a function, submits a task and sees its result.
+// a function, submits a task and sees its result, and deletes the failed tasks.
 func TestConsole_WithAndWithoutScript_Works(t *testing.T) {
 	b := startBalancer(t, "")
 	_ = b.command("enqueue", "--wait", "sum", "x", "y", "z").Run() // they fail
@@ -47,6 +48,15 @@ func TestConsole_WithAndWithoutScript_Works(t *testing.T) {
 		}
 		w.wants("✓ succeeded", "Result", "42") // by itself if there is a script
 	}
+	b.eventually("the retried tasks have failed again", func() bool {
+		w.open("bulk?do=delete&state=FAILED")
+		return strings.Contains(w.text(), "deleted: 3.")
+	})
+	w.open("failures")
+	w.press("Delete")
+	w.wants("Tasks that would be deleted: 3.")
+	w.press("Delete these tasks")
+	w.wants("Tasks deleted: 3.")
 }
 
 // TestConsole_TokenRevoked_AsksForAnother: an open page notices by itself that its token is

@@ -5,7 +5,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -37,6 +39,15 @@ func TestDemo_Once_RunsSampleTasks(t *testing.T) {
 func TestDemo_RunsUntilInterrupted(t *testing.T) {
 	p := start(t, "demo")
 	p.WaitLine(`Ctrl-C`)
+	browser := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := browser.Get(p.WaitLine(`http://\S+/console/`)[0] + "tasks")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if page, err := io.ReadAll(resp.Body); err != nil || !bytes.Contains(page, []byte("<td>echo</td>")) {
+		t.Errorf("the console does not list the samples: %v\n%s", err, page)
+	}
 	p.Signal(syscall.SIGINT)
 	if code := p.Exit(); code != 0 {
 		t.Errorf("exit code %d", code)

@@ -95,6 +95,26 @@ class ClientLimits(_message.Message):
     server_id: str
     def __init__(self, max_payload_bytes: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., max_frame_tasks: _Optional[int] = ..., max_in_flight: _Optional[int] = ..., server_id: _Optional[str] = ..., max_timeout_ms: _Optional[int] = ..., heartbeat_interval_ms: _Optional[int] = ...) -> None: ...
 
+class DeleteTasksRequest(_message.Message):
+    __slots__ = ["dry_run", "filter", "page_token"]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    filter: TaskFilter
+    page_token: str
+    def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class DeleteTasksResponse(_message.Message):
+    __slots__ = ["changed", "matched", "next_page_token"]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    MATCHED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    changed: int
+    matched: int
+    next_page_token: str
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
 class EnqueueRequest(_message.Message):
     __slots__ = ["tasks"]
     TASKS_FIELD_NUMBER: _ClassVar[int]

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -69,12 +70,7 @@ func (r *round) prepare(number int) (end func()) {
 		r.moment(100 * time.Millisecond)
 		return end
 	case afterCommit:
-		r.holder.relay.Delay(200 * time.Millisecond) // the answer is under way for that long
-		r.calls.Go(func() { r.enqueue(r.holder) })
-		r.eventually("the tasks are in the database", func() bool {
-			return r.number("SELECT count(*) FROM reparto.task WHERE id = '"+r.tasks[0].ID+"'") == 1
-		})
-		r.holder.relay.Delay(0)
+		r.commit()
 		return end
 	}
 	r.eventually("the tasks are enqueued", func() bool { return r.enqueue(r.holder) })
@@ -96,6 +92,22 @@ func (r *round) prepare(number int) (end func()) {
 		r.adoption()
 	}
 	return end
+}
+
+// commit enqueues the tasks, and returns once PostgreSQL has them and its answer is under way.
+// It repeats the call, since the holder's store may still be down from the round before.
+func (r *round) commit() {
+	r.t.Helper()
+	r.holder.relay.Delay(200 * time.Millisecond)
+	defer r.holder.relay.Delay(0)
+	var calling atomic.Bool
+	r.eventually("the tasks are in the database", func() bool {
+		if !calling.Swap(true) {
+			r.calls.Go(func() { calling.Store(r.enqueue(r.holder)) })
+		}
+		const all = "(SELECT id FROM reparto.task UNION ALL SELECT id FROM reparto.outcome) t"
+		return r.number("SELECT count(*) FROM "+all+" WHERE id = '"+r.tasks[0].ID+"'") == 1
+	})
 }
 
 // makeTasks makes the tasks of this round, with IDs of their own.

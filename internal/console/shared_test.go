@@ -13,20 +13,20 @@ func TestSharedUpdates_Viewers_ShareOnlyWhatTheySeeAlike(t *testing.T) {
 	observer := rights{Observe: true}
 	for _, c := range []struct {
 		name  string
-		page  page
+		page  *page
 		err   error // of its own load
 		loads bool
 	}{
-		{"the first viewer", page{May: observer}, nil, true},
-		{"the second viewer", page{May: observer}, nil, false},
-		{"another language", page{May: observer, Lang: "es"}, nil, true},
-		{"another principal", page{May: observer, Caller: &pb.Principal{Name: "ops"}}, nil, true},
-		{"an end user", page{}, nil, true},
-		{"another end user", page{}, nil, true},
-		{"a viewer that disconnects", page{May: observer, Path: "other"}, context.Canceled, true},
-		{"the viewer after it", page{May: observer, Path: "other"}, nil, true},
+		{"the first viewer", &page{May: observer}, nil, true},
+		{"the second viewer", &page{May: observer}, nil, false},
+		{"another language", &page{May: observer, Lang: "es"}, nil, true},
+		{"another principal", &page{May: observer, Caller: &pb.Principal{Name: "ops"}}, nil, true},
+		{"an end user", &page{}, nil, true},
+		{"another end user", &page{}, nil, true},
+		{"a viewer that disconnects", &page{May: observer, Path: "other"}, context.Canceled, true},
+		{"the viewer after it", &page{May: observer, Path: "other"}, nil, true},
 	} {
-		got, err := shared.get(&c.page, time.Hour, func() (*cells, error) { return &c.page.cells, c.err })
+		got, err := shared.get(c.page, time.Hour, func() (*cells, error) { return &c.page.cells, c.err })
 		if loads := got == &c.page.cells; loads != c.loads || err != c.err {
 			t.Errorf("%s: has its own cells: %t, %v", c.name, loads, err)
 		}

@@ -28,6 +28,8 @@ const (
 func Options(creds credentials.TransportCredentials) []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
+		// Otherwise gRPC waits for a TXT record from the name server, even for localhost.
+		grpc.WithDisableServiceConfig(),
 		grpc.WithStaticStreamWindowSize(window),
 		grpc.WithStaticConnWindowSize(window),
 		experimental.WithBufferPool(wire.Buffers),

@@ -66,7 +66,7 @@ func Wait(ctx context.Context, call Unary[pb.WaitTaskRequest, pb.WaitTaskRespons
 		switch {
 		case resp.GetDone():
 			return resp, nil
-		case ctx.Err() != nil:
+		case ended(ctx):
 			return nil, ctx.Err()
 		case err != nil && !temporary(err) && !expired, o.Limit > 0 && time.Since(began) >= o.Limit:
 			return resp, err
@@ -91,6 +91,15 @@ func Wait(ctx context.Context, call Unary[pb.WaitTaskRequest, pb.WaitTaskRespons
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// ended reports whether ctx has ended. A call may fail at the deadline just before the timer
+// of ctx fires; then ended waits for that.
+func ended(ctx context.Context) bool {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) <= 0 {
+		<-ctx.Done()
+	}
+	return ctx.Err() != nil
 }
 
 // once makes one call, with a timeout of its own, because a proxy may hold the call

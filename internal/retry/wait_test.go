@@ -157,3 +157,22 @@ func TestWait_TimeLimit_Returns(t *testing.T) {
 		}
 	})
 }
+
+// lateTimer is a context whose deadline has passed, and whose timer has yet to fire.
+type lateTimer struct{ context.Context }
+
+func (lateTimer) Deadline() (time.Time, bool) { return time.Now(), true }
+
+func TestWait_CallFailsAtTheDeadline_ReportsNoTrouble(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		call := func(context.Context, *pb.WaitTaskRequest, ...grpc.CallOption) (*pb.WaitTaskResponse, error) {
+			return nil, status.Error(codes.DeadlineExceeded, "stream terminated by RST_STREAM")
+		}
+		_, err := Wait(lateTimer{ctx}, call, Options{Trouble: func(err error) { t.Errorf("trouble: %v", err) }})
+		if err != context.DeadlineExceeded {
+			t.Errorf("got %v, want the error of the context", err)
+		}
+	})
+}

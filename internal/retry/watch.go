@@ -38,7 +38,7 @@ func Watch(ctx context.Context, tasks pb.TaskServiceClient, req *pb.WatchTasksRe
 			switch {
 			case left:
 				return
-			case ctx.Err() != nil:
+			case ended(ctx):
 				yield(nil, ctx.Err())
 				return
 			case err == nil: // all tasks have finished

@@ -32,9 +32,8 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, rng *rand.Rand) *cluster {
-	c := &cluster{t: t, rng: rng, dir: "file:" + t.TempDir(), journals: t.TempDir(), address: "127.0.0.1:0", counts: map[string]int{}}
+	c := &cluster{t: t, rng: rng, dir: "file:" + t.TempDir(), journals: t.TempDir(), address: testkit.FreePort(t), counts: map[string]int{}}
 	c.startBalancer()
-	c.address = c.b.grpc
 	c.workers = startWorkers(t, c.journals, c.address)
 	return c
 }

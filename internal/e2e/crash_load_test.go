@@ -170,7 +170,9 @@ func (l *clientLoad) enqueue(ctx context.Context, c *client.Client, batch []clie
 		if err := json.Unmarshal(batch[k].Payload, &w); err != nil {
 			l.t.Error(err)
 		}
-		l.model.sends(r.ID, batch[k], w, sent)
+		if r.ID != "" { // else it was never sent; checkList would find it
+			l.model.sends(r.ID, batch[k], w, sent)
+		}
 		if r.Err == nil {
 			l.model.acknowledged(r.ID)
 			acked = append(acked, r.ID)

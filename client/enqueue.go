@@ -35,6 +35,10 @@ type DurableTask struct {
 	Delay time.Duration
 	// Priority is 1 (urgent) to 5 (idle); 0: 3.
 	Priority int
+	// Key is the tenant, user or account that the task is for: at most 128 bytes, without
+	// control characters. Keys take turns, and a function may have limits per key. Tasks
+	// without a key count as one more key.
+	Key string
 	// MaxAttempts is how many attempts may fail and ask for a retry before the task
 	// fails. 0: the balancer's default (3); at most 100.
 	MaxAttempts int
@@ -176,13 +180,13 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	if ctx.Err() != nil {
 		return nil, errContext(ctx, t.ID)
 	}
-	if err := (&Task{Function: t.Function, ID: t.ID, Metadata: t.Metadata}).check(); err != nil {
+	if err := (&Task{Function: t.Function, ID: t.ID, Key: t.Key, Metadata: t.Metadata}).check(); err != nil {
 		return nil, err
 	}
 	k := enqueuings.Get().(*enqueuing)
 	w := &k.wire
 	w.Function, w.Payload, w.TaskId, w.Metadata = t.Function, t.Payload, t.ID, t.Metadata
-	w.RunAt, w.Delay = optionalTime(t.RunAt), optionalDuration(t.Delay)
+	w.Key, w.RunAt, w.Delay = t.Key, optionalTime(t.RunAt), optionalDuration(t.Delay)
 	w.Priority, w.MaxAttempts, w.AttemptTimeout = clamp(t.Priority), clamp(t.MaxAttempts), optionalDuration(t.AttemptTimeout)
 	w.ExpireTime, w.TimeToLive, w.Retention = optionalTime(t.ExpireAt), optionalDuration(t.TTL), optionalDuration(t.Retention)
 	if t.ID == "" {
@@ -194,7 +198,7 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	if b := t.Backoff; b != (Backoff{}) {
 		w.Backoff = &pb.Backoff{Initial: optionalDuration(b.Initial), Multiplier: b.Multiplier, Maximum: optionalDuration(b.Maximum), Jitter: b.Jitter}
 	}
-	k.size = 2*taskOverhead + len(w.Payload) + len(w.Function) + len(w.TaskId)
+	k.size = 2*taskOverhead + len(w.Payload) + len(w.Function) + len(w.TaskId) + len(w.Key)
 	for key, v := range w.Metadata {
 		k.size += len(key) + len(v) + entryOverhead
 	}

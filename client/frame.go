@@ -116,7 +116,7 @@ func (k *call) tooLarge(what string, size, limit int64) error {
 
 // size returns an upper bound of the task's size in a frame.
 func (k *call) size() int64 {
-	n := taskOverhead + len(k.task.Payload) + len(k.task.Function) + len(k.task.ID)
+	n := taskOverhead + len(k.task.Payload) + len(k.task.Function) + len(k.task.ID) + len(k.task.Key)
 	if len(k.task.Metadata) > 0 { // ranging over an empty map costs time too
 		for key, v := range k.task.Metadata {
 			n += len(key) + len(v) + entryOverhead
@@ -130,7 +130,7 @@ func (s *session) convert(to *pb.StreamTask, k *call, now time.Time) {
 	to.Number, to.Function, to.Payload, to.TaskId, to.Metadata = k.number, t.Function, t.Payload, t.ID, t.Metadata
 	to.AttemptTimeoutMs, to.FailFast = millis(t.AttemptTimeout), t.FailFast
 	to.MaxAttempts, to.Priority = clamp(t.MaxAttempts), clamp(t.Priority)
-	to.LingerMs = millis(t.Linger)
+	to.LingerMs, to.Key = millis(t.Linger), t.Key
 	to.TimeoutMs = millis(t.Timeout) // the balancer checks the caller's own value
 	if k.deadline.IsZero() {
 		return

@@ -35,6 +35,8 @@ type TaskInfo struct {
 	Priority int    `json:"priority"`
 	// Owner is the principal that enqueued the task; empty if callers are not identified.
 	Owner string `json:"owner"`
+	// Key is that of the DurableTask.
+	Key string `json:"key"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -180,7 +182,7 @@ func timeOf(t *timestamppb.Timestamp) time.Time {
 
 func infoOf(t *pb.Task) TaskInfo {
 	info := TaskInfo{
-		ID: t.GetTaskId(), Function: t.GetFunction(), State: stateOf(t.GetState()), Priority: int(t.GetPriority()), Owner: t.GetOwner(),
+		ID: t.GetTaskId(), Function: t.GetFunction(), State: stateOf(t.GetState()), Priority: int(t.GetPriority()), Owner: t.GetOwner(), Key: t.GetKey(),
 		Enqueued: timeOf(t.GetEnqueueTime()), RunAt: timeOf(t.GetRunAt()), ExpireAt: timeOf(t.GetExpireTime()),
 		Finished: timeOf(t.GetFinishTime()), ForgetAt: timeOf(t.GetForgetTime()), MaxAttempts: int(t.GetMaxAttempts()),
 		FailedAttempts: int(t.GetFailedAttempts()), LostAttempts: int(t.GetLostAttempts()), Metadata: t.GetMetadata(),

@@ -141,7 +141,7 @@ func (c *Client) submitLarge(ctx context.Context, t *Task, in input) (*pb.Submit
 	req := &pb.SubmitRequest{
 		Function: t.Function, Payload: in.bytes, PayloadRef: in.ref, TaskId: t.ID, Metadata: t.Metadata, Timeout: optionalDuration(t.Timeout),
 		AttemptTimeout: optionalDuration(t.AttemptTimeout), MaxAttempts: clamp(t.MaxAttempts), FailFast: t.FailFast, Priority: clamp(t.Priority),
-		DownloadResult: true,
+		DownloadResult: true, Key: t.Key,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

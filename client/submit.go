@@ -191,6 +191,8 @@ func (t *Task) check() error {
 		return t.invalid("FUNCTION", "the function is not UTF-8")
 	case !utf8.ValidString(t.ID):
 		return t.invalid("TASK_ID", "the task's id is not UTF-8")
+	case t.Key != "" && !utf8.ValidString(t.Key):
+		return t.invalid("KEY", "the key is not UTF-8")
 	}
 	if len(t.Metadata) == 0 { // faster than ranging over an empty map
 		return nil

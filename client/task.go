@@ -30,6 +30,10 @@ type Task struct {
 	MaxAttempts int
 	// Priority is 1 (urgent) to 5 (idle); more urgent tasks run first. 0: 3.
 	Priority int
+	// Key is the tenant, user or account that the task is for: at most 128 bytes, without
+	// control characters. Keys take turns, and a function may have limits per key. Tasks
+	// without a key count as one more key.
+	Key string
 	// FailFast rejects the task if no worker offers the function. Otherwise the task
 	// waits for one.
 	FailFast bool

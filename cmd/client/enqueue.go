@@ -42,6 +42,7 @@ type enqueueFlags struct {
 	delay, ttl, retention, attemptTimeout time.Duration
 	backoff, backoffMaximum               time.Duration
 	backoffMultiplier, backoffJitter      float64
+	key                                   string
 	priority, maxAttempts                 int
 	metadata                              cli.Pairs
 	payloadFlags                          payloadFlags
@@ -100,6 +101,7 @@ func newEnqueue() *cobra.Command {
 	s.DurationVar(&f.ttl, "ttl", 0, "how long the task may take in all, from when it may run (default the balancer's, 168h)")
 	s.StringVar(&f.expireAt, "expire-at", "", "when the task has expired, instead of --ttl, as a `TIME`")
 	s.DurationVar(&f.retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
+	s.StringVar(&f.key, "key", "", keyUsage)
 	s.Var(&f.metadata, "metadata", "sent to the worker with each task; may be repeated")
 	s.BoolVar(&f.retryEnded, "retry-ended", false, "run an existing task again if it has FAILED, was CANCELLED or has EXPIRED")
 	s.StringVarP(&f.resultFile, "output-file", "o", "", "wait for a single task, and write its result to this `FILE`, unchanged; - is standard output")
@@ -110,7 +112,7 @@ func newEnqueue() *cobra.Command {
 // task returns the fields that all tasks share.
 func (f *enqueueFlags) task(function string) (client.DurableTask, error) {
 	t := client.DurableTask{
-		Function: function, Metadata: f.metadata, Priority: f.priority, MaxAttempts: f.maxAttempts,
+		Function: function, Key: f.key, Metadata: f.metadata, Priority: f.priority, MaxAttempts: f.maxAttempts,
 		Delay: f.delay, TTL: f.ttl, Retention: f.retention, AttemptTimeout: f.attemptTimeout,
 		Backoff: client.Backoff{Initial: f.backoff, Maximum: f.backoffMaximum, Multiplier: f.backoffMultiplier, Jitter: f.backoffJitter},
 	}

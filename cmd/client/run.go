@@ -68,6 +68,7 @@ func newRun() *cobra.Command {
 	s.IntVar(&f.task.Priority, "priority", 0, "1 (urgent) to 5 (idle) (default 3)")
 	s.DurationVar(&f.task.TTL, "ttl", 0, "how long the task may take in all (default the balancer's, 168h)")
 	s.DurationVar(&f.task.Retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
+	s.StringVar(&f.task.Key, "key", "", keyUsage)
 	s.Var(&f.metadata, "metadata", "sent to the worker with the task; may be repeated")
 	return c
 }

@@ -51,6 +51,8 @@ const submitExamples = `  client submit sum 1,2,3,4,5
   client submit --timeout 5s --fail-fast --output json sleep 250ms
   client submit --balancer balancer.example:9090 --metadata room=7 echo hello`
 
+const keyUsage = "the tenant, user or account that the work is for; keys take turns and may have limits"
+
 // submitFlags are the command's flags.
 type submitFlags struct {
 	balancer       cli.Peer
@@ -58,7 +60,7 @@ type submitFlags struct {
 	timeout        time.Duration
 	attemptTimeout time.Duration
 	maxAttempts    int
-	id             string
+	id, key        string
 	metadata       cli.Pairs
 	failFast       bool
 	idempotent     bool
@@ -106,6 +108,7 @@ func newSubmit() *cobra.Command {
 	s.DurationVar(&f.attemptTimeout, "attempt-timeout", 0, "how long one attempt at a task may take (default no limit but --timeout)")
 	s.IntVar(&f.maxAttempts, "max-attempts", 0, "how many attempts may fail and ask for another, 1 to 100 (default the balancer's, 3)")
 	s.StringVar(&f.id, "id", "", "the task's id: the same id with the same content is the same task; with several tasks they are `ID`-1, ID-2, ...")
+	s.StringVar(&f.key, "key", "", keyUsage)
 	s.Var(&f.metadata, "metadata", "sent to the worker with each task; may be repeated")
 	s.BoolVar(&f.failFast, "fail-fast", false, "fail instead of waiting when no worker offers the function")
 	s.BoolVar(&f.idempotent, "idempotent", false, "the task may run twice without harm: submit it again when the connection breaks")
@@ -267,7 +270,7 @@ func (f *submitFlags) submit(ctx context.Context, function string, payloads []st
 // task returns the fields that all tasks share.
 func (f *submitFlags) task(function string) client.Task {
 	return client.Task{
-		Function: function, Metadata: f.metadata, Timeout: f.timeout, AttemptTimeout: f.attemptTimeout,
+		Function: function, Key: f.key, Metadata: f.metadata, Timeout: f.timeout, AttemptTimeout: f.attemptTimeout,
 		MaxAttempts: f.maxAttempts, FailFast: f.failFast, Idempotent: f.idempotent,
 	}
 }

@@ -108,6 +108,7 @@ func (c *caller) show(t client.TaskInfo) error {
 			all = append(all, [2]string{name, value})
 		}
 	}
+	add("key", clean(t.Key), t.Key != "")
 	add("may run", at(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())
 	add("expires", at(t.ExpireAt), t.Finished.IsZero())
 	add("finished", at(t.Finished), !t.Finished.IsZero())

@@ -20,6 +20,7 @@ type taskFields interface {
 	GetMetadata() map[string]string
 	GetMaxAttempts() int32
 	GetPriority() int32
+	GetKey() string
 }
 
 // submitFields are the fields of a task whose client waits for the outcome.
@@ -69,6 +70,11 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
 	t.MaxAttempts, t.Priority = int(f.GetMaxAttempts()), int(f.GetPriority())
 	if err := task.CheckFunction(t.Function); err != nil {
 		return Refuse(err)
+	}
+	if t.Key = f.GetKey(); t.Key != "" {
+		if err := task.CheckKey(t.Key); err != nil {
+			return Refuse(err)
+		}
 	}
 	if asText {
 		if len(t.Payload) > 0 {

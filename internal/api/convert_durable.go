@@ -152,7 +152,7 @@ func recordToWire(r *task.Record) *pb.Task {
 		TaskId: r.ID, Function: r.Function, State: pb.TaskState(r.State), Priority: int32(r.Priority),
 		EnqueueTime: moment(r.Enqueued), RunAt: moment(mayRun(r)), ExpireTime: moment(r.Deadline),
 		MaxAttempts: int32(r.MaxAttempts), FailedAttempts: int32(r.FailedAttempts), LostAttempts: int32(r.LostAttempts),
-		Metadata: r.Metadata, Payload: r.Payload, Owner: r.Owner,
+		Metadata: r.Metadata, Payload: r.Payload, Owner: r.Owner, Key: r.Key,
 	}
 	to.PayloadBlob = blobToWire(r.Blob)
 	if r.State.Terminal() {

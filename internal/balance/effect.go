@@ -66,6 +66,7 @@ type Work struct {
 // Origin is what another balancer must know of a task that it runs.
 type Origin struct {
 	Owner    string // as in task.Task
+	Key      string
 	Priority int
 	// Journal is where a durable task is stored; zero: the balancer's own journal.
 	Journal task.Journal
@@ -73,7 +74,7 @@ type Origin struct {
 }
 
 func (e *entry) origin() *Origin {
-	o := &Origin{Owner: e.task.Owner, Priority: e.task.Priority, Durable: e.d != nil}
+	o := &Origin{Owner: e.task.Owner, Key: e.task.Key, Priority: e.task.Priority, Durable: e.d != nil}
 	if e.d != nil {
 		o.Journal = e.d.journal
 	}

@@ -115,7 +115,7 @@ func Run(ctx context.Context, root *cobra.Command, line []string, stdin io.Reade
 			if config := configOf(c.Flags()); config != nil {
 				config.args = line
 				if config.print {
-					return config.write(c.OutOrStdout(), c.Flags())
+					return config.write(c.Context(), c.OutOrStdout(), c.Flags())
 				}
 			}
 			started = true

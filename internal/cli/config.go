@@ -3,11 +3,13 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -24,6 +26,7 @@ type Config struct {
 	empty  bool // the file holds no keys, and not {} either
 	args   []string
 	redact map[string]func(string) string
+	files  map[string]FileReader
 
 	mu      sync.Mutex        // guards what follows while the command runs
 	origins map[string]string // by flag name; missing: default
@@ -54,6 +57,26 @@ func (c *Config) origin(flag string) string { return cmp.Or(c.origins[flag], "de
 // it, for values that may contain a password.
 func (c *Config) Redact(flag string, redact func(value string) string) { c.redact[flag] = redact }
 
+// FileReader checks a file and returns its content as it should be printed.
+type FileReader func(ctx context.Context, path string) (text []byte, err error)
+
+// Include makes --print-config show the file that a flag names, as a comment below the flag.
+// If read fails, so does --print-config.
+func (c *Config) Include(flag string, read FileReader) { c.files[flag] = read }
+
+// included returns the comment for a flag; see Include.
+func (c *Config) included(ctx context.Context, f *pflag.Flag) (comment string, err error) {
+	read := c.files[f.Name]
+	if read == nil || f.Value.String() == "" {
+		return "", nil
+	}
+	text, err := read(ctx, f.Value.String())
+	if err != nil {
+		return "", fmt.Errorf("--%s: %w", f.Name, err)
+	}
+	return "#   " + strings.ReplaceAll(strings.TrimRight(string(text), "\n"), "\n", "\n#   "), nil
+}
+
 // shown returns a flag's value without its password.
 func (c *Config) shown(flag, value string) string {
 	if redact := c.redact[flag]; redact != nil {
@@ -65,7 +88,7 @@ func (c *Config) shown(flag, value string) string {
 // AddConfigFlags adds --config and --print-config to a command. Run handles both before
 // the command's RunE.
 func AddConfigFlags(flags *pflag.FlagSet) *Config {
-	c := &Config{origins: map[string]string{}, values: map[string]string{}, redact: map[string]func(string) string{}}
+	c := &Config{origins: map[string]string{}, values: map[string]string{}, redact: map[string]func(string) string{}, files: map[string]FileReader{}}
 	flags.Var(c, "config", "YAML file with the flags' names as keys; flags and environment variables override it")
 	flags.BoolVar(&c.print, "print-config", false, "print the effective settings as YAML, with the source of each, and exit")
 	return c
@@ -259,10 +282,10 @@ func nearest(flags *pflag.FlagSet, name string) string {
 }
 
 // write prints the settings in force, as a file that --config can read.
-func (c *Config) write(w io.Writer, flags *pflag.FlagSet) error {
+func (c *Config) write(ctx context.Context, w io.Writer, flags *pflag.FlagSet) (err error) {
 	top := &yaml.Node{Kind: yaml.MappingNode}
 	flags.VisitAll(func(f *pflag.Flag) {
-		if !inFile(f) {
+		if !inFile(f) || err != nil {
 			return
 		}
 		origin := c.origin(f.Name)
@@ -275,8 +298,12 @@ func (c *Config) write(w io.Writer, flags *pflag.FlagSet) error {
 		} else {
 			key.HeadComment = origin
 		}
+		key.FootComment, err = c.included(ctx, f)
 		top.Content = append(top.Content, key, value)
 	})
+	if err != nil {
+		return Exit(Usage, err)
+	}
 	e := yaml.NewEncoder(w)
 	e.SetIndent(2)
 	if err := e.Encode(top); err != nil {

@@ -69,7 +69,7 @@ var flagGroups = []flagGroup{
 	{"Store", words("store blobs"), words("store-* checkpoints checkpoint-limit blobs-* blob-*")},
 	{"Several balancers", nil, words("node cluster lease pg-connections migrate link link-grace handover-after")},
 	{
-		"Tasks", words("run-at delay priority timeout metadata max-attempts ttl retention drain-timeout default-timeout"),
+		"Tasks", words("run-at delay priority key timeout metadata max-attempts ttl retention drain-timeout default-timeout"),
 		words("attempt-timeout expire-at backoff* max-backoff default-* max-timeout max-ttl max-retention max-lost* " +
 			"claim-window expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent"),
 	},

@@ -49,7 +49,7 @@ func (o *owner) run(m *linkpb.Assign) {
 		f.number = l.numbers
 		*l.running.Add(f.number) = f
 		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Task: task.Task{
-			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Priority: int(t.Priority), MaxAttempts: 1,
+			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
@@ -73,7 +73,7 @@ func (o *owner) run(m *linkpb.Assign) {
 // valid reports whether a task can be submitted. Another version may allow more.
 func valid(t *linkpb.Task) bool {
 	return t.Attempt > 0 && task.CheckID(t.TaskId) == nil && task.CheckFunction(t.Function) == nil && t.RemainingUs > 0 &&
-		t.Priority >= 0 && t.Priority <= task.Idle && t.AttemptRemainingUs >= 0
+		t.Priority >= 0 && t.Priority <= task.Idle && t.AttemptRemainingUs >= 0 && len(t.Key) <= task.MaxKeyLen
 }
 
 // offer returns the offer with an ID, which may not exist any more.

@@ -117,7 +117,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 			t.AttemptRemainingUs = max((left - a.AttemptMargin).Microseconds(), 1)
 		}
 		o := a.Origin
-		t.Principal, t.Priority, t.Journal = o.Owner, int32(o.Priority), o.Journal.ID
+		t.Principal, t.Key, t.Priority, t.Journal = o.Owner, o.Key, int32(o.Priority), o.Journal.ID
 		if o.Durable && t.Journal == 0 && len(own) > 0 {
 			t.Journal = own[0].ID
 		}

@@ -33,7 +33,7 @@ func (b *Balancer) Client(ctx context.Context) (submit legacy.Submit, leave func
 	return func(t client.Task, done func(client.Outcome, error)) {
 		wire.Function, wire.Payload, wire.TaskId, wire.Metadata = t.Function, t.Payload, t.ID, t.Metadata
 		wire.TimeoutMs, wire.AttemptTimeoutMs = millis(t.Timeout), millis(t.AttemptTimeout)
-		wire.MaxAttempts, wire.FailFast, wire.Priority = int32(t.MaxAttempts), t.FailFast, int32(t.Priority)
+		wire.MaxAttempts, wire.FailFast, wire.Priority, wire.Key = int32(t.MaxAttempts), t.FailFast, int32(t.Priority), t.Key
 		c.Submit(&wire, func(o *pb.StreamOutcome) { done(verdict(o)) })
 		wire.Payload, wire.Metadata = nil, nil // an idle client must not hold payloads
 	}, c.Close

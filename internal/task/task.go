@@ -23,6 +23,8 @@ type Task struct {
 	FreshID bool
 	// FailFast rejects the task if no connected worker offers its function.
 	FailFast bool
+	// TakesBlob means that the waiting client can take a result from the blob store.
+	TakesBlob bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and
@@ -32,14 +34,14 @@ type Task struct {
 	// Owner is the principal that submitted the task; empty if principals are not
 	// distinguished.
 	Owner string
+	// Key is the tenant, user or account of the Owner that the task is for; may be empty.
+	Key string
 	// Function routes the task to workers that offer it.
 	Function string
 	Payload  []byte
 	// Blob is the payload if that is in the blob store; Payload is then empty.
 	Blob     *Blob
 	Metadata map[string]string
-	// TakesBlob means that the waiting client can take a result from the blob store.
-	TakesBlob bool
 	// Deadline is when the task must have its outcome. It is compared by the monotonic
 	// clock if it has a monotonic reading, and otherwise by the wall clock.
 	Deadline time.Time
@@ -91,8 +93,8 @@ const (
 	TraceState  = "tracestate"
 )
 
-// Content computes the fingerprint of function, payload and metadata. Deadlines and retry
-// settings don't count, so that a client may repeat a task with the time that is left.
+// Content computes the fingerprint of function, key, payload and metadata. Deadlines and
+// retry settings don't count, so that a client may repeat a task with the time that is left.
 // The trace context doesn't count either, since it differs each time.
 func (t *Task) Content() Fingerprint {
 	h := sha256.New()
@@ -107,6 +109,10 @@ func (t *Task) Content() Fingerprint {
 	if t.Blob != nil { // not its key, which is new with each upload
 		write([]byte("blob"))
 		write(t.Blob.SHA256[:])
+	}
+	if t.Key != "" {
+		write(nil) // no entry of the metadata has an empty name
+		write([]byte(t.Key))
 	}
 	if len(t.Metadata) > 0 {
 		for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
@@ -126,7 +132,7 @@ const overhead = 512
 
 // Bytes returns the memory that the task takes in a queue, for limits in bytes.
 func (t *Task) Bytes() int {
-	n := overhead + len(t.Payload)
+	n := overhead + len(t.Payload) + len(t.Key)
 	for k, v := range t.Metadata {
 		n += len(k) + len(v)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -12,6 +13,7 @@ import (
 const (
 	MaxFunctionLen   = 128
 	MaxIDLen         = 128
+	MaxKeyLen        = 128
 	MaxMetadataItems = 64
 	MaxMetadataBytes = 16 << 10
 	MinTimeout       = time.Millisecond
@@ -66,6 +68,18 @@ func CheckID(id string) error { return checkName("task_id", id, MaxIDLen, "._:-"
 
 // CheckWorkerID returns an *InvalidError unless id is [A-Za-z0-9._:@-]{1,128}.
 func CheckWorkerID(id string) error { return checkName("worker_id", id, MaxIDLen, "._:@-") }
+
+// CheckKey returns an *InvalidError unless key is UTF-8 of at most 128 bytes, without
+// control characters.
+func CheckKey(key string) error {
+	if err := CheckText("key", key, MaxKeyLen); err != nil {
+		return err
+	}
+	if i := strings.IndexFunc(key, unicode.IsControl); i >= 0 {
+		return &InvalidError{"key", fmt.Sprintf("%q has a control character at position %d; remove it", key, i)}
+	}
+	return nil
+}
 
 func checkName(field, s string, limit int, punctuation string) error {
 	if s == "" {

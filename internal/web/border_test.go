@@ -96,6 +96,8 @@ func TestFunctions_Curl_GetsResultOrVerdict(t *testing.T) {
 		{"no worker", "/v1/functions/summ", "1", nil, 503, `"reason": "NO_WORKER"`},
 		{"time limit", "/v1/functions/hang", "1", []string{"Reparto-Timeout: 50ms"}, 504, `"reason": "TASK_EXPIRED"`},
 		{"bad time limit", "/v1/functions/sum", "1", []string{"Reparto-Timeout: soon"}, 400, `Reparto-Timeout: is \"soon\"`},
+		{"bad key", "/v1/functions/sum", "1", []string{"Reparto-Key: a\tb"}, 400, `"reason": "KEY"`},
+		{"bad key of a stored task", "/v1/functions/sum", "1", []string{"Reparto-Key: a\tb", "Prefer: wait=1"}, 400, `"reason": "KEY"`},
 		{"bad priority", "/v1/functions/sum", "1", []string{"Reparto-Priority: high"}, 400, `"reason": "HEADER"`},
 		{"bad wait", "/v1/functions/sum", "1", []string{"Prefer: wait=x"}, 400, `Prefer: wait is \"x\"`},
 		{"bad function", "/v1/functions/a%20b", "1", nil, 400, `"reason": "FUNCTION"`},

@@ -37,13 +37,14 @@ func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	function, id := r.PathValue("function"), unquote(r.Header.Get("Idempotency-Key"))
+	key := r.Header.Get("Reparto-Key")
 	if durable {
 		return b.runDurable(w, r, &pb.EnqueueTask{
-			Function: function, TaskId: id, Payload: payload, Metadata: metadataOf(r), TimeToLive: timeout, Priority: priority,
+			Function: function, TaskId: id, Payload: payload, Metadata: metadataOf(r), TimeToLive: timeout, Priority: priority, Key: key,
 		}, wait)
 	}
 	resp, err := do[*pb.SubmitResponse](r.Context(), b, r, pb.TaskService_Submit_FullMethodName, &pb.SubmitRequest{
-		Function: function, TaskId: id, Payload: payload, Metadata: metadataOf(r), Timeout: timeout, Priority: priority,
+		Function: function, TaskId: id, Payload: payload, Metadata: metadataOf(r), Timeout: timeout, Priority: priority, Key: key,
 		// A mistyped function would keep the client waiting for minutes.
 		FailFast: timeout == nil,
 	})

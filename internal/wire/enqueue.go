@@ -38,7 +38,7 @@ func (d *decoder) enqueueRequest(m *pb.EnqueueRequest) {
 }
 
 func hintOfEnqueueTask(t *pb.EnqueueTask) int {
-	return 12 + len(t.Function) + len(t.Payload) + len(t.GetText()) + len(t.TaskId) + hintOfMap(t.Metadata)
+	return 12 + len(t.Function) + len(t.Payload) + len(t.GetText()) + len(t.TaskId) + len(t.Key) + hintOfMap(t.Metadata)
 }
 
 func (w *writer) enqueueTask(t *pb.EnqueueTask) {
@@ -59,13 +59,13 @@ func (w *writer) enqueueTask(t *pb.EnqueueTask) {
 	putMessage(w, 13, t.TimeToLive)
 	putMessage(w, 14, t.Retention)
 	w.bool(15, t.FreshId)
+	w.highString(30, t.Key)
 	w.useLibrary = w.useLibrary || t.PayloadRef != "" // a field above 15, and rare
 }
 
 func (d *decoder) enqueueTask(t *pb.EnqueueTask, b []byte) {
 	for len(b) > 0 {
 		tag, n, v, rest := next(b)
-		b = rest
 		switch tag {
 		case 1<<3 | bytes:
 			t.Function = d.interned(v)
@@ -97,10 +97,13 @@ func (d *decoder) enqueueTask(t *pb.EnqueueTask, b []byte) {
 			mergeMessage(d, &t.Retention, v)
 		case 15<<3 | varint:
 			t.FreshId = n != 0
+		case 30<<3 | bytes:
+			t.Key, rest = d.highString(b)
 		default:
 			d.useLibrary = true
 			return
 		}
+		b = rest
 	}
 }
 

@@ -69,7 +69,7 @@ func (w *writer) linkAssign(m *linkpb.Assign) {
 }
 
 func hintOfLinkTask(t *linkpb.Task) int {
-	return 36 + len(t.TaskId) + len(t.Function) + len(t.Principal) + len(t.Payload) + hintOfMap(t.Metadata)
+	return 36 + len(t.TaskId) + len(t.Function) + len(t.Principal) + len(t.Payload) + len(t.Key) + hintOfMap(t.Metadata)
 }
 
 func (w *writer) linkTask(t *linkpb.Task) {
@@ -86,6 +86,7 @@ func (w *writer) linkTask(t *linkpb.Task) {
 	w.varint(11, uint64(t.Journal))
 	putMessage(w, 12, t.PayloadBlob)
 	w.bool(13, t.TakesBlob)
+	w.highString(30, t.Key)
 }
 
 func (w *writer) linkResults(m *linkpb.Results) {
@@ -210,7 +211,6 @@ func (d *decoder) linkAssign(m *linkpb.Assign) {
 func (d *decoder) linkTask(t *linkpb.Task, b []byte) {
 	for len(b) > 0 {
 		tag, n, v, rest := next(b)
-		b = rest
 		switch tag {
 		case 1<<3 | bytes:
 			t.TaskId = d.string(v)
@@ -238,10 +238,13 @@ func (d *decoder) linkTask(t *linkpb.Task, b []byte) {
 			mergeMessage(d, &t.PayloadBlob, v)
 		case 13<<3 | varint:
 			t.TakesBlob = n != 0
+		case 30<<3 | bytes:
+			t.Key, rest = d.highString(b)
 		default:
 			d.useLibrary = true
 			return
 		}
+		b = rest
 	}
 }
 

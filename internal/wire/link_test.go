@@ -26,7 +26,7 @@ func linkSamples() []*linkpb.Message {
 		{Magic: 5, Assign: &linkpb.Assign{Conversation: 1 << 40, Number: 3, Offer: 4, Answer: true, Acked: []uint64{0, 1 << 63}, Cancels: []*linkpb.Cancel{{}, {Token: 1, Reason: "DEADLINE"}},
 			Tasks: []*linkpb.Task{{}, {
 				TaskId: "t", Attempt: 2, Token: 3, Function: "sum", Payload: long, Metadata: map[string]string{"k": "v", "": ""}, Principal: "é",
-				Priority: 5, RemainingUs: 1 << 50, AttemptRemainingUs: -1, Journal: 1 << 31,
+				Key: "acme", Priority: 5, RemainingUs: 1 << 50, AttemptRemainingUs: -1, Journal: 1 << 31,
 				PayloadBlob: &linkpb.Blob{Key: "day/t/x", SizeBytes: 1 << 40, Sha256: long[:32]}, TakesBlob: true,
 			}, {}}}},
 		{Magic: 5, Assign: &linkpb.Assign{Number: 1, Tasks: many}},

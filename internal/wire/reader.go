@@ -213,6 +213,18 @@ func (d *decoder) interned(b []byte) string {
 	return s
 }
 
+// highString decodes the first field of b as a string with a number from 16 to 31. Its tag
+// takes two bytes, so only the tag that next returns for it is valid.
+func (d *decoder) highString(b []byte) (s string, rest []byte) {
+	if len(b) > 2 && b[1] == 1 {
+		if v, n := protowire.ConsumeBytes(b[2:]); n >= 0 {
+			return d.string(v), b[2+n:]
+		}
+	}
+	d.useLibrary = true
+	return "", nil
+}
+
 // entry decodes a map entry and adds it to the map.
 func (d *decoder) entry(to *map[string]string, b []byte) {
 	var key, value string

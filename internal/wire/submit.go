@@ -63,7 +63,7 @@ func (d *decoder) submitRequest(m *pb.SubmitStreamRequest) {
 
 // hintOfStreamTask returns the approximate size of a task if its numbers are small.
 func hintOfStreamTask(t *pb.StreamTask) int {
-	return 20 + len(t.Function) + len(t.Payload) + len(t.GetText()) + len(t.TaskId) + hintOfMap(t.Metadata)
+	return 20 + len(t.Function) + len(t.Payload) + len(t.GetText()) + len(t.TaskId) + len(t.Key) + hintOfMap(t.Metadata)
 }
 
 func (w *writer) streamTask(t *pb.StreamTask) {
@@ -81,12 +81,12 @@ func (w *writer) streamTask(t *pb.StreamTask) {
 	w.bool(10, t.FailFast)
 	w.varint(11, uint64(t.Priority))
 	w.varint(15, uint64(t.LingerMs))
+	w.highString(30, t.Key)
 }
 
 func (d *decoder) streamTask(t *pb.StreamTask, b []byte) {
 	for len(b) > 0 {
 		tag, n, v, rest := next(b)
-		b = rest
 		switch tag {
 		case 1<<3 | varint:
 			t.Number = n
@@ -112,10 +112,13 @@ func (d *decoder) streamTask(t *pb.StreamTask, b []byte) {
 			t.Priority = int32(n)
 		case 15<<3 | varint:
 			t.LingerMs = int64(n)
+		case 30<<3 | bytes:
+			t.Key, rest = d.highString(b)
 		default:
 			d.useLibrary = true
 			return
 		}
+		b = rest
 	}
 }
 

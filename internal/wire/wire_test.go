@@ -45,7 +45,7 @@ func samples() []proto.Message {
 		&pb.SubmitStreamRequest{CancelNumbers: []uint64{0, 1, 300, 1 << 63}},
 		&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{
 			{}, {Number: 1 << 40, Function: "sum", Payload: []byte("1,2"), TaskId: "t", Metadata: pairs, TimeoutMs: -1, AttemptTimeoutMs: 1 << 50,
-				MaxAttempts: -3, FailFast: true, Priority: 5},
+				MaxAttempts: -3, FailFast: true, Priority: 5, Key: "señal"},
 			{OptionalText: &pb.StreamTask_Text{}}, {OptionalText: &pb.StreamTask_Text{Text: "grüße"}, Payload: long},
 		}},
 		&pb.SubmitStreamRequest{Tasks: many},
@@ -70,7 +70,7 @@ func samples() []proto.Message {
 			CancelTasks: []*pb.CancelTask{{}, {TaskId: "t", Token: 4, Reason: "DEADLINE"}}},
 		&pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{
 			{}, {Function: "f", Payload: []byte("p"), TaskId: "t", Metadata: pairs, RunAt: timestamppb.New(time.Unix(5, 6)), Delay: durationpb.New(time.Second),
-				Priority: 1, MaxAttempts: 2, Backoff: &pb.Backoff{Multiplier: 2, Jitter: .5}, AttemptTimeout: durationpb.New(1),
+				Key: "acme", Priority: 1, MaxAttempts: 2, Backoff: &pb.Backoff{Multiplier: 2, Jitter: .5}, AttemptTimeout: durationpb.New(1),
 				ExpireTime: &timestamppb.Timestamp{}, TimeToLive: durationpb.New(time.Hour), Retention: durationpb.New(2), FreshId: true},
 			{OptionalText: &pb.EnqueueTask_Text{Text: "t"}, Function: "f"},
 		}},

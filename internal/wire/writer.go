@@ -99,6 +99,18 @@ func (w *writer) text(field uint64, v string) {
 	w.b = append(w.b, v...)
 }
 
+// highString is string for a field with a number from 16 to 31, whose tag takes two bytes.
+func (w *writer) highString(field uint64, v string) {
+	if v != "" {
+		w.highText(field, v)
+	}
+}
+
+func (w *writer) highText(field uint64, v string) {
+	w.useLibrary = w.useLibrary || !utf8.ValidString(v)
+	w.b = protowire.AppendString(protowire.AppendVarint(w.b, field<<3|bytes), v)
+}
+
 // length writes the tag and the length of a field of n bytes.
 func (w *writer) length(field uint64, n int) {
 	if n < 0x80 {

@@ -214,6 +214,7 @@ const (
 	Reason_SIZE_BYTES         Reason = 157
 	Reason_SHA256             Reason = 158
 	Reason_PART_SHA256        Reason = 159
+	Reason_KEY                Reason = 260
 	Reason_TASKS              Reason = 160
 	Reason_NUMBER             Reason = 161
 	Reason_VIEW               Reason = 162
@@ -353,6 +354,7 @@ var (
 		157: "SIZE_BYTES",
 		158: "SHA256",
 		159: "PART_SHA256",
+		260: "KEY",
 		160: "TASKS",
 		161: "NUMBER",
 		162: "VIEW",
@@ -483,6 +485,7 @@ var (
 		"SIZE_BYTES":                   157,
 		"SHA256":                       158,
 		"PART_SHA256":                  159,
+		"KEY":                          260,
 		"TASKS":                        160,
 		"NUMBER":                       161,
 		"VIEW":                         162,
@@ -555,7 +558,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xc8\x12\n" +
+	"reparto.v1*\xd2\x12\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -656,7 +659,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"SIZE_BYTES\x10\x9d\x01\x12\v\n" +
 	"\x06SHA256\x10\x9e\x01\x12\x10\n" +
-	"\vPART_SHA256\x10\x9f\x01\x12\n" +
+	"\vPART_SHA256\x10\x9f\x01\x12\b\n" +
+	"\x03KEY\x10\x84\x02\x12\n" +
 	"\n" +
 	"\x05TASKS\x10\xa0\x01\x12\v\n" +
 	"\x06NUMBER\x10\xa1\x01\x12\t\n" +

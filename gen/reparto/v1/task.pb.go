@@ -191,7 +191,11 @@ type SubmitRequest struct {
 	// again. The deadline of the call then ends only the call, not the task. Needs `task_id`.
 	// At most as long as the balancer keeps outcomes, 1 minute by default; for longer, use
 	// RunTask. 0 or absent: the task is cancelled at once.
-	Linger        *durationpb.Duration `protobuf:"bytes,15,opt,name=linger,proto3" json:"linger,omitempty"`
+	Linger *durationpb.Duration `protobuf:"bytes,15,opt,name=linger,proto3" json:"linger,omitempty"`
+	// The tenant, user or account that the task is for. The keys of a principal take turns,
+	// and a function may have limits per key. Tasks without a key count as one more key. At
+	// most 128 bytes, without control characters. It is part of the content; see `task_id`.
+	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +328,13 @@ func (x *SubmitRequest) GetLinger() *durationpb.Duration {
 		return x.Linger
 	}
 	return nil
+}
+
+func (x *SubmitRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 type isSubmitRequest_OptionalText interface {
@@ -617,7 +628,8 @@ type StreamTask struct {
 	Priority         int32 `protobuf:"varint,11,opt,name=priority,proto3" json:"priority,omitempty"`
 	// In milliseconds: how long the task goes on after the stream has broken. A task in
 	// `cancel_numbers` is cancelled at once.
-	LingerMs      int64 `protobuf:"varint,15,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
+	LingerMs      int64  `protobuf:"varint,15,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
+	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -743,6 +755,13 @@ func (x *StreamTask) GetLingerMs() int64 {
 		return x.LingerMs
 	}
 	return 0
+}
+
+func (x *StreamTask) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 type isStreamTask_OptionalText interface {
@@ -1201,6 +1220,7 @@ type EnqueueTask struct {
 	FreshId bool `protobuf:"varint,15,opt,name=fresh_id,json=freshId,proto3" json:"fresh_id,omitempty"`
 	// As in SubmitRequest.
 	PayloadRef    string `protobuf:"bytes,16,opt,name=payload_ref,json=payloadRef,proto3" json:"payload_ref,omitempty"`
+	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1352,6 +1372,13 @@ func (x *EnqueueTask) GetFreshId() bool {
 func (x *EnqueueTask) GetPayloadRef() string {
 	if x != nil {
 		return x.PayloadRef
+	}
+	return ""
+}
+
+func (x *EnqueueTask) GetKey() string {
+	if x != nil {
+		return x.Key
 	}
 	return ""
 }
@@ -1606,8 +1633,10 @@ type Task struct {
 	ContentWithheld bool `protobuf:"varint,19,opt,name=content_withheld,json=contentWithheld,proto3" json:"content_withheld,omitempty"`
 	// Set instead of `payload` and `result` if these are in the blob store. Get them with
 	// PayloadService.PrepareDownload. Not in listings.
-	PayloadBlob   *Blob `protobuf:"bytes,20,opt,name=payload_blob,json=payloadBlob,proto3" json:"payload_blob,omitempty"`
-	ResultBlob    *Blob `protobuf:"bytes,21,opt,name=result_blob,json=resultBlob,proto3" json:"result_blob,omitempty"`
+	PayloadBlob *Blob `protobuf:"bytes,20,opt,name=payload_blob,json=payloadBlob,proto3" json:"payload_blob,omitempty"`
+	ResultBlob  *Blob `protobuf:"bytes,21,opt,name=result_blob,json=resultBlob,proto3" json:"result_blob,omitempty"`
+	// As in SubmitRequest.
+	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1787,6 +1816,13 @@ func (x *Task) GetResultBlob() *Blob {
 		return x.ResultBlob
 	}
 	return nil
+}
+
+func (x *Task) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 // Attempt is one assignment of a task to a worker.
@@ -3555,7 +3591,7 @@ var File_reparto_v1_task_proto protoreflect.FileDescriptor
 const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15reparto/v1/task.proto\x12\n" +
-	"reparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18reparto/v1/payload.proto\"\xd9\x04\n" +
+	"reparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18reparto/v1/payload.proto\"\xeb\x04\n" +
 	"\rSubmitRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -3571,7 +3607,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\vpayload_ref\x18\v \x01(\tR\n" +
 	"payloadRef\x12'\n" +
 	"\x0fdownload_result\x18\f \x01(\bR\x0edownloadResult\x121\n" +
-	"\x06linger\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x06linger\x1a;\n" +
+	"\x06linger\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x06linger\x12\x10\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -3592,7 +3629,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\"j\n" +
 	"\x13SubmitStreamRequest\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.reparto.v1.StreamTaskR\x05tasks\x12%\n" +
-	"\x0ecancel_numbers\x18\x02 \x03(\x04R\rcancelNumbers\"\xdf\x03\n" +
+	"\x0ecancel_numbers\x18\x02 \x03(\x04R\rcancelNumbers\"\xf1\x03\n" +
 	"\n" +
 	"StreamTask\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
@@ -3608,7 +3645,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tfail_fast\x18\n" +
 	" \x01(\bR\bfailFast\x12\x1a\n" +
 	"\bpriority\x18\v \x01(\x05R\bpriority\x12\x1b\n" +
-	"\tlinger_ms\x18\x0f \x01(\x03R\blingerMs\x1a;\n" +
+	"\tlinger_ms\x18\x0f \x01(\x03R\blingerMs\x12\x10\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -3644,7 +3682,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x0eEnqueueRequest\x12-\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\x88\x06\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\x9a\x06\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -3665,7 +3703,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tretention\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x19\n" +
 	"\bfresh_id\x18\x0f \x01(\bR\afreshId\x12\x1f\n" +
 	"\vpayload_ref\x18\x10 \x01(\tR\n" +
-	"payloadRef\x1a;\n" +
+	"payloadRef\x12\x10\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -3684,7 +3723,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12'\n" +
 	"\x05error\x18\x03 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12+\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x121\n" +
-	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\xd2\a\n" +
+	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\xe4\a\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -3711,7 +3750,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x10content_withheld\x18\x13 \x01(\bR\x0fcontentWithheld\x123\n" +
 	"\fpayload_blob\x18\x14 \x01(\v2\x10.reparto.v1.BlobR\vpayloadBlob\x121\n" +
 	"\vresult_blob\x18\x15 \x01(\v2\x10.reparto.v1.BlobR\n" +
-	"resultBlob\x1a;\n" +
+	"resultBlob\x12\x10\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +

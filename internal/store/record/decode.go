@@ -48,7 +48,7 @@ const (
 // separately.
 func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, err error) {
 	d.b, d.err, d.Apart = value, nil, d.Apart[:0]
-	version := d.version(blobEncoding)
+	version := d.version(keyEncoding)
 	r.State = task.State(d.byte())
 	if d.err == nil && (r.State == task.None || r.State > task.Expired) {
 		d.err = fmt.Errorf("a stored task has the unknown state %d: %w, or of a newer balancer", r.State, ErrDamaged)
@@ -62,6 +62,9 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	}
 	if version >= journalEncoding {
 		r.Journal = task.Journal{ID: uint32(d.uvarint()), Epoch: uint32(d.uvarint())}
+	}
+	if version >= keyEncoding {
+		r.Key = d.name()
 	}
 	flags := d.uvarint()
 	r.OwnID, r.FreshID, r.FailFast = flags&hasOwnID != 0, flags&hasFreshID != 0, flags&hasFailFast != 0

@@ -14,14 +14,15 @@ import (
 //
 // ownedEncoding adds an owner to a record. apartEncoding has an owner, which may be
 // empty, and attempts with separately stored messages. journalEncoding adds a journal
-// to that, and blobEncoding a payload or a result in the blob store. A record is written
-// with the lowest version that can represent it.
+// to that, blobEncoding a payload or a result in the blob store, and keyEncoding a key.
+// A record is written with the lowest version that can represent it.
 const (
 	encoding        = 1
 	ownedEncoding   = 2
 	apartEncoding   = 3
 	journalEncoding = 4
 	blobEncoding    = 5
+	keyEncoding     = 6
 )
 
 // Bits that show which parts of a record follow, in the order of the encoding.
@@ -51,6 +52,9 @@ const (
 
 // version returns the version with which r is encoded.
 func version(r *task.Record) byte {
+	if r.Key != "" {
+		return keyEncoding
+	}
 	if r.Blob != nil || r.Outcome.Blob != nil {
 		return blobEncoding
 	}
@@ -95,6 +99,9 @@ func Append(b []byte, r *task.Record, resultApart bool) []byte {
 	if v >= journalEncoding {
 		b = binary.AppendUvarint(b, uint64(r.Journal.ID))
 		b = binary.AppendUvarint(b, uint64(r.Journal.Epoch))
+	}
+	if v >= keyEncoding {
+		b = appendString(b, r.Key)
 	}
 	flags := flagsOf(r)
 	if resultApart {

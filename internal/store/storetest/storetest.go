@@ -87,6 +87,7 @@ var Cases = []Case{
 	{"only tasks in the expected state are deleted", forgetInState},
 	{"large payloads and results", large},
 	{"payloads and results in the blob store", blobs},
+	{"keys of tasks", keys},
 	{"what is given stays the caller's", ownership},
 	{"a listing descends, page by page", listPages},
 	{"a listing filters", listFilters},

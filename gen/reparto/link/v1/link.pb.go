@@ -674,7 +674,9 @@ type Task struct {
 	// The payload, if it is in the blob store that both balancers use.
 	PayloadBlob *Blob `protobuf:"bytes,12,opt,name=payload_blob,json=payloadBlob,proto3" json:"payload_blob,omitempty"`
 	// The worker may put the result there.
-	TakesBlob     bool `protobuf:"varint,13,opt,name=takes_blob,json=takesBlob,proto3" json:"takes_blob,omitempty"`
+	TakesBlob bool `protobuf:"varint,13,opt,name=takes_blob,json=takesBlob,proto3" json:"takes_blob,omitempty"`
+	// The key of the task. Only the owner applies limits to it.
+	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -798,6 +800,13 @@ func (x *Task) GetTakesBlob() bool {
 		return x.TakesBlob
 	}
 	return false
+}
+
+func (x *Task) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 // Blob is an object in the blob store.
@@ -1547,7 +1556,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05tasks\x18\x04 \x03(\v2\x15.reparto.link.v1.TaskR\x05tasks\x121\n" +
 	"\acancels\x18\x05 \x03(\v2\x17.reparto.link.v1.CancelR\acancels\x12\x14\n" +
 	"\x05acked\x18\x06 \x03(\x06R\x05acked\x12\x16\n" +
-	"\x06answer\x18\a \x01(\bR\x06answer\"\x85\x04\n" +
+	"\x06answer\x18\a \x01(\bR\x06answer\"\x97\x04\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -1563,7 +1572,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\ajournal\x18\v \x01(\rR\ajournal\x128\n" +
 	"\fpayload_blob\x18\f \x01(\v2\x15.reparto.link.v1.BlobR\vpayloadBlob\x12\x1d\n" +
 	"\n" +
-	"takes_blob\x18\r \x01(\bR\ttakesBlob\x1a;\n" +
+	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12\x10\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +

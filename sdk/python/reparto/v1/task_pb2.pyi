@@ -128,7 +128,7 @@ class EnqueueResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueTask(_message.Message):
-    __slots__ = ["attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "max_attempts", "metadata", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    __slots__ = ["attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "key", "max_attempts", "metadata", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -142,6 +142,7 @@ class EnqueueTask(_message.Message):
     EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
     FRESH_ID_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
@@ -158,6 +159,7 @@ class EnqueueTask(_message.Message):
     expire_time: _timestamp_pb2.Timestamp
     fresh_id: bool
     function: str
+    key: str
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
     payload: bytes
@@ -168,7 +170,7 @@ class EnqueueTask(_message.Message):
     task_id: str
     text: str
     time_to_live: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
 
 class Enqueued(_message.Message):
     __slots__ = ["error", "existed", "run_at", "state", "task_id"]
@@ -396,7 +398,7 @@ class StreamOutcome(_message.Message):
     def __init__(self, number: _Optional[int] = ..., task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., error: _Optional[_Union[Error, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ...) -> None: ...
 
 class StreamTask(_message.Message):
-    __slots__ = ["attempt_timeout_ms", "fail_fast", "function", "linger_ms", "max_attempts", "metadata", "number", "payload", "priority", "task_id", "text", "timeout_ms"]
+    __slots__ = ["attempt_timeout_ms", "fail_fast", "function", "key", "linger_ms", "max_attempts", "metadata", "number", "payload", "priority", "task_id", "text", "timeout_ms"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -407,6 +409,7 @@ class StreamTask(_message.Message):
     ATTEMPT_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     FAIL_FAST_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     LINGER_MS_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
@@ -419,6 +422,7 @@ class StreamTask(_message.Message):
     attempt_timeout_ms: int
     fail_fast: bool
     function: str
+    key: str
     linger_ms: int
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
@@ -428,10 +432,10 @@ class StreamTask(_message.Message):
     task_id: str
     text: str
     timeout_ms: int
-    def __init__(self, number: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout_ms: _Optional[int] = ..., attempt_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., linger_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, number: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout_ms: _Optional[int] = ..., attempt_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., linger_ms: _Optional[int] = ..., key: _Optional[str] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["attempt_timeout", "download_result", "fail_fast", "function", "linger", "max_attempts", "metadata", "payload", "payload_ref", "priority", "task_id", "text", "timeout"]
+    __slots__ = ["attempt_timeout", "download_result", "fail_fast", "function", "key", "linger", "max_attempts", "metadata", "payload", "payload_ref", "priority", "task_id", "text", "timeout"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -443,6 +447,7 @@ class SubmitRequest(_message.Message):
     DOWNLOAD_RESULT_FIELD_NUMBER: _ClassVar[int]
     FAIL_FAST_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     LINGER_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
@@ -456,6 +461,7 @@ class SubmitRequest(_message.Message):
     download_result: bool
     fail_fast: bool
     function: str
+    key: str
     linger: _duration_pb2.Duration
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
@@ -465,7 +471,7 @@ class SubmitRequest(_message.Message):
     task_id: str
     text: str
     timeout: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., payload_ref: _Optional[str] = ..., download_result: bool = ..., linger: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., payload_ref: _Optional[str] = ..., download_result: bool = ..., linger: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., key: _Optional[str] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attempt", "failure", "result", "result_download", "task_id", "text", "worker_id"]
@@ -502,7 +508,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["attempts", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "lost_attempts", "max_attempts", "metadata", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id"]
+    __slots__ = ["attempts", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -519,6 +525,7 @@ class Task(_message.Message):
     FINISH_TIME_FIELD_NUMBER: _ClassVar[int]
     FORGET_TIME_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     LOST_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
@@ -540,6 +547,7 @@ class Task(_message.Message):
     finish_time: _timestamp_pb2.Timestamp
     forget_time: _timestamp_pb2.Timestamp
     function: str
+    key: str
     lost_attempts: int
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
@@ -552,7 +560,7 @@ class Task(_message.Message):
     run_at: _timestamp_pb2.Timestamp
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "metadata", "owner", "reason", "state", "worker_id"]

@@ -49,6 +49,8 @@ var rules = []rule{
 		"the words of the project know nobody"},
 	{"internal/balance", []string{"internal/task"}, append(effects, grpcAndGen...),
 		"the core is a value: no clock, lock, log or I/O, so that every schedule can be replayed"},
+	{"internal/cron", nil, append(effects, grpcAndGen...),
+		"the time and the zone are arguments"},
 	{"internal/table", nil, append(effects, grpcAndGen...),
 		"a container knows nothing of what it holds"},
 	{"internal/dispatch", []string{"internal/task", "internal/balance"}, append([]string{"net/...", "os"}, grpcAndGen...),

@@ -108,7 +108,7 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
 		return Invalid("priority", fmt.Sprintf("is %d; give %d (urgent) to %d (idle), or 0 for %d", t.Priority, task.Urgent, task.Idle, task.DefaultPriority))
 	}
 	if t.ID != "" {
-		if err := task.CheckID(t.ID); err != nil {
+		if err := task.CheckNewID(t.ID); err != nil {
 			return Refuse(err)
 		}
 		t.OwnID = true

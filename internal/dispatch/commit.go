@@ -21,6 +21,7 @@ type group struct {
 	err         error
 	refused     map[string]error    // refused changes by Change.Key, with the reason
 	undeletable map[string]struct{} // IDs of tasks that the store refused to delete
+	swaps       swaps
 }
 
 // ack acknowledges a result: the worker need not keep it any more.
@@ -146,6 +147,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	if g == nil {
 		g = &group{done: make(chan struct{})}
 	}
+	g.swaps.attach(changes)
 	d.writing = g
 	d.mu.Unlock()
 	var verdicts []task.Verdict
@@ -295,7 +297,7 @@ func (d *Dispatcher) writeFailed(g *group, err error) {
 		d.reload = d.reload || len(refused) > 0
 	} else {
 		for _, id := range refused {
-			d.extraChanges = append(d.extraChanges, task.Change{Forget: id, Unfinished: true})
+			d.extraChanges = append(d.extraChanges, task.Change{Forget: id, Unfinished: true, Swap: g.swaps.reverse(id)})
 		}
 	}
 	if len(failed) > 1 {

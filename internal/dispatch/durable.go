@@ -34,6 +34,9 @@ type Enqueuing struct {
 	State task.State
 	RunAt time.Time
 	Err   error
+	// Swap, if set, is written together with the task: both or neither. If the task exists
+	// or the setting has changed, Existed is set or Err is ErrIDConflict.
+	Swap *task.Swap
 }
 
 // Explanation is why a task is in its current state. For a task with an outcome, only

@@ -156,6 +156,9 @@ func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
 		if d.trails != nil && !b.Existed {
 			d.trails.follow(&b.Task, time.Now())
 		}
+		if b.Swap != nil && !b.Existed {
+			d.join().swaps.add(b.Task.ID, b.Swap)
+		}
 		pending = append(pending, i)
 	}
 	d.settle()

@@ -32,6 +32,9 @@ type Store interface {
 	// Settings returns all settings, in any order.
 	Settings(ctx context.Context) ([]task.Setting, error)
 
+	// ReadSettings returns the settings of a range, in ascending order of their names.
+	ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error)
+
 	// Forgettable returns a page of the finished tasks whose ForgetAt is not after the
 	// given time, the oldest first. The records have only ID, State and ForgetAt. A store
 	// that deletes expired tasks by itself returns none. next is as in Load.

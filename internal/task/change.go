@@ -6,7 +6,7 @@ import (
 )
 
 // Change is one change for a store to write. Exactly one of Record, Forget and Setting is
-// set.
+// set, or only Swap.
 type Change struct {
 	// Record is the task's new state. Its Payload and Metadata count only if New is set;
 	// later changes leave the stored ones as they are.
@@ -35,6 +35,11 @@ type Change struct {
 	// Setting replaces the setting of the same kind and name; if Unset, it deletes it.
 	Setting *Setting
 	Unset   bool
+
+	// Swap stands alone, or accompanies a New record or an Unfinished Forget. The store
+	// writes both or neither, also if it crashes. The verdict is Conflict if the setting has
+	// changed. The Write must have no other change of the task, except an earlier Forget.
+	Swap *Swap
 }
 
 // Key identifies the subject of the change in messages: a task's ID, or a setting.
@@ -42,6 +47,8 @@ func (c *Change) Key() string {
 	switch {
 	case c.Record != nil:
 		return c.Record.ID
+	case c.Swap != nil && c.Forget == "":
+		return c.Swap.Kind.String() + " " + c.Swap.Name
 	case c.Setting == nil:
 		return c.Forget
 	}
@@ -54,6 +61,11 @@ func (c *Change) Check() error {
 	for _, is := range [...]bool{c.Record != nil, c.Forget != "", c.Setting != nil} {
 		if is {
 			set++
+		}
+	}
+	if c.Swap != nil {
+		if err := c.checkSwap(); err != nil || set == 0 {
+			return err
 		}
 	}
 	switch r := c.Record; {
@@ -123,6 +135,9 @@ type SettingKind uint8
 const PausedFunction SettingKind = 1
 
 func (k SettingKind) String() string {
+	if k == Schedule {
+		return "schedule"
+	}
 	if k == PausedFunction {
 		return "paused function"
 	}

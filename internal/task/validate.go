@@ -63,8 +63,12 @@ func CheckFunctionName(name string) error {
 // such a name for several functions counted together.
 func ReservedFunction(name string) bool { return strings.HasPrefix(name, "_") }
 
-// CheckID returns an *InvalidError unless id is [A-Za-z0-9._:-]{1,128}.
-func CheckID(id string) error { return checkName("task_id", id, MaxIDLen, "._:-") }
+// CheckID returns an *InvalidError unless id is [A-Za-z0-9._:@-]{1,128}.
+func CheckID(id string) error { return checkName("task_id", id, MaxIDLen, "._:-@") }
+
+// CheckNewID is CheckID for an ID that a client gives to a new task. It rejects @, so that
+// no client can take the ID of a task that the balancer will create.
+func CheckNewID(id string) error { return checkName("task_id", id, MaxIDLen, "._:-") }
 
 // CheckWorkerID returns an *InvalidError unless id is [A-Za-z0-9._:@-]{1,128}.
 func CheckWorkerID(id string) error { return checkName("worker_id", id, MaxIDLen, "._:@-") }

@@ -106,14 +106,14 @@ func TestStore_Closed_ReturnsErrors(t *testing.T) {
 func TestOpen_NewerFormat_IsRefused(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, "data", fs)
-	if err := s.current.Load().db.Set([]byte(versionKey), []byte{3}, pebble.Sync); err != nil {
+	if err := s.current.Load().db.Set([]byte(versionKey), []byte{4}, pebble.Sync); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(t.Context(), "data", Options{FS: fs})
-	if err == nil || !strings.Contains(err.Error(), "reparto-data is of format 3, this balancer knows up to 2: use a newer balancer") {
+	if err == nil || !strings.Contains(err.Error(), "reparto-data is of format 4, this balancer knows up to 3: use a newer balancer") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -14,7 +14,10 @@ import (
 // Format 2 stores messages of attempts under m/. Data of format 1 is valid without
 // changes. A balancer that only knows format 1 would never delete the messages, so it
 // must not open format 2.
-const format = 2
+//
+// Format 3 may have schedules and their tasks. Older data is valid without changes. An older
+// balancer would ignore the schedules, and reject the IDs of their tasks.
+const format = 3
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -23,6 +26,7 @@ const oldestReadable = 1
 // commit it.
 var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 	1: func(*pebble.DB, *pebble.Batch) error { return nil },
+	2: func(*pebble.DB, *pebble.Batch) error { return nil },
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses

@@ -67,6 +67,8 @@ type writer struct {
 	seen map[string]keyPair
 	// forgotten holds the ids that this Write has deleted. It is nil if seen is.
 	forgotten map[string]struct{}
+	// swapped holds, by key, the bodies that this Write has given to settings by swaps.
+	swapped map[string][]byte
 	// drop holds the keys that the current change must delete. dropMessages means that
 	// all of the task's messages must be deleted.
 	drop         [][]byte
@@ -232,6 +234,8 @@ func (w *writer) change(c *task.Change) error {
 		return &refusal{error: err}
 	}
 	switch {
+	case c.Swap != nil:
+		return w.swap(c)
 	case c.Setting != nil:
 		return w.setting(c)
 	case c.Forget != "":

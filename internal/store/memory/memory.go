@@ -79,6 +79,9 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			verdicts[i] = v
 			continue
 		}
+		if c.Swap != nil {
+			s.swap(c.Swap)
+		}
 		switch {
 		case c.Setting != nil:
 			s.set(c)
@@ -89,7 +92,7 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			}
 			delete(s.tasks, c.Forget)
 			removed = true
-		default:
+		case c.Record != nil:
 			s.remember(c)
 		}
 	}
@@ -109,6 +112,9 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 func (s *Store) verdict(c *task.Change) task.Verdict {
 	if err := c.Check(); err != nil {
 		return task.Verdict{Code: task.Refused, Reason: err.Error()}
+	}
+	if w := c.Swap; w != nil && !bytes.Equal(s.settings[settingKey{w.Kind, w.Name}].Body, w.From) {
+		return task.SwapConflict
 	}
 	if c.Record == nil {
 		return task.Verdict{}
@@ -148,11 +154,7 @@ func (s *Store) remember(c *task.Change) {
 
 // set replaces or deletes a setting. The caller holds s.mu.
 func (s *Store) set(c *task.Change) {
-	for _, other := range s.stores {
-		if other != s {
-			other.notify(func(i *inbox) { i.settingsChanged = true })
-		}
-	}
+	s.announce()
 	key := settingKey{c.Setting.Kind, c.Setting.Name}
 	if c.Unset {
 		delete(s.settings, key)

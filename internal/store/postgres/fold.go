@@ -41,6 +41,7 @@ type subject struct {
 // balancers lock common rows in the same order.
 type folded struct {
 	entries []*entry
+	swaps   []*entry       // they are also at the end of entries
 	of      []*entry       // the entry of each change; nil if it has a verdict already
 	early   []task.Verdict // verdicts before the Write; nil if all are Stored
 }
@@ -54,6 +55,10 @@ func fold(changes []task.Change) *folded {
 		c := &changes[i]
 		if err := c.Check(); err != nil {
 			f.refuse(i, task.Refused, err.Error())
+			continue
+		}
+		if c.Swap != nil {
+			f.addSwap(c, i)
 			continue
 		}
 		key := subject{}
@@ -85,6 +90,7 @@ func fold(changes []task.Change) *folded {
 		}
 	}
 	slices.SortFunc(f.entries, func(a, b *entry) int { return cmp.Compare(a.id, b.id) })
+	f.entries = append(f.entries, f.sortedSwaps()...)
 	return f
 }
 
@@ -128,7 +134,7 @@ func (f *folded) refuse(i int, code task.VerdictCode, reason string) {
 func (f *folded) verdicts(changes []task.Change) []task.Verdict {
 	all := f.early
 	for i, e := range f.of {
-		if e == nil || e.verdict.Code == task.Stored || i < e.after || e.verdict.Code == task.Conflict && changes[i].Forget != "" {
+		if e == nil || e.verdict.Code == task.Stored || i < e.after || e.verdict.Code == task.Conflict && changes[i].Forget != "" && changes[i].Swap == nil {
 			continue
 		}
 		if all == nil {

@@ -152,6 +152,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	t.begin()
 	t.queueDeletions()
 	t.queueSettings()
+	t.queueSwaps()
 	t.queueNew(conflicts)
 	missing := t.queueKnown()
 	t.queueUnsure(&t.revived, &t.changedOutcomes)
@@ -183,6 +184,7 @@ type transaction struct {
 	finished                 []string // to delete if they are in finishedStates
 	finishedStates           []int16
 	settings                 []*task.Change
+	swaps                    []*entry
 	fresh, bornFinished      columns // new tasks; those that have already finished
 	moved, ended             columns // stored tasks that stay unfinished; that finish
 	revived, changedOutcomes columns // finished tasks that are unfinished again; that have another outcome
@@ -192,6 +194,10 @@ type transaction struct {
 func (t *transaction) sort(entries []*entry) error {
 	for _, e := range entries {
 		e.verdict = task.Verdict{} // of an attempt that was rolled back
+		if e.change.Swap != nil {
+			t.swaps = append(t.swaps, e)
+			continue
+		}
 		switch e.forget {
 		case always:
 			t.deleted = append(t.deleted, e.id)

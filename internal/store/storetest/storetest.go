@@ -26,6 +26,7 @@ type Store interface {
 	List(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 	Forgettable(ctx context.Context, at time.Time, p task.Page) (page []task.Record, next string, err error)
 	Settings(ctx context.Context) ([]task.Setting, error)
+	ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error)
 }
 
 // Backend is an empty store with the operations that the suite needs.
@@ -100,6 +101,8 @@ var Cases = []Case{
 	{"many tasks at once", getMany},
 	{"a journal is kept", journal},
 	{"settings", settings},
+	{"a swap needs the expected body", swaps},
+	{"a swap and its task are written together or not at all", swapsWithTasks},
 	{"a write of nothing", nothing},
 	{"reads beside writes", concurrent},
 	{"one change is refused, and no other", poison},

@@ -1,0 +1,65 @@
+package file
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"reparto/internal/task"
+)
+
+var errSwap = &refusal{errors.New(task.SwapConflict.Reason), task.Conflict}
+
+// swap adds a change with a Swap. Its parts are in the same batch, which is atomic.
+func (w *writer) swap(c *task.Change) error {
+	key := appendSettingKey(nil, c.Swap.Kind, c.Swap.Name)
+	body, known := w.swapped[string(key)]
+	if !known {
+		err := w.blocking(func() error {
+			_, err := w.in.value(key, func(v []byte) error { body = bytes.Clone(v); return nil })
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if !bytes.Equal(body, c.Swap.From) {
+		return errSwap
+	}
+	if err := w.checkSize("body", len(c.Swap.To)); err != nil {
+		return err
+	}
+	if rest := *c; changedID(c) != "" {
+		rest.Swap = nil
+		if err := w.change(&rest); err != nil {
+			return err
+		}
+	}
+	if w.swapped == nil {
+		w.swapped = map[string][]byte{}
+	}
+	if w.swapped[string(key)] = c.Swap.To; len(c.Swap.To) == 0 {
+		return w.b.Delete(key, nil)
+	}
+	return w.b.Set(key, c.Swap.To, nil)
+}
+
+// ReadSettings returns the settings of a range, ordered by name. It blocks for the disk.
+func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error) {
+	return reading(ctx, s, func(in *instance) (page []task.Setting, err error) {
+		add := func(name string, body []byte) error {
+			if page = append(page, task.Setting{Kind: r.Kind, Name: name, Body: bytes.Clone(body)}); len(page) >= r.Limit {
+				return errPageFull
+			}
+			return nil
+		}
+		_, err = in.value(appendSettingKey(nil, r.Kind, r.From), func(body []byte) error { return add(r.From, body) })
+		if err == nil {
+			err = in.scan(ctx, string(appendSettingKey(nil, r.Kind, "")), r.From, add)
+		}
+		if errors.Is(err, errPageFull) {
+			err = nil
+		}
+		return page, err
+	})
+}

@@ -1,0 +1,56 @@
+package memory
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+
+	"reparto/internal/task"
+)
+
+// swap applies a Swap whose condition holds. The caller holds s.mu.
+func (s *Store) swap(w *task.Swap) {
+	if w.Announce {
+		s.announce()
+	}
+	key := settingKey{w.Kind, w.Name}
+	if len(w.To) == 0 {
+		delete(s.settings, key)
+		return
+	}
+	s.settings[key] = task.Setting{Kind: w.Kind, Name: w.Name, Body: bytes.Clone(w.To)}
+}
+
+// announce reports a changed setting to the other Stores. The caller holds s.mu.
+func (s *Store) announce() {
+	for _, other := range s.stores {
+		if other != s {
+			other.notify(func(i *inbox) { i.settingsChanged = true })
+		}
+	}
+}
+
+// ReadSettings returns the settings of a range, ordered by name.
+func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) (page []task.Setting, err error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if first, found := s.settings[settingKey{r.Kind, r.From}]; found && r.Limit == 1 {
+		first.Body = bytes.Clone(first.Body)
+		return []task.Setting{first}, nil
+	}
+	for key, setting := range s.settings {
+		if key.kind == r.Kind && key.name >= r.From {
+			page = append(page, setting)
+		}
+	}
+	slices.SortFunc(page, func(a, b task.Setting) int { return cmp.Compare(a.Name, b.Name) })
+	page = page[:min(len(page), r.Limit)]
+	for i := range page {
+		page[i].Body = bytes.Clone(page[i].Body)
+	}
+	return page, nil
+}

@@ -1,0 +1,115 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"reparto/internal/task"
+)
+
+// The statements of swaps. Each changes one row of the settings, or nothing at all. It needs
+// no answer of the balancer, so a balancer that hangs holds no lock on a setting.
+const (
+	unchanged   = ` WHERE kind = $1 AND name = $2 AND body = $3`
+	swapCreate  = `INSERT INTO reparto.setting (kind, name, body) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
+	swapDelete  = `DELETE FROM reparto.setting` + unchanged
+	swapReplace = `UPDATE reparto.setting SET body = $4` + unchanged
+
+	// swapInsert looks into both tables in one snapshot, so it also finds a task that is
+	// just finishing.
+	swapInsert = `WITH locked AS (SELECT FROM reparto.setting` + unchanged + ` FOR UPDATE),
+inserted AS (
+	INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata)
+	SELECT $5::text, $6::int, $7::text, $8::bytea, $9::smallint, $10::bytea, $11::bytea, $12::bytea, $13::bytea FROM locked
+	WHERE NOT EXISTS (SELECT FROM reparto.task WHERE id = $5) AND NOT EXISTS (SELECT FROM reparto.outcome WHERE id = $5)` + skipKnown + `)
+` + swapReplace + ` AND EXISTS (SELECT FROM inserted)`
+
+	swapForget = `WITH swapped AS (` + swapReplace + ` RETURNING 1),
+deleted AS (DELETE FROM reparto.task WHERE id = $5 AND journal = ANY($6::int[]) AND EXISTS (SELECT FROM swapped))
+SELECT FROM swapped`
+)
+
+// addSwap adds the i-th change of the Write, which has a Swap. It is not combined with others.
+func (f *folded) addSwap(c *task.Change, i int) {
+	e := &entry{id: c.Key(), after: -1}
+	e.store(c)
+	f.of[i], f.swaps = e, append(f.swaps, e)
+}
+
+// sortedSwaps returns the swaps in the order in which all balancers lock the settings.
+func (f *folded) sortedSwaps() []*entry {
+	slices.SortStableFunc(f.swaps, func(a, b *entry) int {
+		return cmp.Or(cmp.Compare(a.change.Swap.Kind, b.change.Swap.Kind), cmp.Compare(a.change.Swap.Name, b.change.Swap.Name))
+	})
+	return f.swaps
+}
+
+func (t *transaction) queueSwaps() {
+	for _, e := range t.swaps {
+		t.queueSwap(e).Exec(func(tag pgconn.CommandTag) error {
+			if tag.RowsAffected() == 0 {
+				e.verdict = task.SwapConflict
+			}
+			return nil
+		})
+		if e.change.Swap.Announce { // the server sends equal notifications only once
+			t.batch.Queue(notify, t.s.notification(settingsChanged))
+		}
+	}
+}
+
+// queueSwap returns the statement whose number of rows is the verdict.
+func (t *transaction) queueSwap(e *entry) *pgx.QueuedQuery {
+	w := e.change.Swap
+	kind, name := int16(w.Kind), []byte(w.Name)
+	switch {
+	case len(w.From) == 0:
+		return t.batch.Queue(swapCreate, kind, name, w.To)
+	case len(w.To) == 0:
+		return t.batch.Queue(swapDelete, kind, name, w.From)
+	case e.change.Forget != "":
+		return t.batch.Queue(swapForget, kind, name, w.From, w.To, e.id, t.journals)
+	case e.change.Record == nil:
+		return t.batch.Queue(swapReplace, kind, name, w.From, w.To)
+	}
+	var c columns
+	journal, _ := t.journalOf(&e.change) // a new task always has one
+	c.add(e, journal)
+	state, finished := c.states[0], e.change.Record.State.Terminal()
+	if finished {
+		state = 0
+	}
+	q := t.batch.Queue(swapInsert, kind, name, w.From, w.To,
+		e.id, journal, c.functions[0], c.owners[0], state, c.records[0], c.messages[0], c.payloads[0], c.metadata[0])
+	if finished {
+		t.batch.Queue(finishTasks, c.ids, c.journals, c.states, c.forgetAt, c.records, c.messages, c.results, true)
+	}
+	return q
+}
+
+// ReadSettings returns the settings of a range, ordered by name.
+func (s *Store) ReadSettings(ctx context.Context, r task.SettingRange) (page []task.Setting, err error) {
+	ctx, end, err := s.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	err = retryBroken(ctx, s.reads, func() error {
+		rows, err := s.reads.Query(ctx, "SELECT name, body FROM reparto.setting WHERE kind = $1 AND name >= $2 ORDER BY name LIMIT $3",
+			int16(r.Kind), []byte(r.From), r.Limit)
+		if err != nil {
+			return err
+		}
+		page, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (task.Setting, error) {
+			var name, body []byte
+			err := row.Scan(&name, &body)
+			return task.Setting{Kind: r.Kind, Name: string(name), Body: body}, err
+		})
+		return err
+	})
+	return page, s.explain(ctx, "read settings", err)
+}

@@ -1,0 +1,85 @@
+package storetest
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"reparto/internal/task"
+)
+
+func swapOf(name, from, to string) task.Change {
+	return task.Change{Swap: &task.Swap{Kind: task.Schedule, Name: name, From: []byte(from), To: []byte(to)}}
+}
+
+// wantCodes writes changes, and fails the test unless they get these verdicts.
+func wantCodes(t T, s Store, changes []task.Change, want ...task.VerdictCode) {
+	t.Helper()
+	verdicts, err := s.Write(t.Context(), changes)
+	got := make([]task.VerdictCode, len(changes))
+	for i, v := range verdicts {
+		got[i] = v.Code
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Fatalf("verdicts %v, error %v; want %v", verdicts, err, want)
+	}
+}
+
+func wantRange(t T, s Store, from string, limit int, want string) {
+	t.Helper()
+	page, err := s.ReadSettings(t.Context(), task.SettingRange{Kind: task.Schedule, From: from, Limit: limit})
+	var got []string
+	for _, setting := range page {
+		got = append(got, setting.Name+"="+string(setting.Body))
+	}
+	if err != nil || strings.Join(got, " ") != want {
+		t.Fatalf("settings from %q: %v, %v; want %s", from, got, err, want)
+	}
+}
+
+func swaps(t T, b Backend) {
+	wantCodes(t, b, []task.Change{swapOf("c", "", "1"), swapOf("a", "", "1"), swapOf("a", "", "2"), swapOf("d", "", "1"), swapOf("e", "1", "2"), Pause("b")},
+		task.Stored, task.Stored, task.Conflict, task.Stored, task.Conflict, task.Stored)
+	wantRange(t, b, "", 10, "a=1 c=1 d=1")
+	wantRange(t, b, "a", 1, "a=1")
+	wantRange(t, b, "a", 2, "a=1 c=1")
+	wantRange(t, b, "a\x00", 1, "c=1")
+	wantCodes(t, b, []task.Change{swapOf("a", "1", "2"), swapOf("a", "2", "3"), swapOf("c", "0", ""), swapOf("d", "1", ""), swapOf("", "", "1")},
+		task.Stored, task.Stored, task.Conflict, task.Stored, task.Refused)
+	wantRange(t, b, "", 10, "a=3 c=1")
+}
+
+func swapsWithTasks(t T, b Backend) {
+	wantCodes(t, b, []task.Change{swapOf("s", "", "1")}, task.Stored)
+	for _, step := range []struct {
+		id, from, to string
+		state        task.State // None: the task is deleted
+		code         task.VerdictCode
+		body         string
+		stored       task.State
+	}{
+		{"s@1", "0", "2", task.Queued, task.Conflict, "1", task.None},
+		{"s@1", "1", "2", task.Queued, task.Stored, "2", task.Queued},
+		{"s@1", "2", "3", task.Cancelled, task.Conflict, "2", task.Queued},
+		{"s@1", "3", "1", task.None, task.Conflict, "2", task.Queued},
+		{"s@1", "2", "1", task.None, task.Stored, "1", task.None},
+		{"s@2", "1", "2", task.Cancelled, task.Stored, "2", task.Cancelled},
+		{"s@2", "2", "3", task.Queued, task.Conflict, "2", task.Cancelled},
+	} {
+		c := swapOf("s", step.from, step.to)
+		if step.state == task.None {
+			c.Forget, c.Unfinished = step.id, true
+		} else {
+			c.New, c.Record = true, &task.Record{
+				Task:  task.Task{ID: step.id, OwnID: true, Function: "f", Payload: []byte("p"), Durable: &task.Durable{}},
+				State: step.state, ForgetAt: time.Now().Add(time.Hour),
+			}
+		}
+		wantCodes(t, b, []task.Change{c}, step.code)
+		wantRange(t, b, "s", 1, "s="+step.body)
+		r, err := b.Get(t.Context(), step.id)
+		if err != nil || (r == nil) != (step.stored == task.None) || r != nil && (r.State != step.stored || string(r.Payload) != "p") {
+			t.Fatalf("after %+v: task %+v, %v", step, r, err)
+		}
+	}
+}

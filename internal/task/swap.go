@@ -1,0 +1,44 @@
+package task
+
+import "errors"
+
+// Schedule is the kind of setting that holds the schedule Name with its progress. Package
+// schedule defines the Body.
+const Schedule SettingKind = 2
+
+// Swap replaces the body of a setting on the condition that it has not changed. An empty
+// body stands for a setting that does not exist. A setting that is swapped must not be
+// changed in another way.
+type Swap struct {
+	Kind     SettingKind
+	Name     string
+	From, To []byte
+	// Announce reports the change to the other balancers of a shared store; see Inbox.
+	Announce bool
+}
+
+// Reverse returns the Swap that undoes s.
+func (s *Swap) Reverse() *Swap { return &Swap{Kind: s.Kind, Name: s.Name, From: s.To, To: s.From} }
+
+// checkSwap returns an error unless the change may have its Swap.
+func (c *Change) checkSwap() error {
+	switch s := c.Swap; {
+	case s.Kind == 0 || s.Name == "" || len(s.From)+len(s.To) == 0:
+		return errors.New("the swap has no kind, no name or no body")
+	case c.Setting != nil || c.Record != nil && !c.New || c.Forget != "" && !c.Unfinished:
+		return errors.New("a swap can only accompany a new task, or the deletion of an unfinished one")
+	case (c.Record != nil || c.Forget != "") && (len(s.From) == 0 || len(s.To) == 0):
+		return errors.New("a swap that accompanies a task can neither create nor delete its setting")
+	}
+	return nil
+}
+
+// SwapConflict is the verdict on a change whose Swap expects another body.
+var SwapConflict = Verdict{Code: Conflict, Reason: "the setting has changed"}
+
+// SettingRange selects at most Limit settings of a kind, whose names are From or greater.
+type SettingRange struct {
+	Kind  SettingKind
+	From  string
+	Limit int // at least 1
+}

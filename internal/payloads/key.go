@@ -41,8 +41,8 @@ func parseKey(s string) (k key, ok bool) {
 // The ID of a task may have colons and begin with a dot, and a part of a key may not. Each
 // underscore begins an escape.
 var (
-	taskName = strings.NewReplacer("_", "_u", ":", "_c", ".", "_d")
-	taskID   = strings.NewReplacer("_u", "_", "_c", ":", "_d", ".")
+	taskName = strings.NewReplacer("_", "_u", "@", "_a", ":", "_c", ".", "_d")
+	taskID   = strings.NewReplacer("_u", "_", "_a", "@", "_c", ":", "_d", ".")
 )
 
 // ownerOf identifies a principal in a key without its name.

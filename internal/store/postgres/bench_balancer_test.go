@@ -29,7 +29,7 @@ func BenchmarkBalancer(b *testing.B) {
 			_, bare, c := openBesideAt(b, server)
 			sdk := startBalancer(b, programs, server.Database(b), load.finish)
 			for b.Loop() {
-				var groups, ends []*columns
+				var groups, ends []*bareColumns
 				for range load.tasks / load.group {
 					changes := newTasks(load.group)
 					groups, ends = append(groups, columnsOf(changes)), append(ends, columnsOf(outcomesOf(changes)))

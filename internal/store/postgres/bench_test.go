@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/services"
+	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
 )
@@ -243,13 +244,13 @@ func writerOf(b *testing.B, s *Store) uint32 {
 	return conn.Conn().PgConn().PID()
 }
 
-func insertBare(b *testing.B, conn *pgx.Conn, c *columns) {
+func insertBare(b *testing.B, conn *pgx.Conn, c *bareColumns) {
 	if _, err := conn.Exec(b.Context(), bareInsert, c.ids, c.journals, c.functions, c.owners, c.states, c.records, c.messages, c.payloads, c.metadata); err != nil {
 		b.Fatal(err)
 	}
 }
 
-func finishBare(b *testing.B, bare *pgx.Conn, e *columns) {
+func finishBare(b *testing.B, bare *pgx.Conn, e *bareColumns) {
 	if _, err := bare.Exec(b.Context(), bareFinish, e.ids, e.states, e.forgetAt, e.records, e.results); err != nil {
 		b.Fatal(err)
 	}
@@ -278,10 +279,23 @@ func outcomesOf(changes []task.Change) []task.Change {
 	return ends
 }
 
-func columnsOf(changes []task.Change) *columns {
-	var c columns
-	for _, e := range fold(changes).entries {
-		c.add(e, 1)
+// bareColumns are the parameters of the bare program.
+type bareColumns struct {
+	ids, functions                                         []string
+	journals                                               []int32
+	states                                                 []int16
+	forgetAt                                               []time.Time
+	owners, records, messages, payloads, metadata, results [][]byte
+}
+
+func columnsOf(changes []task.Change) *bareColumns {
+	c := &bareColumns{messages: make([][]byte, len(changes)), metadata: make([][]byte, len(changes))}
+	for _, change := range changes {
+		r := change.Record
+		c.ids, c.functions, c.owners = append(c.ids, r.ID), append(c.functions, r.Function), append(c.owners, []byte(r.Owner))
+		c.journals, c.states, c.forgetAt = append(c.journals, 1), append(c.states, int16(r.State)), append(c.forgetAt, r.ForgetAt)
+		c.records = append(c.records, record.Append(make([]byte, 0, 192), r, true))
+		c.payloads, c.results = append(c.payloads, r.Payload), append(c.results, r.Outcome.Result)
 	}
-	return &c
+	return c
 }

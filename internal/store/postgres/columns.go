@@ -2,10 +2,6 @@ package postgres
 
 import (
 	"encoding/binary"
-	"math"
-	"time"
-
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"reparto/internal/store/record"
 	"reparto/internal/task"
@@ -14,47 +10,66 @@ import (
 // columns are the values of several tasks, as arrays for a statement. Each statement uses
 // some of them.
 type columns struct {
-	entries                                                []*entry
-	ids, functions                                         []string
-	journals                                               []int32
-	states, was                                            []int16
-	forgetAt                                               []pgtype.Timestamptz
-	owners, records, messages, payloads, metadata, results [][]byte
+	entries []*entry
+	record  []byte // a buffer
+
+	ids, journals, states, was, records, messages array
+	functions, owners, payloads, metadata         array // of new tasks
+	forgetAt, results                             array // of finished tasks
 }
 
-// add adds the task of e, which belongs to the journal.
-func (c *columns) add(e *entry, journal int32) {
+// add adds the task of e, with the values for its columns journal and state.
+func (c *columns) add(e *entry, journal int32, state task.State) {
 	r := *e.change.Record
 	r.Journal = task.Journal{} // it has a column
+	c.record = record.Append(c.record[:0], &r, true)
 	c.entries = append(c.entries, e)
-	c.ids = append(c.ids, e.id)
-	c.journals = append(c.journals, journal)
-	c.states = append(c.states, int16(r.State))
-	c.records = append(c.records, record.Append(make([]byte, 0, 192), &r, true))
-	c.messages = append(c.messages, appendMessages(nil, &e.change))
+	c.ids.addString(e.id)
+	c.journals.addInt32(journal)
+	c.states.addInt16(int16(state))
+	c.was.addInt16(int16(e.change.Was))
+	c.records.addBytes(c.record)
+	c.messages.addBytes(appendMessages(nil, &e.change))
 	if e.change.New {
-		c.functions = append(c.functions, r.Function)
-		c.owners = append(c.owners, []byte(r.Owner))
-		c.payloads = append(c.payloads, e.payload)
+		c.functions.addString(r.Function)
+		c.owners.addString(r.Owner)
+		c.payloads.addBytes(e.payload)
 		var metadata []byte
 		if len(e.metadata) > 0 {
 			metadata = record.AppendContent(nil, &task.Task{Metadata: e.metadata})
 		}
-		c.metadata = append(c.metadata, metadata)
+		c.metadata.addBytes(metadata)
 	}
-	c.was = append(c.was, int16(e.change.Was))
-	if r.State.Terminal() {
-		c.forgetAt = append(c.forgetAt, timestamp(r.ForgetAt))
-		c.results = append(c.results, r.Outcome.Result)
+	if state.Terminal() {
+		c.forgetAt.addTime(r.ForgetAt)
+		c.results.addBytes(r.Outcome.Result)
 	}
 }
 
-// timestamp returns infinity for the zero time, and for times that a record can't store.
-func timestamp(t time.Time) pgtype.Timestamptz {
-	if t.IsZero() || record.Nanos(t) == math.MaxInt64 {
-		return pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}
+// reset removes all tasks.
+func (c *columns) reset() {
+	clear(c.entries)
+	c.entries = c.entries[:0]
+	for _, a := range [...]*array{
+		&c.ids, &c.journals, &c.states, &c.was, &c.records, &c.messages,
+		&c.functions, &c.owners, &c.payloads, &c.metadata, &c.forgetAt, &c.results,
+	} {
+		a.reset()
 	}
-	return pgtype.Timestamptz{Time: t, Valid: true}
+}
+
+// sortedTasks are the tasks of a transaction, by the statements that they need.
+type sortedTasks struct {
+	fresh, bornFinished      columns // new tasks; those that have already finished
+	moved, ended             columns // stored tasks that stay unfinished; that finish
+	revived, changedOutcomes columns // finished tasks that are unfinished again; that have another outcome
+}
+
+// reset removes all tasks.
+func (t *sortedTasks) reset() {
+	for _, c := range [...]*columns{&t.fresh, &t.bornFinished, &t.moved, &t.ended, &t.revived, &t.changedOutcomes} {
+		c.reset()
+	}
 }
 
 // appendMessages appends the long messages of all attempts, with the attempts' numbers. It

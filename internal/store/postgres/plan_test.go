@@ -114,7 +114,7 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 	wholeIndex := regexp.MustCompile(`using task_journal .*\n\s+Index Cond: \(\(?id`)
 	onePartition := false
 	for _, plan := range all {
-		onePartition = onePartition || strings.Contains(plan, fmt.Sprintln("Subplans Removed:", partitionDays))
+		onePartition = onePartition || strings.Contains(plan, "drop_on IN") && strings.Count(plan, " on outcome_") == 1
 		if wholeIndex.MatchString(plan) {
 			t.Errorf("a whole index was read:\n%s", plan)
 		}

@@ -77,7 +77,8 @@ type Store struct {
 
 	reads, writes, session, notifications *pgxpool.Pool
 
-	writing chan struct{} // holds a value while a Write runs, which guards unsure
+	writing chan struct{} // holds a value while a Write runs, which guards unsure and sorted
+	sorted  sortedTasks   // empty between Writes, which reuse its memory
 	unsure  bool          // the last Write may still take effect
 
 	life context.Context // ends when the Store is closed
@@ -182,8 +183,10 @@ func (s *Store) newPool(ctx context.Context, config *pgxpool.Config, size int, r
 	if c.ConnConfig.RuntimeParams["application_name"] == "" {
 		c.ConnConfig.RuntimeParams["application_name"] = strings.TrimSpace("reparto " + s.o.Node)
 	}
+	c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement // an array needs the type of its parameter
 	c.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool { return p.IdleDuration > idle }
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		registerArrays(conn.TypeMap())
 		_, err := conn.PgConn().Exec(ctx, s.settings()).ReadAll()
 		if err == nil && ready != nil {
 			err = ready(ctx, conn)

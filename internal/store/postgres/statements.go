@@ -1,7 +1,10 @@
 package postgres
 
+import "time"
+
 // The statements of a Write. Each handles many tasks, with one array per column. They lock
-// rows in the order of the arrays.
+// rows in the order of the arrays. unnest is in a select list, since in FROM the server would
+// first copy each array to a temporary table.
 //
 // After a vacuum of a nearly empty table, the server expects hardly any rows in it, however
 // many have come since. For "t.id = u.id" it would then read the whole table, and compare
@@ -9,7 +12,7 @@ package postgres
 // "t.journal + 0" the use of the index on the journal: only the one on the ID is left.
 const (
 	insertTasks = `INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata)
-SELECT * FROM unnest($1::text[], $2::int[], $3::text[], $4::bytea[], $5::smallint[], $6::bytea[], $7::bytea[], $8::bytea[], $9::bytea[])`
+SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::bytea[]), unnest($5::smallint[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bytea[]), unnest($9::bytea[])`
 	skipKnown = ` ON CONFLICT (id) DO NOTHING RETURNING id`
 
 	// takeBack deletes tasks that were just inserted although there is an outcome of the
@@ -17,20 +20,15 @@ SELECT * FROM unnest($1::text[], $2::int[], $3::text[], $4::bytea[], $5::smallin
 	// the insertion waited for the task's end.
 	takeBack = `DELETE FROM reparto.task WHERE id = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]))) RETURNING id`
 
-	// takeBackRecent is like takeBack, but looks only into the partition of outcomes that are
-	// forgotten at $2, which costs little.
-	takeBackRecent = `DELETE FROM reparto.task WHERE id = ANY(ARRAY(
-	SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND drop_on = reparto.drop_on($2::timestamptz))) RETURNING id`
-
 	updateTasks = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages)
-FROM unnest($1::text[], $2::int[], $3::smallint[], $4::bytea[], $5::bytea[]) u (id, journal, state, record, messages)
+FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[])) u (id, journal, state, record, messages)
 WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal`
 
 	// finishTasks moves tasks to the outcomes: those that this transaction has inserted with
 	// the state 0 if $8 is true, otherwise all others.
 	finishTasks = `WITH ended AS (
 	DELETE FROM reparto.task t
-	USING unnest($1::text[], $2::int[], $3::smallint[], $4::timestamptz[], $5::bytea[], $6::bytea[], $7::bytea[]) u (id, journal, state, forget_at, record, messages, result)
+	USING (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::timestamptz[]), unnest($5::bytea[]), unnest($6::bytea[]), unnest($7::bytea[])) u (id, journal, state, forget_at, record, messages, result)
 	WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal AND (t.state = 0) = $8
 	RETURNING t.id, t.journal, t.function, t.owner, u.state, u.forget_at, reparto.drop_on(u.forget_at), u.record, coalesce(u.messages, t.messages), t.payload, t.metadata, u.result)
 INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record, messages, payload, metadata, result) SELECT * FROM ended`
@@ -39,14 +37,14 @@ INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, dro
 	// the expected state: it may have revived and finished the task meanwhile.
 	reviveTasks = `WITH revived AS (
 	DELETE FROM reparto.outcome o
-	USING unnest($1::text[], $2::int[], $3::smallint[], $4::smallint[], $5::bytea[], $6::bytea[]) u (id, journal, was, state, record, messages)
+	USING (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::smallint[]), unnest($5::bytea[]), unnest($6::bytea[])) u (id, journal, was, state, record, messages)
 	WHERE o.id = ANY(ARRAY[u.id]) AND (o.journal = u.journal OR o.state = u.was)
 	RETURNING o.id, u.journal, o.function, o.owner, u.state, u.record, coalesce(u.messages, o.messages), o.payload, o.metadata)
 INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata) SELECT * FROM revived`
 
 	updateOutcomes = `UPDATE reparto.outcome o
 SET journal = u.journal, state = u.state, forget_at = u.forget_at, drop_on = reparto.drop_on(u.forget_at), record = u.record, messages = coalesce(u.messages, o.messages), result = u.result
-FROM unnest($1::text[], $2::int[], $3::smallint[], $4::smallint[], $5::timestamptz[], $6::bytea[], $7::bytea[], $8::bytea[]) u (id, journal, was, state, forget_at, record, messages, result)
+FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::smallint[]), unnest($5::timestamptz[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bytea[])) u (id, journal, was, state, forget_at, record, messages, result)
 WHERE o.id = ANY(ARRAY[u.id]) AND (o.journal = u.journal OR o.state = u.was)
 RETURNING o.id`
 
@@ -55,9 +53,20 @@ RETURNING o.id`
 	deleteUnfinished = `DELETE FROM reparto.task WHERE id = ANY($1::text[]) AND journal = ANY($2::int[])`
 
 	// deleteInState spares tasks that another balancer has revived meanwhile.
-	deleteInState = `DELETE FROM reparto.outcome o USING unnest($1::text[], $2::smallint[]) u (id, state)
+	deleteInState = `DELETE FROM reparto.outcome o USING (SELECT unnest($1::text[]), unnest($2::smallint[])) u (id, state)
 WHERE o.id = ANY(ARRAY[u.id]) AND o.state + 0 = u.state`
 
 	setSetting    = `INSERT INTO reparto.setting (kind, name, body) VALUES ($1, $2, $3) ON CONFLICT (kind, name) DO UPDATE SET body = excluded.body`
 	deleteSetting = `DELETE FROM reparto.setting WHERE kind = $1 AND name = $2`
 )
+
+// takeBackRecent is like takeBack, but looks only for outcomes that are forgotten on one day.
+// The day is no parameter: then the server would lock all partitions for each Write.
+func takeBackRecent(day, now time.Time) string {
+	days := day.UTC().Format("'2006-01-02'")
+	if day.Sub(now) > (partitionDays-4)*24*time.Hour { // near or beyond the last day of reparto.drop_on
+		days += ", 'infinity'"
+	}
+	return `DELETE FROM reparto.task WHERE id = ANY(ARRAY(
+	SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND drop_on IN (` + days + `))) RETURNING id`
+}

@@ -24,7 +24,7 @@ const (
 	swapInsert = `WITH locked AS (SELECT FROM reparto.setting` + unchanged + ` FOR UPDATE),
 inserted AS (
 	INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata)
-	SELECT $5::text, $6::int, $7::text, $8::bytea, $9::smallint, $10::bytea, $11::bytea, $12::bytea, $13::bytea FROM locked
+	SELECT $5::text, unnest($6::int[]), unnest($7::text[]), unnest($8::bytea[]), $9::smallint, unnest($10::bytea[]), unnest($11::bytea[]), unnest($12::bytea[]), unnest($13::bytea[]) FROM locked
 	WHERE NOT EXISTS (SELECT FROM reparto.task WHERE id = $5) AND NOT EXISTS (SELECT FROM reparto.outcome WHERE id = $5)` + skipKnown + `)
 ` + swapReplace + ` AND EXISTS (SELECT FROM inserted)`
 
@@ -78,15 +78,15 @@ func (t *transaction) queueSwap(e *entry) *pgx.QueuedQuery {
 	}
 	var c columns
 	journal, _ := t.journalOf(&e.change) // a new task always has one
-	c.add(e, journal)
-	state, finished := c.states[0], e.change.Record.State.Terminal()
+	c.add(e, journal, e.change.Record.State)
+	state, finished := int16(e.change.Record.State), e.change.Record.State.Terminal()
 	if finished {
 		state = 0
 	}
 	q := t.batch.Queue(swapInsert, kind, name, w.From, w.To,
-		e.id, journal, c.functions[0], c.owners[0], state, c.records[0], c.messages[0], c.payloads[0], c.metadata[0])
+		e.id, &c.journals, &c.functions, &c.owners, state, &c.records, &c.messages, &c.payloads, &c.metadata)
 	if finished {
-		t.batch.Queue(finishTasks, c.ids, c.journals, c.states, c.forgetAt, c.records, c.messages, c.results, true)
+		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, true)
 	}
 	return q
 }

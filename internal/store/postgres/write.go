@@ -141,7 +141,8 @@ func (s *Store) renew(ctx context.Context, conn *pgxpool.Conn) error {
 // transact stores the entries in one transaction and one round trip. It fails if the ID of
 // a new task is in use, unless conflicts is set; that takes longer.
 func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*entry, conflicts bool) error {
-	t := &transaction{s: s}
+	t := &transaction{s: s, sortedTasks: &s.sorted}
+	defer t.reset()
 	var err error
 	if t.journals, t.epochs, err = s.journals(); err != nil {
 		return err
@@ -180,14 +181,12 @@ type transaction struct {
 	journals []int32
 	epochs   []int64
 
-	deleted, unfinished      []string
-	finished                 []string // to delete if they are in finishedStates
-	finishedStates           []int16
-	settings                 []*task.Change
-	swaps                    []*entry
-	fresh, bornFinished      columns // new tasks; those that have already finished
-	moved, ended             columns // stored tasks that stay unfinished; that finish
-	revived, changedOutcomes columns // finished tasks that are unfinished again; that have another outcome
+	deleted, unfinished []string
+	finished            []string // to delete if they are in finishedStates
+	finishedStates      []int16
+	settings            []*task.Change
+	swaps               []*entry
+	*sortedTasks
 }
 
 // sort adds the entries to the columns.
@@ -218,22 +217,21 @@ func (t *transaction) sort(entries []*entry) error {
 		if !held {
 			return task.ErrFenced
 		}
-		ends := c.Record.State.Terminal()
-		switch {
+		state := c.Record.State
+		switch ends := state.Terminal(); {
+		case c.New && ends:
+			t.fresh.add(e, journal, task.None)
+			t.bornFinished.add(e, journal, state)
 		case c.New:
-			t.fresh.add(e, journal)
-			if ends {
-				t.bornFinished.add(e, journal)
-				t.fresh.states[len(t.fresh.states)-1] = 0
-			}
+			t.fresh.add(e, journal, state)
 		case c.Was.Terminal() && ends:
-			t.changedOutcomes.add(e, journal)
+			t.changedOutcomes.add(e, journal, state)
 		case c.Was.Terminal():
-			t.revived.add(e, journal)
+			t.revived.add(e, journal, state)
 		case ends:
-			t.ended.add(e, journal)
+			t.ended.add(e, journal, state)
 		default:
-			t.moved.add(e, journal)
+			t.moved.add(e, journal, state)
 		}
 	}
 	return nil
@@ -285,18 +283,18 @@ func (t *transaction) queueSettings() {
 // use by an unfinished task, instead of failing.
 func (t *transaction) queueNew(conflicts bool) {
 	c := &t.fresh
-	if len(c.ids) == 0 {
+	if len(c.entries) == 0 {
 		return
 	}
 	conflict := func(e *entry) { e.verdict = task.Verdict{Code: task.Conflict, Reason: conflictNew} }
-	args := []any{c.ids, c.journals, c.functions, c.owners, c.states, c.records, c.messages, c.payloads, c.metadata}
+	args := []any{&c.ids, &c.journals, &c.functions, &c.owners, &c.states, &c.records, &c.messages, &c.payloads, &c.metadata}
 	if conflicts {
 		t.batch.Queue(insertTasks+skipKnown, args...).Query(eachOf(c, nil, conflict))
 	} else {
 		t.batch.Queue(insertTasks, args...)
 	}
 	var used []string
-	recent := map[time.Time][]string{} // by the day on which an outcome of now is forgotten
+	recent := map[time.Time]*array{} // by the day on which an outcome of now is forgotten
 	now := time.Now()
 	for _, e := range c.entries {
 		switch r := &e.change.Record.Task; {
@@ -304,17 +302,20 @@ func (t *transaction) queueNew(conflicts bool) {
 			used = append(used, e.id)
 		case r.OwnID && r.Durable != nil:
 			day := now.Add(min(r.Durable.Retention, partitionDays*24*time.Hour)).Truncate(24 * time.Hour)
-			recent[day] = append(recent[day], e.id)
+			if recent[day] == nil {
+				recent[day] = &array{}
+			}
+			recent[day].addString(e.id)
 		}
 	}
 	if len(used) > 0 {
 		t.batch.Queue(takeBack, used).Query(eachOf(c, conflict, nil))
 	}
 	for day, ids := range recent {
-		t.batch.Queue(takeBackRecent, ids, day).Query(eachOf(c, conflict, nil))
+		t.batch.Queue(takeBackRecent(day, now), ids).Query(eachOf(c, conflict, nil))
 	}
-	if c := &t.bornFinished; len(c.ids) > 0 {
-		t.batch.Queue(finishTasks, c.ids, c.journals, c.states, c.forgetAt, c.records, c.messages, c.results, true)
+	if c := &t.bornFinished; len(c.entries) > 0 {
+		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, true)
 	}
 }
 
@@ -343,15 +344,15 @@ func (t *transaction) queueKnown() (missing *bool) {
 	missing = new(bool)
 	check := func(c *columns) func(pgconn.CommandTag) error {
 		return func(tag pgconn.CommandTag) error {
-			*missing = *missing || tag.RowsAffected() < int64(len(c.ids))
+			*missing = *missing || tag.RowsAffected() < int64(len(c.entries))
 			return nil
 		}
 	}
-	if c := &t.moved; len(c.ids) > 0 {
-		t.batch.Queue(updateTasks, c.ids, c.journals, c.states, c.records, c.messages).Exec(check(c))
+	if c := &t.moved; len(c.entries) > 0 {
+		t.batch.Queue(updateTasks, &c.ids, &c.journals, &c.states, &c.records, &c.messages).Exec(check(c))
 	}
-	if c := &t.ended; len(c.ids) > 0 {
-		t.batch.Queue(finishTasks, c.ids, c.journals, c.states, c.forgetAt, c.records, c.messages, c.results, false).Exec(check(c))
+	if c := &t.ended; len(c.entries) > 0 {
+		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, false).Exec(check(c))
 	}
 	return missing
 }
@@ -360,13 +361,13 @@ func (t *transaction) queueKnown() (missing *bool) {
 // database.
 func (t *transaction) queueUnsure(moved, ended *columns) {
 	conflicts := func(e *entry) { e.verdict = task.Verdict{Code: task.Conflict, Reason: conflictLater} }
-	if c := moved; len(c.ids) > 0 {
-		t.batch.Queue(reviveTasks, c.ids, c.journals, c.was, c.states, c.records, c.messages)
-		t.batch.Queue(updateTasks+" RETURNING t.id", c.ids, c.journals, c.states, c.records, c.messages).Query(eachOf(c, nil, conflicts))
+	if c := moved; len(c.entries) > 0 {
+		t.batch.Queue(reviveTasks, &c.ids, &c.journals, &c.was, &c.states, &c.records, &c.messages)
+		t.batch.Queue(updateTasks+" RETURNING t.id", &c.ids, &c.journals, &c.states, &c.records, &c.messages).Query(eachOf(c, nil, conflicts))
 	}
-	if c := ended; len(c.ids) > 0 {
-		t.batch.Queue(finishTasks, c.ids, c.journals, c.states, c.forgetAt, c.records, c.messages, c.results, false)
-		t.batch.Queue(updateOutcomes, c.ids, c.journals, c.was, c.states, c.forgetAt, c.records, c.messages, c.results).Query(eachOf(c, nil, conflicts))
+	if c := ended; len(c.entries) > 0 {
+		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, false)
+		t.batch.Queue(updateOutcomes, &c.ids, &c.journals, &c.was, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results).Query(eachOf(c, nil, conflicts))
 	}
 }
 
@@ -374,7 +375,7 @@ func (t *transaction) queueUnsure(moved, ended *columns) {
 // for these tasks and absent for the others; both may be nil.
 func eachOf(c *columns, returned, absent func(*entry)) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
-		ids := make(map[string]bool, len(c.ids))
+		ids := map[string]bool{}
 		var id string
 		if _, err := pgx.ForEachRow(rows, []any{&id}, func() error { ids[id] = true; return nil }); err != nil {
 			return err

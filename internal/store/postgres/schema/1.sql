@@ -81,9 +81,14 @@ CREATE TABLE reparto.mail (
 -- fence fails unless all journals still have these epochs, and keeps other balancers from
 -- adopting them until the transaction ends. 1919250549 is the class of these locks.
 CREATE FUNCTION reparto.fence(journals int[], epochs bigint[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	locked bool; -- an assignment costs less than PERFORM, which starts a query
 BEGIN
-	PERFORM pg_advisory_xact_lock_shared(1919250549, j) FROM unnest(journals) j;
-	IF EXISTS (SELECT FROM unnest(journals, epochs) u (id, epoch) LEFT JOIN reparto.journal j USING (id, epoch) WHERE j.id IS NULL) THEN
-		RAISE EXCEPTION 'another balancer has adopted a journal' USING ERRCODE = 'RP001';
-	END IF;
+	FOR i IN 1 .. coalesce(cardinality(journals), 0) LOOP
+		locked := pg_advisory_xact_lock_shared(1919250549, journals[i]) IS NOT NULL;
+		PERFORM FROM reparto.journal WHERE id = journals[i] AND epoch = epochs[i];
+		IF NOT FOUND THEN
+			RAISE EXCEPTION 'another balancer has adopted a journal' USING ERRCODE = 'RP001';
+		END IF;
+	END LOOP;
 END $$;

@@ -23,6 +23,7 @@ const (
 	maxBatch      = 1000 // the most that a balancer accepts
 	maxBatchBytes = 8 << 20
 	maxRequests   = 2
+	minShare      = 128 // smaller requests are not divided
 )
 
 // enqueuing is a task that Enqueue or EnqueueAll has yet to store. The sender that took
@@ -41,6 +42,7 @@ type enqueuing struct {
 	// Guarded by batches.mu.
 	taken bool // by a sender
 	left  bool // its caller has returned
+	first bool // of the tasks that its caller added together
 }
 
 var enqueuings = sync.Pool{New: func() any { return &enqueuing{done: make(chan struct{}, 1)} }}
@@ -54,7 +56,7 @@ func (k *enqueuing) settle(r *pb.Enqueued, err error) {
 // recycle returns a settled task to the pool.
 func (k *enqueuing) recycle() {
 	k.wire.Reset()
-	k.size, k.span, k.taken, k.left = 0, nil, false, false
+	k.size, k.span, k.taken, k.left, k.first = 0, nil, false, false, false
 	k.existed, k.state, k.runAt, k.err = false, "", time.Time{}, nil
 	enqueuings.Put(k)
 }
@@ -66,6 +68,7 @@ type batches struct {
 
 	mu      sync.Mutex
 	pending []*enqueuing
+	sent    int // tasks in the requests of the senders
 	started bool
 	idle    int // senders that sleep
 	closed  bool
@@ -87,6 +90,9 @@ func (b *batches) add(c *Client, tasks ...*enqueuing) {
 		for range maxRequests {
 			b.sending.Go(func() { (&sender{c: c}).run() })
 		}
+	}
+	if len(tasks) > 0 {
+		tasks[0].first = true
 	}
 	b.pending = append(b.pending, tasks...)
 	b.wakeSender()
@@ -122,18 +128,23 @@ func (b *batches) leave(k *enqueuing) bool {
 	return !k.taken
 }
 
-// take blocks until there are tasks, and appends those of the next request to batch. It
-// appends none if the Client is closed.
+// take blocks until there are tasks, and replaces those of the sender's last request in
+// batch with those of the next. It returns none if the Client is closed.
 func (b *batches) take(batch []*enqueuing) []*enqueuing {
 	// Let goroutines that are about to enqueue run first: their tasks join this request.
 	runtime.Gosched()
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.sent -= len(batch)
+	batch = batch[:0]
 	for {
+		// With requests of equal size, the store writes one while the other travels. Tasks
+		// of one call are not divided for this, so that they keep their order.
+		share := max((b.sent+len(b.pending)+1)/maxRequests, minShare)
 		n, size := 0, 0
 		for _, k := range b.pending {
 			if !k.left {
-				if size += k.size; len(batch) == maxBatch || len(batch) > 0 && size > maxBatchBytes {
+				if size += k.size; len(batch) == maxBatch || len(batch) >= share && k.first || len(batch) > 0 && size > maxBatchBytes {
 					break
 				}
 				k.taken = true
@@ -148,6 +159,7 @@ func (b *batches) take(batch []*enqueuing) []*enqueuing {
 			b.wakeSender()
 		}
 		if len(batch) > 0 || b.closed {
+			b.sent += len(batch)
 			return batch
 		}
 		b.idle++
@@ -185,7 +197,7 @@ type sender struct {
 func (s *sender) run() {
 	var taken []*enqueuing
 	for {
-		if taken = s.c.batches.take(taken[:0]); len(taken) == 0 {
+		if taken = s.c.batches.take(taken); len(taken) == 0 {
 			return
 		}
 		s.send(taken)

@@ -243,3 +243,19 @@ func TestEnqueue_AnswerTooShort_Fails(t *testing.T) {
 		t.Errorf("%v", e)
 	}
 }
+
+func TestBatches_ManyTasks_AreDividedBetweenCallsOnly(t *testing.T) {
+	for _, c := range []struct{ calls, each, want int }{{minShare, 1, minShare}, {800, 1, 400}, {1, 800, 800}, {3, 300, 600}} {
+		b := &batches{started: true}
+		for range c.calls {
+			tasks := make([]*enqueuing, c.each)
+			for i := range tasks {
+				tasks[i] = &enqueuing{}
+			}
+			b.add(nil, tasks...)
+		}
+		if got := len(b.take(nil)); got != c.want {
+			t.Errorf("%d calls of %d tasks: the first request has %d, want %d", c.calls, c.each, got, c.want)
+		}
+	}
+}

@@ -70,7 +70,8 @@ type Backoff struct {
 
 // Enqueued is the result for one task of EnqueueAll.
 type Enqueued struct {
-	// ID is the task's ID, which the SDK made if the task had none.
+	// ID is the task's ID, which the SDK made if the task had none. It makes none if it
+	// rejects the task itself, or if ctx had ended before.
 	ID string `json:"task_id"`
 	// Existed is true if the balancer already had this task, with the same content. It
 	// does not run a finished task again: see RetryTask.

@@ -81,23 +81,31 @@ func (s *Store) dropEmpty(ctx context.Context, all []task.JournalInfo) []task.Jo
 	if s.unsure {
 		return all
 	}
-	rows, err := s.session.Query(ctx, `DELETE FROM reparto.journal j WHERE id = ANY($1) AND holder = $2
-	AND NOT EXISTS (SELECT FROM reparto.task t WHERE t.journal = j.id) AND NOT EXISTS (SELECT FROM reparto.mail m WHERE m.journal = j.id)
-RETURNING id`, empty, s.holder)
-	var dropped []uint32
-	if err == nil {
-		dropped, err = pgx.CollectRows(rows, pgx.RowTo[uint32])
-	}
+	dropped, err := s.deleteJournals(ctx, empty)
 	if err != nil {
 		s.o.Log.Debug("PostgreSQL: empty journals can't be deleted; the balancer tries again", "error", err)
-		return all
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, id := range dropped {
-		delete(s.held, id)
 	}
 	return slices.DeleteFunc(all, func(j task.JournalInfo) bool { return slices.Contains(dropped, j.ID) })
+}
+
+// deleteJournals deletes those of the journals that have neither tasks nor mail, and returns
+// them. No Write may run meanwhile.
+func (s *Store) deleteJournals(ctx context.Context, ids []int32) ([]uint32, error) {
+	const empty = ` FROM reparto.journal j WHERE id = ANY($1) AND holder = $2
+	AND NOT EXISTS (SELECT FROM reparto.task t WHERE t.journal = j.id) AND NOT EXISTS (SELECT FROM reparto.mail m WHERE m.journal = j.id)`
+	var found []uint32
+	if err := s.session.QueryRow(ctx, "SELECT array_agg(id)"+empty, ids, s.holder).Scan(&found); err != nil || len(found) == 0 {
+		return nil, err
+	}
+	// Forget them first, since the answer may be lost, and a held journal that is missing
+	// counts as adopted. The next Beat finds those again that were not deleted.
+	s.mu.Lock()
+	for _, id := range found {
+		delete(s.held, id)
+	}
+	s.mu.Unlock()
+	_, err := s.session.Exec(ctx, "DELETE"+empty, found, s.holder)
+	return found, err
 }
 
 // selectJournals finds the session lock of each holder. pg_locks has the halves of its

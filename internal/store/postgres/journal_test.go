@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"reparto/internal/services"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
 	"reparto/internal/testkit"
@@ -67,7 +68,7 @@ func waiting(t testing.TB, s *Store, n int) {
 // gate makes the statements on a table wait for the returned function.
 func gate(t testing.TB, url, event, table string) (open func()) {
 	t.Helper()
-	execute(t, url, `CREATE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END $$`,
+	execute(t, url, `CREATE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); RETURN coalesce(NEW, OLD); END $$`,
 		"CREATE TRIGGER gate BEFORE "+event+" ON reparto."+table+" FOR EACH ROW EXECUTE FUNCTION gate()")
 	conn, err := pgx.Connect(t.Context(), url)
 	if err != nil {
@@ -259,6 +260,31 @@ func TestBeat_AdoptedJournalIsEmpty_DropsIt(t *testing.T) {
 	storetest.Write(t, b, storetest.Later(again, task.Succeeded))
 	if r, err := b.GetMany(t.Context(), []string{"t"}); err != nil || len(r) != 1 || r[0].Journal.ID != b.own {
 		t.Errorf("the task is %+v, want one in journal %d; error %v", r, b.own, err)
+	}
+}
+
+func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
+	url := database(t)
+	relay, through := relayed(t, services.SharedPostgres(t), url)
+	a, b, observer := open(t, url, "a"), open(t, through, "b"), open(t, url, "c")
+	journal := journalOf(t, a, b)
+	crash(t, a)
+	adopt(t, b, journal)
+	if err := b.countTasks(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	proceed := gate(t, url, "DELETE", "journal")
+	defer proceed()
+	var beat sync.WaitGroup
+	beat.Go(func() { _, _ = b.Beat(t.Context()) })
+	waiting(t, observer, 1)
+	relay.Set(services.Cut)
+	beat.Wait()
+	proceed()
+	testkit.Eventually(t, "the journal is deleted", func() bool { return count(t, observer, "journal") == 2 })
+	relay.Set(services.None)
+	if _, err := b.Beat(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 }
 

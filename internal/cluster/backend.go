@@ -64,7 +64,7 @@ func (b *Backend) read(ctx context.Context, id string, must bool) (*task.Record,
 
 // maxReads is how many awaited tasks are read at a time. Thousands of calls may return
 // together, and would all exceed the time limit of the store.
-const maxReads = 16
+const maxReads = 64
 
 // CancelTask cancels a task at the balancer that holds it, and returns it with its
 // outcome. It returns a *dispatch.StoreError if that balancer does not answer in time.

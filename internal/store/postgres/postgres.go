@@ -77,13 +77,15 @@ type Store struct {
 
 	reads, writes, session, notifications *pgxpool.Pool
 
+	gets chan *get // to runGets
+
 	writing chan struct{} // holds a value while a Write runs, which guards unsure and sorted
 	sorted  sortedTasks   // empty between Writes, which reuse its memory
 	unsure  bool          // the last Write may still take effect
 
 	life context.Context // ends when the Store is closed
 	end  context.CancelCauseFunc
-	work sync.WaitGroup // maintenance
+	work sync.WaitGroup // runMaintenance and runGets
 
 	mu     sync.Mutex        // guards what follows
 	held   map[uint32]uint32 // epochs of the journals that this Store holds
@@ -105,7 +107,7 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 	}
 	s := &Store{
 		o: o, database: config.ConnConfig.Database, holder: 1 + rand.Int64N(math.MaxInt64-1),
-		writing: make(chan struct{}, 1), held: map[uint32]uint32{},
+		gets: make(chan *get), writing: make(chan struct{}, 1), held: map[uint32]uint32{},
 	}
 	s.life, s.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	if err := s.open(ctx, config); err != nil {
@@ -144,6 +146,9 @@ func (s *Store) open(ctx context.Context, config *pgxpool.Config) (err error) {
 		return err
 	}
 	s.work.Go(s.runMaintenance)
+	for range s.o.Connections {
+		s.work.Go(s.runGets)
+	}
 	return nil
 }
 

@@ -89,29 +89,6 @@ func (s *Store) queryOnce(ctx context.Context, limit int, want record.Parts, fie
 	return found, rows.Err()
 }
 
-// Get returns a task with its payload, or nil if there is none. If the task is unfinished,
-// its Journal says which balancer holds it.
-func (s *Store) Get(ctx context.Context, id string) (*task.Record, error) {
-	ctx, end, err := s.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer end()
-	found, err := s.query(ctx, 1, record.All,
-		func(w *row) []any {
-			return []any{&w.id, &w.journal, &w.record, &w.messages, &w.payload, &w.metadata, &w.result}
-		},
-		`SELECT id, journal, record, messages, payload, metadata, NULL FROM reparto.task WHERE id = $1
-UNION ALL SELECT id, journal, record, messages, payload, metadata, result FROM reparto.outcome WHERE id = $1`, id)
-	if err != nil {
-		return nil, s.explain(ctx, "get task", err)
-	}
-	if len(found) == 0 {
-		return nil, nil
-	}
-	return &found[0], nil
-}
-
 func listed(w *row) []any { return []any{&w.id, &w.journal, &w.record} }
 
 // GetMany returns the tasks that exist, with the same fields as List.

@@ -73,11 +73,13 @@ func (c *comparison) report(b *testing.B, tasks int) {
 	b.ReportMetric(c.cpuBare.Seconds()/c.cpuStore.Seconds(), "cpu-ratio")
 }
 
+// median returns the median in seconds.
+func median(all []time.Duration) float64 {
+	slices.Sort(all)
+	return all[len(all)/2].Seconds()
+}
+
 func (c *comparison) reportRates(b *testing.B, tasks int) {
-	median := func(all []time.Duration) float64 {
-		slices.Sort(all)
-		return all[len(all)/2].Seconds()
-	}
 	b.ReportMetric(float64(tasks)/median(c.inStore), "tasks/s")
 	b.ReportMetric(float64(tasks)/median(c.inBare), "bare-tasks/s")
 	b.ReportMetric(median(c.inBare)/median(c.inStore), "ratio")
@@ -185,16 +187,6 @@ func BenchmarkLoad(b *testing.B) {
 			b.Fatalf("%d tasks were loaded", loaded)
 		}
 	}
-	sum := func() {
-		rows, err := bare.Query(b.Context(), "SELECT id, journal, record, messages, coalesce(octet_length(payload), 0) FROM reparto.task WHERE journal = $1", s.own)
-		if err != nil {
-			b.Fatal(err)
-		}
-		var w row
-		if tag, err := pgx.ForEachRow(rows, []any{&w.id, &w.journal, &w.record, &w.messages, &w.size}, func() error { return nil }); err != nil || tag.RowsAffected() != tasks {
-			b.Fatalf("%v, error %v", tag, err)
-		}
-	}
 	load() // the server marks rows as committed when it first reads them
 	var pid uint32
 	if err := s.reads.QueryRow(b.Context(), "SELECT pg_backend_pid()").Scan(&pid); err != nil {
@@ -203,7 +195,7 @@ func BenchmarkLoad(b *testing.B) {
 	c.pids[0] = pid
 	for b.Loop() {
 		c.measure(b, false, load)
-		c.measure(b, true, sum)
+		c.measure(b, true, func() { selectBare(b, bare, s.own, tasks) })
 	}
 	c.report(b, tasks)
 }
@@ -242,6 +234,17 @@ func writerOf(b *testing.B, s *Store) uint32 {
 	}
 	defer conn.Release()
 	return conn.Conn().PgConn().PID()
+}
+
+func selectBare(b *testing.B, bare *pgx.Conn, journal uint32, tasks int64) {
+	rows, err := bare.Query(b.Context(), "SELECT id, journal, record, messages, coalesce(octet_length(payload), 0) FROM reparto.task WHERE journal = $1", journal)
+	if err != nil {
+		b.Fatal(err)
+	}
+	var w row
+	if tag, err := pgx.ForEachRow(rows, []any{&w.id, &w.journal, &w.record, &w.messages, &w.size}, func() error { return nil }); err != nil || tag.RowsAffected() != tasks {
+		b.Fatalf("%v, error %v", tag, err)
+	}
 }
 
 func insertBare(b *testing.B, conn *pgx.Conn, c *bareColumns) {

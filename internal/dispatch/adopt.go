@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 
 	"reparto/internal/balance"
@@ -53,6 +54,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 			added, skipped := adoption.Add(d.now(), part)
 			d.settle()
 			d.mu.Unlock()
+			runtime.Gosched() // else this loop takes the lock again before a waiting call runs
 			tasks, left = tasks+added, left+skipped
 		}
 		if after = next; after == "" {

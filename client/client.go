@@ -19,6 +19,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -38,7 +39,8 @@ type Client struct {
 	life    context.Context    // ends with Close; the context of requests that serve several callers
 	end     context.CancelFunc // ends life
 	closing sync.Once
-	batches batches // of Enqueue
+	batches batches                     // of Enqueue
+	limits  atomic.Pointer[knownLimits] // for large payloads; nil: ask the balancer
 
 	mu        sync.Mutex // guards closed, closeErr, and most of what follows
 	closed    bool

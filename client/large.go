@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/dialing"
@@ -61,7 +62,7 @@ func (c *Client) SubmitLarge(ctx context.Context, t Task, payload io.Reader) (*O
 	if t.ID == "" {
 		t.ID = newID()
 	}
-	content, end, err := c.send(ctx, transfer.Task{Function: t.Function, ID: t.ID}, payload)
+	content, end, err := c.send(ctx, transfer.Task{Function: t.Function, ID: t.ID, Unchecked: true}, payload)
 	if err != nil {
 		return nil, err
 	}
@@ -89,36 +90,67 @@ type input struct {
 	ref   string
 }
 
+// knownLimits are the limits of a balancer that has a blob store.
+type knownLimits struct {
+	*pb.ServerLimits
+	asked time.Time
+}
+
+// limitsLife is how long knownLimits are used.
+const limitsLife = 10 * time.Second
+
+// connected reports whether a call would be sent at once; false if that is unknown.
+func (c *Client) connected() bool {
+	conn, ok := c.conn.(interface{ GetState() connectivity.State })
+	return ok && conn.GetState() == connectivity.Ready && c.life.Err() == nil
+}
+
+// payloadLimits returns the balancer's limits. Without a connection it waits for one, for as long
+// as the connect timeout.
+func (c *Client) payloadLimits(ctx context.Context) (*pb.ServerLimits, error) {
+	if l := c.limits.Load(); c.connected() && l != nil && time.Since(l.asked) < limitsLife {
+		return l.ServerLimits, nil
+	}
+	info := &pb.GetServerInfoResponse{}
+	err := c.Invoke(ctx, pb.AdminService_GetServerInfo_FullMethodName, &pb.GetServerInfoRequest{}, info)
+	if err == nil && info.GetLimits().GetMinBlobBytes() > 0 {
+		c.limits.Store(&knownLimits{info.GetLimits(), time.Now()})
+	}
+	return info.GetLimits(), err
+}
+
 // send uploads a payload if it is large. Call end once the task is submitted.
 func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (in input, end func(), err error) {
-	info := &pb.GetServerInfoResponse{}
-	if err := c.Invoke(ctx, pb.AdminService_GetServerInfo_FullMethodName, &pb.GetServerInfoRequest{}, info); err != nil {
+	limits, err := c.payloadLimits(ctx)
+	if err != nil {
 		return in, nil, err
 	}
-	least := info.GetLimits().GetMinBlobBytes()
 	content, end, err := transfer.ContentOf(payload, 1<<20)
 	if err != nil {
 		return in, nil, &Error{Code: codes.InvalidArgument, Reason: "PAYLOAD", Message: "the payload can't be read: " + err.Error(), TaskID: t.ID, cause: err}
 	}
-	if most := info.GetLimits().GetMaxPayloadBytes(); least == 0 && content.Size() > most {
-		end()
+	least := limits.GetMinBlobBytes()
+	if least > 0 && content.Size() >= least {
+		up, err := c.transferer().Upload(ctx, t, content)
+		if err == nil {
+			return input{ref: up.Ref}, end, nil
+		}
+		if fromStatus(err).Reason != "NO_BLOBS" {
+			end()
+			return in, nil, c.transferError(ctx, t.ID, err)
+		}
+		c.limits.Store(nil) // they were those of another balancer
+		least = 0
+	}
+	defer end()
+	if most := limits.GetMaxPayloadBytes(); least == 0 && content.Size() > most {
 		return in, nil, &Error{
 			Code: codes.InvalidArgument, Reason: "PAYLOAD_TOO_LARGE", TaskID: t.ID,
 			Message: fmt.Sprintf("the payload has %d bytes, and the balancer accepts at most %d; with --blobs it accepts more", content.Size(), most),
 		}
 	}
-	if least == 0 || content.Size() < least {
-		defer end()
-		in.bytes, err = io.ReadAll(io.NewSectionReader(content, 0, content.Size()))
-		return in, func() {}, err
-	}
-	up, err := c.transferer().Upload(ctx, t, content)
-	if err != nil {
-		end()
-		return in, nil, c.transferError(ctx, t.ID, err)
-	}
-	in.ref = up.Ref
-	return in, end, nil
+	in.bytes, err = io.ReadAll(io.NewSectionReader(content, 0, content.Size()))
+	return in, func() {}, err
 }
 
 // transferError converts the error of an upload or a download.
@@ -146,12 +178,24 @@ func (c *Client) submitLarge(ctx context.Context, t *Task, in input) (*pb.Submit
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()
+	// Complete waits for the balancer and its blob store, which Submit does not. It is needed
+	// only if one of them has gone away during the upload.
+	checked, check := in.ref == "", !c.connected()
 	for {
+		if check && !checked {
+			if err := c.transferer().Complete(ctx, in.ref); err != nil {
+				return nil, c.transferError(ctx, t.ID, err)
+			}
+			checked = true
+		}
 		resp, err := c.tasks.Submit(ctx, req, grpc.MaxCallRecvMsgSize(maxReceived))
 		if err == nil {
 			return resp, nil
 		}
 		e := fromStatus(err)
+		if check = e.Reason == "BLOBS_UNAVAILABLE" && e.Metadata["attempts"] == "0"; check && !checked {
+			continue
+		}
 		neverRan := e.Reason == "DRAINING" && (e.Metadata["attempts"] == "" || e.Metadata["attempts"] == "0")
 		broken := e.Code == codes.Unavailable && e.Reason == ""
 		switch {

@@ -2,8 +2,16 @@ package client
 
 import (
 	"context"
+	"path"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
 )
@@ -51,5 +59,62 @@ func TestEnqueueLarge_BlobStoreIsSlow_OtherTasksDoNotWait(t *testing.T) {
 		if r := waitFor(t, large); r.Err != nil {
 			t.Error(r.Err)
 		}
+	}
+}
+
+// failingCalls is a balancer that fails calls with the next of their errors, and records all calls.
+type failingCalls struct {
+	grpc.ClientConnInterface
+	errs  map[string][]error
+	calls []string
+}
+
+func (*failingCalls) GetState() connectivity.State { return connectivity.Ready }
+
+func (s *failingCalls) Invoke(_ context.Context, method string, _, resp any, _ ...grpc.CallOption) (err error) {
+	name := path.Base(method)
+	s.calls = append(s.calls, name)
+	switch r := resp.(type) {
+	case *pb.GetServerInfoResponse:
+		r.Limits = &pb.ServerLimits{MinBlobBytes: 1, MaxPayloadBytes: 100}
+	case *pb.PrepareUploadResponse:
+		r.Ref = "ref"
+	}
+	if errs := s.errs[name]; len(errs) > 0 {
+		err, s.errs[name] = errs[0], errs[1:]
+	}
+	return err
+}
+
+func TestSubmitLarge_SecondTask_MakesOnlyTheCallsThatItNeeds(t *testing.T) {
+	refusal := func(code codes.Code, reason string, metadata map[string]string) error {
+		s, _ := status.New(code, "no").WithDetails(&errdetails.ErrorInfo{Domain: "reparto", Reason: reason, Metadata: metadata})
+		return s.Err()
+	}
+	away := refusal(codes.Unavailable, "BLOBS_UNAVAILABLE", map[string]string{"attempts": "0"})
+	for name, c := range map[string]struct {
+		errs  map[string][]error
+		calls string
+		fails bool
+	}{
+		"all is well":            {nil, "PrepareUpload Submit", false},
+		"store away for a while": {map[string][]error{"Submit": {away}, "CompleteUpload": {away}}, "PrepareUpload Submit CompleteUpload CompleteUpload Submit", false},
+		"store away again":       {map[string][]error{"Submit": {away, away}}, "PrepareUpload Submit CompleteUpload Submit", true},
+		"task has run":           {map[string][]error{"Submit": {refusal(codes.Unavailable, "BLOBS_UNAVAILABLE", nil)}}, "PrepareUpload Submit", true},
+		"store removed":          {map[string][]error{"PrepareUpload": {refusal(codes.FailedPrecondition, "NO_BLOBS", nil)}}, "PrepareUpload Submit", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &failingCalls{}
+			client := New(s)
+			defer client.Close()
+			if _, err := client.SubmitLarge(t.Context(), Task{Function: "f"}, strings.NewReader("large")); err != nil {
+				t.Fatal(err)
+			}
+			s.errs, s.calls = c.errs, nil
+			_, err := client.SubmitLarge(t.Context(), Task{Function: "f"}, strings.NewReader("large"))
+			if got := strings.Join(s.calls, " "); got != c.calls || (err != nil) != c.fails {
+				t.Errorf("%s: %v after %s", name, err, got)
+			}
+		})
 	}
 }

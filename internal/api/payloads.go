@@ -197,7 +197,11 @@ func (s *Services) accept(ctx context.Context, t *task.Task, u *task.Upload) err
 		deadline = t.Deadline
 	}
 	if _, err := s.opt.Payloads.Accept(ctx, *u, t.Owner, t.ID, deadline); err != nil {
-		return s.blobError(ctx, err)
+		err = s.blobError(ctx, err)
+		if r, ok := errors.AsType[*refusal](err); ok && r.reason == "BLOBS_UNAVAILABLE" {
+			r.metadata = map[string]string{"attempts": "0"} // unlike with a result, the client may repeat the task
+		}
+		return err
 	}
 	return nil
 }

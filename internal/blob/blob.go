@@ -109,8 +109,8 @@ type Problem struct {
 // Store keeps large payloads and results outside of the balancer. Its methods may be called
 // concurrently. No error contains a URL or a credential.
 //
-// Each request to a server has a time limit, so all methods return if the server hangs. That of
-// Complete is longer, since some servers copy an object to join its parts. A directory has no
+// Each request to a server has a time limit, so all methods return if the server hangs. Those of
+// Complete and Unfinished are longer, since these are slow on some servers. A directory has no
 // such limit: if its disk hangs, so do the methods.
 type Store interface {
 	// Upload returns the requests that upload o. An empty id begins an upload; the ID of an

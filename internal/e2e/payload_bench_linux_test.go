@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -10,12 +11,11 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -29,109 +29,181 @@ import (
 )
 
 // BenchmarkPayload_64MiB compares a task that has its payload in S3 with a bare upload and
-// download of the same bytes. It reports the ratio of their speeds, and the processor time
-// and the input and output of the balancer for each task.
+// download of the same bytes, which compute no digest. It reports medians:
+//
+//   - of-bare-speed: the ratio of their speeds.
+//   - ceiling: the highest ratio that this machine allows. The URL contains the SHA-256, so the
+//     upload can't begin before that is known, and the download can't end before its own.
+//   - balancer-ms/task and balancer-KiB/task: the processor time and the I/O of the balancer.
+//   - balancer-ms/small: its processor time for a task of 20 bytes and the duration of a bare
+//     transfer. That is the cost of timers and of waking up with cold caches.
 func BenchmarkPayload_64MiB(b *testing.B) {
-	location := services.SharedS3(b).Bucket(b)
-	b.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
-	b.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
-	store, err := stores.Open(b.Context(), location, stores.Options{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { _ = store.Close() }) // it has only idle connections
-
-	content := make([]byte, blob.PartSize)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(content) // never fails
-	o, err := blob.Describe(bytes.NewReader(content))
-	if err != nil {
-		b.Fatal(err)
-	}
-	balancer, submit := startForPayloads(b, location)
-	bare := func() {
-		o.Key = blob.NewKey(time.Now(), "bare")
-		up, err := store.Upload(b.Context(), o, "", time.Hour)
-		if err != nil {
-			b.Fatal(err)
-		}
-		if code := blobtest.Put(b.Context(), b, up.Parts[0], bytes.NewReader(content), o.Size); code != http.StatusOK {
-			b.Fatalf("upload: status %d", code)
-		}
-		from, err := store.Download(b.Context(), o.Key, time.Hour)
-		if err != nil {
-			b.Fatal(err)
-		}
-		answer, err := http.Get(from.URL)
-		if err != nil {
-			b.Fatal(err)
-		}
-		if n, err := io.Copy(io.Discard, answer.Body); n != o.Size || err != nil {
-			b.Fatalf("download: %d bytes, %v", n, err)
-		}
-		_ = answer.Body.Close() // it was only read
-	}
-	took := func(f func()) time.Duration {
-		began := time.Now()
-		f()
-		return time.Since(began)
-	}
-	task := func() { submit(content) }
-	task() // connects
-	var ofTasks, ofBare, processor time.Duration
-	var moved int64
+	bare := newBare(b)
+	balancer, submit := startForPayloads(b, bare.location)
+	pid := balancer.Cmd.Process.Pid
+	submit(bare.content) // connects
+	samples := medians{}
 	for b.Loop() {
-		ofBare += took(bare)
-		cpu, before := usedBy(b, balancer.Cmd.Process.Pid)
-		ofTasks += took(task)
-		cpuAfter, after := usedBy(b, balancer.Cmd.Process.Pid)
-		processor, moved = processor+cpuAfter-cpu, moved+after-before
-		for i, err := range store.List(b.Context(), "") {
-			if err == nil {
-				err = store.Delete(b.Context(), i.Key)
-			}
-			if err != nil {
-				b.Fatal(err)
-			}
-		}
+		start, _ := usedBy(b, pid)
+		hash := millis(func() { _ = sha256.Sum256(bare.content) })
+		put, get := millis(bare.put), millis(bare.get)
+		submit(bare.content[:20])
+		bare.deleteAll()
+		cpu, moved := usedBy(b, pid)
+		task := millis(func() { submit(bare.content) })
+		bare.deleteAll()
+		cpuAfter, movedAfter := usedBy(b, pid)
+		samples.add(map[string]float64{
+			"of-bare-speed": (put + get) / task, "ceiling": (put + get) / (hash + put + max(hash, get)),
+			"task-ms": task, "put-ms": put, "get-ms": get, "sha256-ms": hash,
+			"balancer-ms/task": (cpuAfter - cpu).Seconds() * 1000, "balancer-ms/small": (cpu - start).Seconds() * 1000,
+			"balancer-KiB/task": float64(movedAfter-moved) / 1024,
+		})
 	}
-	b.ReportMetric(ofBare.Seconds()/ofTasks.Seconds(), "of-bare-speed")
-	b.ReportMetric(processor.Seconds()*1000/float64(b.N), "balancer-ms/task")
-	b.ReportMetric(float64(moved)/1024/float64(b.N), "balancer-KiB/task")
+	samples.report(b)
 }
 
-// BenchmarkPayload_SmallBeside compares the 99th percentile of the latency of small tasks
-// alone with that beside a task of 64 MiB after another. An iteration takes two seconds and
-// the rest of a large task. S3 and the transfers use the same cores as the balancer.
+// BenchmarkPayload_256MiB compares a task whose payload has four parts with four bare uploads
+// and downloads of 64 MiB, one after another.
+func BenchmarkPayload_256MiB(b *testing.B) {
+	bare := newBare(b)
+	_, submit := startForPayloads(b, bare.location)
+	content := bytes.Repeat(bare.content, 4)
+	submit(content[:20]) // connects
+	samples := medians{}
+	for b.Loop() {
+		ofBare := 0.0
+		for range 4 {
+			ofBare += millis(bare.put) + millis(bare.get)
+		}
+		bare.deleteAll()
+		samples.add(map[string]float64{"of-bare-speed": ofBare / millis(func() { submit(content) })})
+		bare.deleteAll()
+	}
+	samples.report(b)
+}
+
+// BenchmarkPayload_SmallBeside compares the 99th percentile of the latency of small tasks alone
+// with that beside one task of 64 MiB after another. S3 and the transfers use the same cores as
+// the balancer, so the control is small tasks beside bare transfers, of which the balancer knows
+// nothing. An iteration takes about three seconds.
 func BenchmarkPayload_SmallBeside(b *testing.B) {
-	b.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
-	b.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
-	_, submit := startForPayloads(b, services.SharedS3(b).Bucket(b))
-	content := make([]byte, blob.PartSize)
-	small := func() (all []time.Duration) {
+	bare := newBare(b)
+	_, submit := startForPayloads(b, bare.location)
+	small := func() (all []float64) {
 		for end := time.Now().Add(time.Second); time.Now().Before(end); {
-			began := time.Now()
-			submit(content[:20])
-			all = append(all, time.Since(began))
+			all = append(all, millis(func() { submit(bare.content[:20]) }))
 		}
 		return all
 	}
-	submit(content) // connects
-	var alone, beside []time.Duration
-	for b.Loop() {
-		alone = append(alone, small()...)
-		measured := make(chan []time.Duration, 1)
+	beside := func(transfer func()) []float64 {
+		defer bare.deleteAll()
+		measured := make(chan []float64, 1)
 		go func() { measured <- small() }()
 		for len(measured) == 0 {
-			submit(content)
+			transfer()
 		}
-		beside = append(beside, <-measured...)
+		return <-measured
 	}
-	p99 := func(all []time.Duration) float64 {
-		slices.Sort(all)
-		return all[len(all)*99/100].Seconds()
+	submit(bare.content) // connects
+	var alone, besideTasks, besideBare []float64
+	for b.Loop() {
+		alone = append(alone, small()...)
+		besideTasks = append(besideTasks, beside(func() { submit(bare.content) })...)
+		besideBare = append(besideBare, beside(func() { bare.put(); bare.get() })...)
 	}
-	b.ReportMetric(p99(alone)*1000, "p99-alone-ms")
-	b.ReportMetric(p99(beside)/p99(alone), "p99-beside/alone")
+	b.ReportMetric(centile(alone, 99), "p99-alone-ms")
+	b.ReportMetric(centile(besideTasks, 99)/centile(alone, 99), "p99-beside/alone")
+	b.ReportMetric(centile(besideBare, 99)/centile(alone, 99), "p99-beside-bare/alone")
+}
+
+// millis returns how many milliseconds f takes.
+func millis(f func()) float64 {
+	began := time.Now()
+	f()
+	return time.Since(began).Seconds() * 1000
+}
+
+// centile sorts the values and returns the one that n percent of them don't exceed.
+func centile(values []float64, n int) float64 {
+	slices.Sort(values)
+	return values[len(values)*n/100]
+}
+
+// medians collects the values of each iteration by their units.
+type medians map[string][]float64
+
+func (m medians) add(values map[string]float64) {
+	for unit, v := range values {
+		m[unit] = append(m[unit], v)
+	}
+}
+
+func (m medians) report(b *testing.B) {
+	for unit, values := range m {
+		b.ReportMetric(centile(values, 50), unit)
+	}
+}
+
+// bareS3 transfers 64 MiB by presigned URLs, without a balancer or an SDK.
+type bareS3 struct {
+	b        *testing.B
+	location string
+	store    blob.Store
+	content  []byte
+	object   blob.Object
+}
+
+func newBare(b *testing.B) *bareS3 {
+	s := &bareS3{b: b, location: services.SharedS3(b).Bucket(b), content: make([]byte, blob.PartSize)}
+	b.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
+	b.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
+	var err error
+	if s.store, err = stores.Open(b.Context(), s.location, stores.Options{}); err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = s.store.Close() })          // it has only idle connections
+	_, _ = rand.NewChaCha8([32]byte{}).Read(s.content) // never fails
+	s.object = blob.Object{Size: blob.PartSize, SHA256: sha256.Sum256(s.content)}
+	return s
+}
+
+func (s *bareS3) put() {
+	s.object.Key = blob.NewKey(time.Now(), "bare")
+	up, err := s.store.Upload(s.b.Context(), s.object, "", time.Hour)
+	if err != nil {
+		s.b.Fatal(err)
+	}
+	if code := blobtest.Put(s.b.Context(), s.b, up.Parts[0], bytes.NewReader(s.content), s.object.Size); code != http.StatusOK {
+		s.b.Fatalf("upload: status %d", code)
+	}
+}
+
+func (s *bareS3) get() {
+	from, err := s.store.Download(s.b.Context(), s.object.Key, time.Hour)
+	if err != nil {
+		s.b.Fatal(err)
+	}
+	answer, err := http.Get(from.URL)
+	if err != nil {
+		s.b.Fatal(err)
+	}
+	if n, err := io.Copy(io.Discard, answer.Body); n != s.object.Size || err != nil {
+		s.b.Fatalf("download: %d bytes, %v", n, err)
+	}
+	_ = answer.Body.Close() // it was only read
+}
+
+// deleteAll empties the bucket before the system writes the objects to its disk.
+func (s *bareS3) deleteAll() {
+	for i, err := range s.store.List(s.b.Context(), "") {
+		if err == nil {
+			err = s.store.Delete(s.b.Context(), i.Key)
+		}
+		if err != nil {
+			s.b.Fatal(err)
+		}
+	}
 }
 
 // startForPayloads starts a balancer and a worker in this process. The returned function
@@ -173,21 +245,12 @@ func startForPayloads(b *testing.B, location string) (balancer *testkit.Process,
 	}
 }
 
-// usedBy returns the processor time of a process so far, in steps of 10 ms, and the bytes that
-// it has read and written, also by network.
+// usedBy returns the processor time of a process so far, and the bytes that it has read and
+// written, also by network.
 func usedBy(b *testing.B, pid int) (cpu time.Duration, moved int64) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // see clock_getcpuclockid(3)
 		b.Fatal(err)
-	}
-	// The name in parentheses may contain spaces; the state follows it.
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	for _, ticks := range fields[11:13] { // in user mode and in the kernel
-		n, err := strconv.Atoi(ticks)
-		if err != nil {
-			b.Fatal(err)
-		}
-		cpu += time.Duration(n) * 10 * time.Millisecond
 	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	var read, written int64
@@ -197,5 +260,5 @@ func usedBy(b *testing.B, pid int) (cpu time.Duration, moved int64) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	return cpu, read + written
+	return time.Duration(used.Nano()), read + written
 }

@@ -1,41 +1,58 @@
 package transfer
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
+	"io/fs"
 	"net/http"
+	"sync/atomic"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/blob"
 )
 
 // Download returns the content of an object. Read blocks for the network. It returns an error
 // instead of io.EOF unless the whole content had the right digest: ErrMissing,
 // ErrUnavailable, or that of ctx. The caller must close it.
 func (t *Transferer) Download(ctx context.Context, d *pb.Download) io.ReadCloser {
-	o := blob.Object{Size: d.GetSizeBytes()}
-	copy(o.SHA256[:], d.GetSha256())
-	get := &download{t: t, ctx: ctx, from: d, trouble: trouble{patience: t.opt.Patience}}
-	return &verified{blob.Verify(get, o), get}
+	ctx, cancel := context.WithCancel(ctx)
+	v := &verified{cancel: cancel, digest: sha256.New(), get: &download{t: t, ctx: ctx, from: d, trouble: trouble{patience: t.opt.Patience}}}
+	v.content = startPipeline(ctx, v.get, d.GetSizeBytes(), v.digest)
+	return v
 }
 
-// verified converts the error of a wrong digest.
+// verified is a download that ends with io.EOF only if it has the right digest.
 type verified struct {
-	io.Reader
-	get *download
+	get     *download
+	content *pipeline
+	digest  hash.Hash
+	cancel  context.CancelFunc
+	closed  atomic.Bool // Close has discarded bytes, so the digest proves nothing
 }
 
 func (v *verified) Read(p []byte) (int, error) {
-	n, err := v.Reader.Read(p)
-	if errors.Is(err, blob.ErrDamaged) {
+	n, err := v.content.Read(p)
+	if v.closed.Load() {
+		return 0, fs.ErrClosed
+	}
+	if errors.Is(err, io.EOF) && !bytes.Equal(v.digest.Sum(nil), v.get.from.GetSha256()) {
 		err = ErrMissing
 	}
 	return n, err
 }
 
-func (v *verified) Close() error { return v.get.Close() }
+func (v *verified) Close() error {
+	if v.closed.Swap(true) {
+		return nil
+	}
+	v.cancel()
+	_ = v.content.drain() // the caller needs no more of it
+	return v.get.Close()
+}
 
 // download continues at the same place after a broken connection.
 type download struct {
@@ -54,7 +71,9 @@ func (d *download) Read(p []byte) (int, error) {
 		if err == nil {
 			var n int
 			n, err = d.body.Read(p)
-			d.offset += int64(n)
+			if d.offset += int64(n); d.offset > d.from.GetSizeBytes() {
+				return 0, ErrMissing
+			}
 			if err != nil {
 				_ = d.Close() // the next Read continues here, unless this was the end
 			}

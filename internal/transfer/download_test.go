@@ -75,3 +75,26 @@ func TestDownload_StoreClosesConnections_IsUnavailable(t *testing.T) {
 		t.Errorf("got %v, want %v", err, ErrUnavailable)
 	}
 }
+
+func TestDownload_ClosedEarly_NeverLooksComplete(t *testing.T) {
+	content := make([]byte, 40<<10)
+	digest := sha256.Sum256(content)
+	for _, sent := range []int{len(content), 1} {
+		store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = w.Write(content[:sent])
+			if sent < len(content) { // the store hangs
+				_ = http.NewResponseController(w).Flush()
+				<-r.Context().Done()
+			}
+		}))
+		body := New(nil, Options{Patience: time.Hour}).Download(t.Context(), &pb.Download{Url: store.URL, SizeBytes: int64(len(content)), Sha256: digest[:]})
+		_, err := body.Read(make([]byte, 1))
+		if err := errors.Join(err, body.Close()); err != nil {
+			t.Error(err)
+		}
+		if rest, err := io.ReadAll(body); err == nil || len(rest) > 0 {
+			t.Errorf("after Close: %d bytes, %v", len(rest), err)
+		}
+		store.Close()
+	}
+}

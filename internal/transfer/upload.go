@@ -6,17 +6,20 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/blob"
 )
 
-// Content is what an upload sends. It is read several times. Files and *bytes.Reader in an
-// *io.SectionReader are contents.
+// Content is what an upload sends. It is read several times, and concurrently. Files and
+// *bytes.Reader in an *io.SectionReader are contents.
 type Content interface {
 	io.ReaderAt
 	Size() int64
@@ -28,6 +31,9 @@ type Task struct {
 	ID       string // empty: the balancer makes one
 	// Result means that the content is the result; otherwise it is the payload.
 	Result bool
+	// Unchecked saves the call of Complete if the content has one part. The balancer makes the
+	// same check when it accepts the task, but it does not wait for a store that is away.
+	Unchecked bool
 }
 
 // Uploaded names an upload in a request to the balancer.
@@ -36,7 +42,7 @@ type Uploaded struct{ Ref, TaskID string }
 // Upload sends a content to the blob store. The error is ErrUnavailable, that of the balancer,
 // or that of ctx.
 func (t *Transferer) Upload(ctx context.Context, task Task, c Content) (u Uploaded, err error) {
-	o, err := blob.Describe(io.NewSectionReader(c, 0, c.Size()))
+	o, err := describe(ctx, c)
 	if err != nil {
 		return u, err
 	}
@@ -44,9 +50,9 @@ func (t *Transferer) Upload(ctx context.Context, task Task, c Content) (u Upload
 	for i := range o.Parts {
 		req.PartSha256 = append(req.PartSha256, o.Parts[i][:])
 	}
-	sending := upload{t: t, content: c, trouble: trouble{patience: t.opt.Patience}}
+	sending := upload{t: t, content: c}
 	for renewed := 0; ; renewed++ { // since a part was sent
-		resp, err := ask(ctx, &sending.trouble, t.payloads.PrepareUpload, req)
+		resp, err := ask(ctx, t.opt.Patience, t.payloads.PrepareUpload, req)
 		if err != nil {
 			return u, err
 		}
@@ -64,19 +70,24 @@ func (t *Transferer) Upload(ctx context.Context, task Task, c Content) (u Upload
 		}
 		req.Ref, req.TaskId = u.Ref, u.TaskID
 	}
-	// The balancer does the same when it accepts a task, but it does not wait for a store that
-	// is away.
-	_, err = ask(ctx, &sending.trouble, t.payloads.CompleteUpload, &pb.CompleteUploadRequest{Ref: u.Ref})
-	return u, err
+	if task.Unchecked && o.PartCount() == 1 {
+		return u, nil
+	}
+	return u, t.Complete(ctx, u.Ref)
+}
+
+// Complete waits until the balancer has found the whole of an upload in the store. The errors
+// are those of Upload.
+func (t *Transferer) Complete(ctx context.Context, ref string) error {
+	_, err := ask(ctx, t.opt.Patience, t.payloads.CompleteUpload, &pb.CompleteUploadRequest{Ref: ref})
+	return err
 }
 
 // ask makes a call to the balancer, and repeats it while the balancer or the store is away.
-func ask[Q, A any](ctx context.Context, t *trouble, call func(context.Context, *Q, ...grpc.CallOption) (*A, error), q *Q) (*A, error) {
+func ask[Q, A any](ctx context.Context, patience time.Duration, call func(context.Context, *Q, ...grpc.CallOption) (*A, error), q *Q) (*A, error) {
+	t := trouble{patience: patience}
 	for {
 		answer, err := call(ctx, q)
-		if err == nil {
-			t.moved()
-		}
 		if status.Code(err) != codes.Unavailable {
 			return answer, err
 		}
@@ -90,44 +101,90 @@ func ask[Q, A any](ctx context.Context, t *trouble, call func(context.Context, *
 // store refuses them for another reason.
 const maxRenewals = 2
 
+// partsAtOnce is how many parts of an upload are sent at a time. A store computes the digests of
+// a part on one core, and a distant one limits the rate of each connection.
+const partsAtOnce = 4
+
 // upload is the state of one upload.
 type upload struct {
 	t       *Transferer
 	content Content
-	trouble trouble
-	done    int64 // bytes in complete parts
+
+	mu   sync.Mutex // guards sent, and serializes the calls of Options.Sent
+	sent int64      // bytes in parts that are complete or under way
 }
 
-// parts sends parts, one after another, and returns how many it has sent.
-func (u *upload) parts(ctx context.Context, parts []*pb.UploadPart) (sent int, err error) {
-	u.done = u.content.Size()
+// parts sends parts and returns how many it has sent. After a failure it begins no more of them,
+// but completes those under way, so that a slow upload advances although its URLs expire.
+func (u *upload) parts(ctx context.Context, parts []*pb.UploadPart) (int, error) {
+	u.sent = u.content.Size()
 	for _, p := range parts {
-		u.done -= p.GetSizeBytes()
+		u.sent -= p.GetSizeBytes()
 	}
-	for sent, p := range parts {
-		for {
+	var complete atomic.Int32
+	group, failed := errgroup.WithContext(ctx)
+	group.SetLimit(partsAtOnce)
+	for _, p := range parts {
+		group.Go(func() error {
+			if failed.Err() != nil {
+				return context.Cause(failed)
+			}
 			err := u.part(ctx, p)
 			if err == nil {
-				break
+				complete.Add(1)
 			}
-			if r, ok := errors.AsType[*refused](err); ok && r.final() {
-				return sent, fmt.Errorf("%w: %w", ErrUnavailable, err)
-			}
-			if err := u.trouble.wait(ctx, err); err != nil {
-				return sent, err
-			}
-		}
-		u.done += p.GetSizeBytes()
+			return err
+		})
 	}
-	return len(parts), nil
+	err := group.Wait()
+	return int(complete.Load()), err
 }
 
+// part sends a part, and repeats that while the store is away.
 func (u *upload) part(ctx context.Context, p *pb.UploadPart) error {
-	sent := u.done
-	ctx, body, end := u.t.watch(ctx, io.NewSectionReader(u.content, p.GetOffset(), p.GetSizeBytes()), func(n int) {
-		sent += int64(n)
-		u.t.opt.Sent(sent, u.content.Size())
-	})
+	t := trouble{patience: u.t.opt.Patience}
+	for {
+		err := u.put(ctx, p)
+		if err == nil {
+			return nil
+		}
+		if r, ok := errors.AsType[*refused](err); ok && r.final() {
+			return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+		if err := t.wait(ctx, err); err != nil {
+			return err
+		}
+	}
+}
+
+// count returns the function that reports the progress of one request, and one to call at its
+// end. net/http may still read a body after that.
+func (u *upload) count() (moved func(n int), end func(failed bool)) {
+	var sent int64
+	var ended bool
+	moved = func(n int) {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if !ended {
+			sent += int64(n)
+			u.sent += int64(n)
+			u.t.opt.Sent(u.sent, u.content.Size())
+		}
+	}
+	return moved, func(failed bool) {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if ended = true; failed {
+			u.sent -= sent
+		}
+	}
+}
+
+// put makes one request for a part.
+func (u *upload) put(ctx context.Context, p *pb.UploadPart) (err error) {
+	moved, counted := u.count()
+	defer func() { counted(err != nil) }()
+	ctx, body, end := u.t.watch(ctx, io.NewSectionReader(u.content, p.GetOffset(), p.GetSizeBytes()), moved)
 	defer end()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPut, p.GetUrl(), body)
 	if err != nil {
@@ -142,6 +199,5 @@ func (u *upload) part(ctx context.Context, p *pb.UploadPart) error {
 	if err != nil {
 		return err
 	}
-	u.trouble.moved()
 	return answer.Body.Close()
 }

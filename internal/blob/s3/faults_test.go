@@ -266,3 +266,26 @@ func TestCheck_StoreIgnoresChecksums_IsReported(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+// deadlines is a transport that records the deadline of the last request.
+type deadlines struct {
+	*http.Transport
+	last time.Time
+}
+
+func (d *deadlines) RoundTrip(r *http.Request) (*http.Response, error) {
+	d.last, _ = r.Context().Deadline()
+	return d.Transport.RoundTrip(r)
+}
+
+// If the listing timed out, no upload would be aborted, and it would never become shorter.
+func TestUnfinished_Page_MayTakeLongerThanOtherCalls(t *testing.T) {
+	s := fake(t, time.Hour, nil)
+	d := &deadlines{Transport: s.http.Transport.(*http.Transport)}
+	s.http.Transport = d
+	for range s.Unfinished(t.Context()) {
+	}
+	if left := time.Until(d.last); left < (slowFactor-1)*time.Hour {
+		t.Errorf("a page may take %v", left)
+	}
+}

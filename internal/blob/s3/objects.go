@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"net/http"
 	"strings"
 	"time"
 
@@ -23,16 +24,8 @@ func (s *Store) Download(ctx context.Context, key string, ttl time.Duration) (bl
 	}
 	ctx, cancel := s.call(ctx)
 	defer cancel()
-	ttl, expires, err := s.until(ctx, ttl)
-	if err != nil {
-		return blob.Request{}, err
-	}
-	r, err := s.signer.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: s.bucket(), Key: s.key(key)},
-		func(p *s3.PresignOptions) { p.Expires = ttl })
-	if err != nil {
-		return blob.Request{}, s.explain(ctx, err)
-	}
-	return request(r, expires), nil
+	r, err := s.public.sign(ctx, unsigned{method: http.MethodGet, key: key}, ttl)
+	return r, s.explain(ctx, err)
 }
 
 // Stat implements blob.Store.
@@ -42,6 +35,9 @@ func (s *Store) Stat(ctx context.Context, key string) (blob.Info, error) {
 	}
 	ctx, cancel := s.call(ctx)
 	defer cancel()
+	if i, ok := s.head(ctx, key); ok {
+		return i, nil
+	}
 	h, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: s.bucket(), Key: s.key(key)})
 	if code(err) == "NotFound" { // S3 answers the same if the bucket is missing
 		if _, err := s.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: s.bucket()}); code(err) == "NotFound" {
@@ -59,6 +55,30 @@ func (s *Store) Stat(ctx context.Context, key string) (blob.Info, error) {
 	}
 	i.SHA256 = [32]byte(digest)
 	return i, nil
+}
+
+// head is Stat for the usual case, at a fraction of the SDK's processor time. After any failure
+// it returns false, and Stat uses the SDK, which repeats requests and classifies errors.
+func (s *Store) head(ctx context.Context, key string) (i blob.Info, ok bool) {
+	signed, err := s.own.sign(ctx, unsigned{method: http.MethodHead, key: key}, 15*time.Minute) // S3's tolerance for clocks
+	if err != nil {
+		return i, false
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodHead, signed.URL, nil)
+	if err != nil {
+		return i, false
+	}
+	answer, err := s.http.Do(r)
+	if err != nil {
+		return i, false
+	}
+	_ = answer.Body.Close() // it is empty
+	digest, digestErr := hex.DecodeString(answer.Header.Get(digestHeader))
+	created, timeErr := http.ParseTime(answer.Header.Get("Last-Modified"))
+	if answer.StatusCode != http.StatusOK || answer.ContentLength < 0 || digestErr != nil || timeErr != nil || len(digest) != len(i.SHA256) {
+		return i, false
+	}
+	return blob.Info{Key: key, Size: answer.ContentLength, SHA256: [32]byte(digest), Created: created}, true
 }
 
 // Read implements blob.Store.

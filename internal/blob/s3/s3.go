@@ -30,8 +30,8 @@ type Store struct {
 	at     Location
 	limit  time.Duration
 	client *s3.Client
-	signer *s3.PresignClient
-	creds  aws.CredentialsProvider
+	own    *signer // for requests of the balancer
+	public *signer // for those of clients and workers
 	http   *http.Client
 	// uploadsPerPage is set by tests; nil: the server's default, which is 1,000.
 	uploadsPerPage *int32
@@ -66,10 +66,15 @@ func Open(ctx context.Context, at Location, limit time.Duration) (*Store, error)
 	loaded.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 	loaded.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 
-	s := &Store{at: at, limit: limit, creds: loaded.Credentials, http: client}
+	s := &Store{at: at, limit: limit, http: client}
 	s.client = s3.NewFromConfig(loaded, func(o *s3.Options) { setEndpoint(o, at.Endpoint, at.PathStyle) })
 	public := s3.NewFromConfig(loaded, func(o *s3.Options) { setEndpoint(o, at.PublicEndpoint, at.PathStyle) })
-	s.signer = s3.NewPresignClient(public)
+	if s.own, err = newSigner(ctx, s.client.Options(), at); err != nil {
+		return nil, err
+	}
+	if s.public, err = newSigner(ctx, public.Options(), at); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -104,18 +109,3 @@ func (s *Store) Close() error {
 // bucket and key return what requests need.
 func (s *Store) bucket() *string        { return &s.at.Bucket }
 func (s *Store) key(key string) *string { return aws.String(s.at.Prefix + key) }
-
-// until returns when a request that is signed now expires: after ttl, or with the
-// credentials.
-func (s *Store) until(ctx context.Context, ttl time.Duration) (time.Duration, time.Time, error) {
-	ttl = max(time.Second, min(ttl, blob.MaxTTL)).Truncate(time.Second)
-	expires := time.Now().Truncate(time.Second).Add(ttl) // the signature contains whole seconds
-	c, err := s.creds.Retrieve(ctx)
-	if err != nil {
-		return 0, expires, s.explain(ctx, err)
-	}
-	if c.CanExpire && c.Expires.Before(expires) {
-		expires = c.Expires
-	}
-	return ttl, expires, nil
-}

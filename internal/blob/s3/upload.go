@@ -7,16 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"reparto/internal/blob"
 )
@@ -25,9 +24,15 @@ import (
 // S3 itself only has a digest of the digests of its parts.
 const digestKey = "sha256"
 
-// joinFactor is how much longer than other calls the joining of parts may take: some servers
-// copy the bytes.
-const joinFactor = 12
+// Headers with that digest, and with the one that S3 checks.
+const (
+	digestHeader   = "X-Amz-Meta-Sha256"
+	checksumHeader = "X-Amz-Checksum-Sha256"
+)
+
+// slowFactor is how much longer than other calls the slow ones may take. Some servers copy an
+// object to join its parts, and read all unfinished uploads for each page of their listing.
+const slowFactor = 12
 
 // Upload implements blob.Store.
 func (s *Store) Upload(ctx context.Context, o blob.Object, id string, ttl time.Duration) (blob.Upload, error) {
@@ -36,20 +41,15 @@ func (s *Store) Upload(ctx context.Context, o blob.Object, id string, ttl time.D
 	}
 	ctx, cancel := s.call(ctx)
 	defer cancel()
-	ttl, expires, err := s.until(ctx, ttl)
-	if err != nil {
-		return blob.Upload{}, err
-	}
-	sign := func(p *s3.PresignOptions) { p.Expires = ttl }
 	if o.Size <= blob.PartSize {
-		r, err := s.signer.PresignPutObject(ctx, &s3.PutObjectInput{
-			Bucket: s.bucket(), Key: s.key(o.Key),
-			ContentLength: &o.Size, ChecksumSHA256: encode(o.SHA256), Metadata: metadata(o),
-		}, sign)
+		r, err := s.public.sign(ctx, unsigned{
+			method: http.MethodPut, key: o.Key, size: o.Size,
+			header: http.Header{checksumHeader: {encode(o.SHA256)}, digestHeader: {hex.EncodeToString(o.SHA256[:])}},
+		}, ttl)
 		if err != nil {
 			return blob.Upload{}, s.explain(ctx, err)
 		}
-		return blob.Upload{Parts: []blob.Part{{Request: request(r, expires), Size: o.Size}}}, nil
+		return blob.Upload{Parts: []blob.Part{{Request: r, Size: o.Size}}}, nil
 	}
 
 	present := map[int32]types.Part{}
@@ -77,14 +77,14 @@ func (s *Store) Upload(ctx context.Context, o blob.Object, id string, ttl time.D
 		if aws.ToInt64(present[int32(n+1)].Size) == size {
 			continue
 		}
-		r, err := s.signer.PresignUploadPart(ctx, &s3.UploadPartInput{
-			Bucket: s.bucket(), Key: s.key(o.Key), UploadId: &upload, PartNumber: aws.Int32(int32(n + 1)),
-			ContentLength: &size, ChecksumSHA256: encode(digest),
-		}, sign)
+		r, err := s.public.sign(ctx, unsigned{
+			method: http.MethodPut, key: o.Key, size: size, header: http.Header{checksumHeader: {encode(digest)}},
+			query: url.Values{"uploadId": {upload}, "partNumber": {strconv.Itoa(n + 1)}},
+		}, ttl)
 		if err != nil {
 			return blob.Upload{}, s.explain(ctx, err)
 		}
-		left.Parts = append(left.Parts, blob.Part{Request: request(r, expires), Offset: offset, Size: size})
+		left.Parts = append(left.Parts, blob.Part{Request: r, Offset: offset, Size: size})
 	}
 	return left, nil
 }
@@ -112,7 +112,7 @@ func (s *Store) Complete(ctx context.Context, o blob.Object, id string) error {
 
 // join makes one object of the parts of an upload.
 func (s *Store) join(ctx context.Context, o blob.Object, upload string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, joinFactor*s.limit, errSlow)
+	ctx, cancel := context.WithTimeoutCause(ctx, slowFactor*s.limit, errSlow)
 	defer cancel()
 	present, err := s.parts(ctx, o.Key, upload)
 	if err != nil {
@@ -185,7 +185,7 @@ func (s *Store) Unfinished(ctx context.Context) iter.Seq2[blob.Unfinished, error
 		next := &s3.ListMultipartUploadsInput{Bucket: s.bucket(), Prefix: &s.at.Prefix, MaxUploads: s.uploadsPerPage}
 		for {
 			page, err := func() (*s3.ListMultipartUploadsOutput, error) {
-				ctx, cancel := s.call(ctx)
+				ctx, cancel := context.WithTimeoutCause(ctx, slowFactor*s.limit, errSlow)
 				defer cancel()
 				page, err := s.client.ListMultipartUploads(ctx, next)
 				return page, s.explain(ctx, err)
@@ -238,17 +238,4 @@ func metadata(o blob.Object) map[string]string {
 	return map[string]string{digestKey: hex.EncodeToString(o.SHA256[:])}
 }
 
-func encode(digest [32]byte) *string {
-	return aws.String(base64.StdEncoding.EncodeToString(digest[:]))
-}
-
-// request converts a signed request. HTTP clients set the host and the length themselves.
-func request(r *v4.PresignedHTTPRequest, expires time.Time) blob.Request {
-	header := map[string]string{}
-	for name := range maps.Keys(r.SignedHeader) {
-		if name = http.CanonicalHeaderKey(name); name != "Host" && name != "Content-Length" {
-			header[name] = r.SignedHeader.Get(name)
-		}
-	}
-	return blob.Request{URL: r.URL, Header: header, Expires: expires}
-}
+func encode(digest [32]byte) string { return base64.StdEncoding.EncodeToString(digest[:]) }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/method"
 )
 
 // limits are the balancer's limits for what a worker sends.
@@ -109,7 +110,10 @@ func (p *pool) putBack(f *frame) {
 func answerBytes(a *pb.TaskResult) int {
 	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + 48
 	if f := a.Failure; f != nil {
-		n += len(f.Reason) + len(f.Message) + 40
+		n += len(f.Reason) + len(f.Message) + len(f.Status) + 40
+	}
+	if len(a.ResultMetadata) > 0 {
+		n += method.Bytes(a.ResultMetadata) + 16*len(a.ResultMetadata)
 	}
 	return n
 }

@@ -101,6 +101,9 @@ func combine(err error) handlerError {
 // failure converts the error into a failure for the wire.
 func (v *handlerError) failure() *pb.Failure {
 	f := newFailure(v.reason, v.err.Error())
+	if s, ok := errors.AsType[*statusError](v.err); ok {
+		f.Status = s.encoded
+	}
 	if v.retry == yes {
 		f.Retry = true
 		// Rounded up: 0 would mean the balancer's own backoff.

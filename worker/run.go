@@ -31,6 +31,7 @@ type runner struct {
 	address string
 	// functions are the names of the functions that the worker offers.
 	functions []string
+	methods   methodInfo
 	// maxMessage is the balancer's limit for a message in the last session, in bytes.
 	maxMessage int
 	redial     redial
@@ -51,6 +52,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 		conn: conn, opt: o, log: o.Log,
 		functions: o.functions(h), maxMessage: defaultMaxMessage, redial: newRedial(),
 	}
+	r.methods = describeMethods(r.functions, o.Log)
 	r.pool = newPool(values, maps.Clone(h), &o, func(err error) {
 		if !r.inSession.Load() { // during a session, the session closes the stream first
 			giveUp(err)

@@ -70,6 +70,7 @@ type settings struct {
 	memory  int    // bytes; 0: all available memory
 	migrate string // auto or never
 	metrics string // monitor or open
+	methods bool   // --rpc
 }
 
 func newCommand() *cobra.Command {
@@ -157,6 +158,8 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 	if o.HTTP.OpenMetrics = o.metrics == "open"; !o.HTTP.OpenMetrics && o.metrics != "monitor" {
 		return cli.Usagef("--http-metrics is %q; give monitor or open", o.metrics)
 	}
+	o.RPC.NoMethods = !o.methods
+	o.RPC.RememberMethods, o.RPC.MaxDescriptorBytes = max(o.RPC.RememberMethods, 1), max(o.RPC.MaxDescriptorBytes, 1) // 0 is the default in o.RPC
 	o.HTTP.Optional = !flags.Changed("http")
 	o.Disk.MinFree = max(o.Disk.MinFree, 1) // 0 means no limit here, but the default in o.Disk
 	if o.Disk.StopFree > o.Disk.MinFree {
@@ -239,6 +242,9 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.HTTP.Pprof, "pprof", false, "with --http: serve profiles of the process under /debug/pprof/, with --auth to administrators")
 	f.BoolVar(&o.BypassScheduler, "bypass-scheduler", false, "read and write sockets by direct system calls, which takes less CPU time with many short tasks, but can delay other goroutines; Linux only")
 	f.BoolVar(&o.RPC.Channelz, "channelz", false, "serve grpc.channelz.v1, which shows connections and sockets, to administrators")
+	f.BoolVar(&o.methods, "rpc", true, "pass calls to gRPC services on to the workers that offer them (docs/services.md)")
+	f.DurationVar(&o.RPC.RememberMethods, "rpc-remember", 5*time.Minute, "how long calls to a method still wait for a worker after the last one has left; 0: not at all")
+	f.IntVar(&o.RPC.MaxDescriptorBytes, "rpc-descriptor-bytes", 16<<20, "bytes of workers' descriptors that are kept for reflection; 0: none")
 	f.IntVar(&o.Dispatch.Balance.MaxMeasured, "metrics-functions", 100, "how many functions have metrics of their own; the others share _other")
 	f.StringVar(&o.Auth, "auth", "", "YAML file with the rights of each principal (see docs/auth.md), read again when it changes; without it, everyone may do everything")
 	f.StringVar(&o.LegacyPrincipal, "legacy-principal", "text", "with --auth: the principal that the text ports act for")

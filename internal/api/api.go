@@ -61,6 +61,11 @@ type Options struct {
 	Payloads *payloads.Payloads
 	// Settings returns the configuration in force. Default: none is reported.
 	Settings func() []Setting
+	// NoMethods refuses calls to the gRPC methods of workers.
+	NoMethods bool
+	// RememberMethods is how long calls to a method still wait for a worker after the last one
+	// has left. Default: they are refused at once.
+	RememberMethods time.Duration
 	// Version is reported by GetServerInfo.
 	Version string
 	// Log receives warnings for operators, and a line per task at level debug. Default:

@@ -28,6 +28,8 @@ type Backend interface {
 	// channel that receives when that has changed; see dispatch.Dispatcher.
 	Offers() []dispatch.Offer
 	OffersChanged() <-chan struct{}
+	// Methods returns the gRPC methods that workers offer.
+	Methods() *dispatch.Methods
 	// LateResults accepts results that workers delivered to another process.
 	LateResults(ctx context.Context, results []dispatch.LateResult)
 }

@@ -40,6 +40,8 @@ var rightTo = map[string]admission.Right{
 
 	pb.TaskService_ListFailureReasons_FullMethodName: admission.Read,
 
+	AnyMethod: admission.Submit,
+
 	pb.AdminService_ReportTextPeers_FullMethodName: admission.Adapt,
 
 	pb.PayloadService_PrepareUpload_FullMethodName:   admission.Anybody, // the right depends on the function
@@ -52,6 +54,8 @@ var rightTo = map[string]admission.Right{
 
 // lasting are the unary methods that may take minutes.
 var lasting = map[string]bool{
+	AnyMethod: true,
+
 	pb.TaskService_Submit_FullMethodName: true, pb.TaskService_RunTask_FullMethodName: true, pb.TaskService_WaitTask_FullMethodName: true,
 }
 

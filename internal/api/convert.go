@@ -158,7 +158,7 @@ func FailureFromWire(f *pb.Failure) *task.Failure {
 	}
 	return &task.Failure{
 		Reason: Cut(reason, task.MaxFailureReason), Message: Cut(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
-		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)),
+		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)), Status: string(f.GetStatus()),
 	}
 }
 
@@ -174,7 +174,7 @@ func RegistrationFromWire(r *pb.Register, address string) dispatch.Registration 
 		WorkerID: r.GetWorkerId(), Functions: r.GetFunctions(), Slots: int(r.GetSlots()),
 		Labels: r.GetLabels(), Build: r.GetBuild(), Address: address,
 		MaxPayload: int(max(min(r.GetMaxPayloadBytes(), math.MaxInt32), -1)), Text: r.GetText(), Blobs: r.GetBlobs(),
-		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)),
+		MaxBlob: int(max(r.GetMaxBlobBytes(), 0)), Repeatable: r.GetRepeatableFunctions(),
 	}
 	for _, t := range r.GetRunning() {
 		reg.Running = append(reg.Running, dispatch.Claim{

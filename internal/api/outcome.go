@@ -19,9 +19,9 @@ type Answer struct {
 
 // Size returns the approximate size of the answer in bytes, in memory and in a frame.
 func (a *Answer) Size() int {
-	n := len(a.Outcome.Result)
+	n := len(a.Outcome.Result) + task.MetadataBytes(a.Outcome.Metadata)
 	if f := a.Outcome.Failure; f != nil {
-		n += len(f.Reason) + len(f.Message)
+		n += len(f.Reason) + len(f.Message) + len(f.Status)
 	}
 	return n
 }

@@ -70,15 +70,28 @@ func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.Submi
 	if err := s.accept(ctx, t, upload); err != nil {
 		return nil, err
 	}
+	if err := s.submitAndWait(ctx, c, linger); err != nil {
+		return nil, err
+	}
+	resp := submitResponse(c.id, &c.o, req.OptionalText != nil)
+	if c.o.Blob != nil {
+		err = s.submitBlob(ctx, resp, c.o.Blob, req.GetDownloadResult())
+	}
+	return resp, err
+}
+
+// submitAndWait submits the task of c and waits until c has a verdict.
+func (s *Services) submitAndWait(ctx context.Context, c *call, linger time.Duration) error {
+	t := &c.batch[0].Task
 	caller := admission.From(ctx)
 	if err := caller.Hold(len(t.Payload)); err != nil {
-		return nil, Refuse(err)
+		return Refuse(err)
 	}
 	defer caller.Release(1, len(t.Payload))
 	s.log.received(ctx, t)
 	s.backend.Submit(c, c.batch[:])
 	if err := c.batch[0].Err; err != nil {
-		return nil, Refuse(err)
+		return Refuse(err)
 	}
 	select {
 	case <-c.done:
@@ -93,17 +106,13 @@ func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.Submi
 		case <-c.done:
 		default:
 		}
-		return nil, status.FromContextError(ctx.Err()).Err()
+		return status.FromContextError(ctx.Err()).Err()
 	}
 	if r := NoVerdict(&c.o); r != nil {
-		return nil, r
+		return r
 	}
 	s.log.sent(c.id)
-	resp := submitResponse(c.id, &c.o, req.OptionalText != nil)
-	if c.o.Blob != nil {
-		err = s.submitBlob(ctx, resp, c.o.Blob, req.GetDownloadResult())
-	}
-	return resp, err
+	return nil
 }
 
 // admit checks that the caller may submit the task now, and makes it the task's owner.
@@ -125,9 +134,10 @@ func (c *call) release() {
 
 func submitResponse(id string, o *task.Outcome, text bool) *pb.SubmitResponse {
 	resp := &pb.SubmitResponse{
-		TaskId: id, Failure: failureToWire(o.Failure), Attempt: int32(o.Attempt), WorkerId: o.WorkerID,
+		TaskId: id, Failure: failureToWire(o.Failure), Attempt: int32(o.Attempt), WorkerId: o.WorkerID, Metadata: o.Metadata,
 	}
 	if o.Failure != nil {
+		resp.Failure.Status = []byte(o.Failure.Status)
 		return resp
 	}
 	if text && utf8.Valid(o.Result) {

@@ -71,7 +71,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 		case e.unsent() || slices.Contains(l.Unsent, p.token):
 			e.undoAttempt()
 			back = append(back, e)
-		case ses.remote() && !s.draining:
+		case ses.remote() && !s.draining && !e.task.AtMostOnce:
 			s.losePeer(now, e, p, ses.Node)
 			back = append(back, e)
 		default:
@@ -192,6 +192,10 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	e.totalLost++
 	e.fn.totals.Lost++
 	s.measures.all.Lost++
+	if e.task.AtMostOnce {
+		s.loseOnlyAttempt(now, e, p.attempt, p.worker)
+		return
+	}
 	f := &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true}
 	if restarted {
 		f.Message = "the balancer was restarted, and worker " + p.worker + " did not come back for it"
@@ -226,6 +230,19 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		return
 	}
 	s.schedule(e, now.Add(s.backoffBefore(e, int(e.lossesSinceFailure))))
+}
+
+// loseOnlyAttempt ends a task that runs at most once, after its attempt has ended without
+// an answer.
+func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker string) {
+	if !now.Before(e.task.Deadline) { // a peer reports an expired attempt as lost
+		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
+		return
+	}
+	s.finish(now, e, task.Outcome{
+		State: task.Failed, Attempt: attempt, WorkerID: worker,
+		Failure: &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost before it answered; the call may have run, and is not repeated"},
+	}, task.CancelSuperseded)
 }
 
 // countsAsLoss reports whether a loss counts against the task: if the worker was heard

@@ -13,6 +13,7 @@ type Offer struct {
 	Functions  []string // in ascending order
 	Free       int      // 0 if all slots are taken
 	MaxPayload int      // the largest payload that they accept, in bytes; 0: any
+	Repeatable []string // as in Registration, in ascending order
 }
 
 // offers groups the workers of this balancer, so that changes are noticed which other
@@ -27,6 +28,7 @@ type offerGroup struct {
 	all        *offers
 	key        string
 	functions  []string // in ascending order
+	repeatable []string // likewise
 	maxPayload int
 	sessions   int
 	available  int // sessions with a free slot
@@ -34,19 +36,20 @@ type offerGroup struct {
 	active, free int
 }
 
-func offerKey(functions []string, maxPayload int) string {
-	return strconv.Itoa(maxPayload) + " " + strings.Join(functions, " ")
+func offerKey(functions, repeatable []string, maxPayload int) string {
+	return strconv.Itoa(maxPayload) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
 }
 
 func (o *offers) join(ses *Session) {
 	functions := slices.Sorted(slices.Values(ses.Functions))
-	key := offerKey(functions, ses.MaxPayload)
+	repeatable := slices.Sorted(slices.Values(ses.Repeatable))
+	key := offerKey(functions, repeatable, ses.MaxPayload)
 	g := o.groups[key]
 	if g == nil {
 		if o.groups == nil {
 			o.groups = map[string]*offerGroup{}
 		}
-		g = &offerGroup{all: o, key: key, functions: functions, maxPayload: ses.MaxPayload}
+		g = &offerGroup{all: o, key: key, functions: functions, repeatable: repeatable, maxPayload: ses.MaxPayload}
 		o.groups[key], o.changed = g, true
 	}
 	g.sessions++
@@ -106,15 +109,17 @@ func (s *State) Offers() []Offer {
 		if g.active == 0 || len(functions) == 0 {
 			continue
 		}
+		repeatable := g.repeatable
 		if len(functions) < len(g.functions) {
-			key = offerKey(functions, g.maxPayload)
+			repeatable = slices.DeleteFunc(slices.Clone(repeatable), func(name string) bool { return s.functions[name].paused })
+			key = offerKey(functions, repeatable, g.maxPayload)
 		}
 		if i, same := places[key]; same { // they differ in paused functions only
 			all[i].Free += g.free
 			continue
 		}
 		places[key] = len(all)
-		all = append(all, Offer{functions, g.free, g.maxPayload})
+		all = append(all, Offer{functions, g.free, g.maxPayload, repeatable})
 	}
 	return all
 }

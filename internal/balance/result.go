@@ -18,6 +18,8 @@ type Result struct {
 	Output  []byte
 	Blob    *task.Blob // the output if it is in the blob store
 	Failure *task.Failure
+	// Metadata becomes that of the outcome.
+	Metadata map[string]string
 	// WorkerID is for remote sessions: the worker of the other balancer that answered.
 	WorkerID string
 }
@@ -133,7 +135,7 @@ func (e *entry) wasLost(token uint64) bool {
 
 func (s *State) succeed(now time.Time, workerID string, e *entry, attempt int, r *Result) {
 	s.finish(now, e, task.Outcome{
-		State: task.Succeeded, Result: r.Output, Blob: r.Blob, Attempt: attempt, WorkerID: workerID,
+		State: task.Succeeded, Result: r.Output, Blob: r.Blob, Metadata: r.Metadata, Attempt: attempt, WorkerID: workerID,
 	}, task.CancelSuperseded)
 }
 
@@ -141,12 +143,17 @@ func (s *State) succeed(now time.Time, workerID string, e *entry, attempt int, r
 // that was assigned; the worker's is ignored.
 func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *Result) {
 	f := r.Failure
-	switch {
-	case f == nil:
+	if f == nil {
 		e.ended(s.Wall(now), r.Token, nil)
 		s.succeed(now, worker, e, attempt, r)
+		return
+	}
+	failed := task.Outcome{State: task.Failed, Failure: f, Metadata: r.Metadata, Attempt: attempt, WorkerID: worker}
+	switch {
 	case e.foreign():
-		s.fail(now, e, attempt, worker, f)
+		s.fail(now, e, failed)
+	case f.Reason == task.ReasonCancelled && f.Retry && e.task.AtMostOnce: // it may have begun
+		s.loseOnlyAttempt(now, e, attempt, worker)
 	case f.Reason == task.ReasonCancelled && f.Retry:
 		// It was not asked to stop: the worker returns the task.
 		e.ended(s.Wall(now), r.Token, f)
@@ -156,7 +163,7 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
 	default:
 		e.ended(s.Wall(now), r.Token, f)
-		s.fail(now, e, attempt, worker, f)
+		s.fail(now, e, failed)
 	}
 }
 
@@ -177,15 +184,14 @@ func (s *State) retryReturned(now time.Time, e *entry) {
 
 // fail ends an attempt with a failure, and also the task unless that may be retried
 // before its deadline.
-func (s *State) fail(now time.Time, e *entry, attempt int, workerID string, f *task.Failure) {
+func (s *State) fail(now time.Time, e *entry, o task.Outcome) {
+	f := o.Failure
 	e.failed++
 	e.lossesSinceFailure = 0 // it did not end its worker
 	e.keepsPlace = false     // it may have been lost and reclaimed before
 	at := now.Add(s.backoff(e, f.RetryAfter))
 	if !f.Retry || e.foreign() || int(e.failed) >= e.task.MaxAttempts || !at.Before(e.task.Deadline) {
-		s.finish(now, e, task.Outcome{
-			State: task.Failed, Failure: f, Attempt: attempt, WorkerID: workerID,
-		}, task.CancelSuperseded)
+		s.finish(now, e, o, task.CancelSuperseded)
 		return
 	}
 	if s.draining && e.d == nil {
@@ -271,7 +277,7 @@ func (s *State) timeOut(now time.Time, e *entry) {
 		Retry:   true,
 	}
 	e.ended(s.Wall(now), a.token, f)
-	s.fail(now, e, attempt, worker, f)
+	s.fail(now, e, task.Outcome{State: task.Failed, Failure: f, Attempt: attempt, WorkerID: worker})
 }
 
 // Progress records the progress that a worker reports. It ignores an unknown token.

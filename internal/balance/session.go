@@ -32,6 +32,8 @@ type Registration struct {
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string
+	// Repeatable lists those of Functions that are gRPC methods and may run again after a loss.
+	Repeatable []string
 }
 
 // Claim is an assignment of an earlier session.
@@ -225,6 +227,12 @@ func (r *Registration) Check() error {
 			return &task.InvalidError{Field: "functions", Problem: fmt.Sprintf("names %q twice", name)}
 		}
 		seen[name] = true
+	}
+	for _, name := range r.Repeatable {
+		if !seen[name] {
+			return &task.InvalidError{Field: "repeatable_functions", Problem: fmt.Sprintf("names %.128q, which is not in functions, or names it twice", name)}
+		}
+		delete(seen, name)
 	}
 	if r.Node == "" && (r.Slots < 1 || r.Slots > task.MaxSlots) || r.Slots < 0 {
 		return &task.InvalidError{Field: "slots", Problem: fmt.Sprintf("is %d; offer 1 to %d slots", r.Slots, task.MaxSlots)}

@@ -189,6 +189,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 	ses.core = d.state.Replace(now, r, replaced)
 	ses.core.Owner = ses
 	d.sessions[ses] = struct{}{}
+	d.methods.count(&r, 1)
 	if d.trails != nil {
 		d.trails.resumed(ses, claims)
 	}
@@ -228,6 +229,9 @@ func (s *session) Results(results []Result) {
 	now := s.d.now()
 	for i := range results {
 		r := &results[i]
+		if r.Metadata != nil || r.Failure != nil {
+			limitMetadata(r)
+		}
 		if len(r.Output) > s.d.opt.MaxPayload {
 			r.Failure = tooLarge(len(r.Output), s.d.opt.MaxPayload)
 			r.Output = nil
@@ -330,6 +334,7 @@ func (d *Dispatcher) endLocked(cause error, all ...*session) {
 			continue
 		}
 		delete(d.sessions, s)
+		d.methods.count(&s.core.Registration, -1)
 		l := d.leaving(s)
 		l.Broken = errors.Is(cause, ErrBroken) || errors.Is(cause, ErrMessageTooLarge)
 		leaving = append(leaving, l)

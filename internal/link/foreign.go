@@ -6,6 +6,7 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/dispatch"
+	"reparto/internal/method"
 	"reparto/internal/task"
 )
 
@@ -15,6 +16,7 @@ type foreign struct {
 	share    *share
 	id       string
 	attempt  int32
+	call     bool // of a gRPC method, which may have to run at most once
 	token    uint64
 	journal  uint32 // 0: not of a durable task that other balancers can adopt
 	number   uint64 // in Link.running; 0: it has ended
@@ -40,6 +42,7 @@ func (o *owner) run(m *linkpb.Assign) {
 			continue // which can't happen, since tokens are unique
 		}
 		f := &foreign{owner: o, share: share, id: t.TaskId, attempt: t.Attempt, token: t.Token, journal: t.Journal}
+		_, f.call = method.Service(t.Function)
 		o.tasks[t.Token] = f
 		if !valid(t) {
 			o.ended = append(o.ended, f)
@@ -146,15 +149,15 @@ func (l *Link) finish() {
 func (f *foreign) finish(o *task.Outcome) {
 	switch x := o.Failure; {
 	case o.State == task.Succeeded:
-		f.end(&linkpb.Result{Output: o.Result, OutputBlob: blobToWire(o.Blob), WorkerId: o.WorkerID})
-	case o.State != task.Failed:
+		f.end(&linkpb.Result{Output: o.Result, OutputBlob: blobToWire(o.Blob), Metadata: o.Metadata, WorkerId: o.WorkerID})
+	case o.State != task.Failed && (!f.call || o.Attempt == 0):
 		f.end(nil) // the owner decides whether there is time for another attempt
-	case x.Reason == task.ReasonWorkerLost:
+	case o.State != task.Failed, x.Reason == task.ReasonWorkerLost: // a call that has begun must not count as returned
 		f.lost = &linkpb.Lost{Token: f.token, Offer: f.share.offer.Id, WorkerId: o.WorkerID, Counted: o.LossCounted}
 		f.end(nil)
 	default:
-		f.end(&linkpb.Result{WorkerId: o.WorkerID, Failure: &linkpb.Failure{
-			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(),
+		f.end(&linkpb.Result{WorkerId: o.WorkerID, Metadata: o.Metadata, Failure: &linkpb.Failure{
+			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(), Status: []byte(x.Status),
 		}})
 	}
 }
@@ -198,7 +201,7 @@ func (o *owner) fill(m *linkpb.Results) (n int) {
 			break
 		}
 		n++
-		size += len(f.result.GetOutput())
+		size += len(f.result.GetOutput()) + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
 		switch {
 		case f.result != nil:
 			m.Results = append(m.Results, f.result)

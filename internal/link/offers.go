@@ -51,11 +51,11 @@ func (l *Link) readOffers() {
 	}
 	o.now = o.now[:0]
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions)
+		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable)
 		known := o.known[key]
 		if known == nil {
 			o.last++
-			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
+			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, Repeatable: f.Repeatable, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
 			if o.known == nil {
 				o.known = map[string]*linkpb.Offer{}
 			}

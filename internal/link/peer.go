@@ -241,7 +241,7 @@ func (p *peer) attach(offer *linkpb.Offer, claims []dispatch.Claim) bool {
 		most = offer.MaxBlobBytes
 	}
 	ses, err := l.backend.Attach(dispatch.Registration{
-		WorkerID: p.workerID(offer.Id), Node: p.name, Address: p.address, Functions: offer.Functions,
+		WorkerID: p.workerID(offer.Id), Node: p.name, Address: p.address, Functions: offer.Functions, Repeatable: offer.Repeatable,
 		Slots: min(max(free, 0), task.MaxSlots), MaxPayload: int(most), Blobs: shared, Running: claims,
 	})
 	if err != nil {

@@ -163,6 +163,7 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.received += len(x.Output)
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: x.WorkerId,
+				Metadata: x.Metadata,
 			})
 			x.Output = nil // l.reader keeps the message
 		}
@@ -225,7 +226,7 @@ func failureFromWire(f *linkpb.Failure) *task.Failure {
 	if f == nil {
 		return nil
 	}
-	return &task.Failure{Reason: f.Reason, Message: f.Message, Retry: f.Retry, RetryAfter: time.Duration(f.RetryAfterUs) * time.Microsecond}
+	return &task.Failure{Reason: f.Reason, Message: f.Message, Retry: f.Retry, RetryAfter: time.Duration(f.RetryAfterUs) * time.Microsecond, Status: string(f.Status)}
 }
 
 func blobToWire(b *task.Blob) *linkpb.Blob {

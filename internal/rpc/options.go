@@ -94,6 +94,14 @@ type Options struct {
 	// BypassScheduler makes connections read and write as internal/socket does, which
 	// saves CPU time with many short tasks. Linux only. Default: off.
 	BypassScheduler bool
+	// NoMethods refuses calls to the gRPC methods of workers. Default: they become tasks.
+	NoMethods bool
+	// RememberMethods is how long calls to a method still wait for a worker after the last one
+	// has left. Default: 5 minutes.
+	RememberMethods time.Duration
+	// MaxDescriptorBytes limits the different descriptors of all workers together. Reflection
+	// omits those that do not fit. Default: 16 MiB.
+	MaxDescriptorBytes int
 	// Version is reported by GetServerInfo.
 	Version string
 	// Log receives warnings for operators, and a line per call at level debug. Default:
@@ -104,6 +112,7 @@ type Options struct {
 // services returns the options of the unary calls.
 func (o *Options) services() api.Options {
 	return api.Options{
+		NoMethods: o.NoMethods, RememberMethods: o.RememberMethods,
 		MaxMessage: o.MaxMessage, MaxEnqueueBytes: o.MaxEnqueueBytes, TextPeersFor: o.TextPeersFor,
 		Directory: o.Auth, LocalPrincipal: o.LocalPrincipal, PrincipalLimits: o.PrincipalLimits, AddressLimits: o.AddressLimits,
 		Checkpoint: o.Checkpoint, Nodes: o.Nodes, LinkError: o.LinkError, ClusterLoad: o.ClusterLoad, Settings: o.Settings, Payloads: o.Payloads, Version: o.Version, Log: o.Log,
@@ -123,6 +132,10 @@ func (o Options) withDefaults(maxPayload int) Options {
 	def(&o.Window, 1<<20)
 	def(&o.Workers, 1024)
 	def(&o.MaxStreams, 16384)
+	def(&o.MaxDescriptorBytes, 16<<20)
+	if o.RememberMethods <= 0 {
+		o.RememberMethods = 5 * time.Minute
+	}
 	if o.RegisterLimit <= 0 {
 		o.RegisterLimit = 10 * time.Second
 	}

@@ -23,12 +23,12 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/stats"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/admission"
 	"reparto/internal/api"
+	"reparto/internal/descriptors"
 	"reparto/internal/dispatch"
 	"reparto/internal/intake"
 	"reparto/internal/socket"
@@ -99,15 +99,16 @@ func NewServer(b api.Backend, o Options) *Server {
 	if o.Payloads != nil {
 		ack.Limits.MinBlobBytes = o.Payloads.Min()
 	}
-	pb.RegisterWorkerServiceServer(s.grpc, &workService{services: s.services, backend: b, opt: o, events: &s.events, ack: ack})
+	described := descriptors.NewRegistry(o.MaxDescriptorBytes)
+	pb.RegisterWorkerServiceServer(s.grpc, &workService{services: s.services, backend: b, opt: o, events: &s.events, ack: ack, described: described})
 	pb.RegisterAdminServiceServer(s.grpc, s.services)
 	pb.RegisterPayloadServiceServer(s.grpc, s.services)
-	healthpb.RegisterHealthServer(s.grpc, healthService{s.health})
+	healthpb.RegisterHealthServer(s.grpc, healthService{s.health, s.services, b.Methods(), s.events.draining})
 	for name := range s.grpc.GetServiceInfo() {
 		s.health.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)
 	}
 	s.StoreHealth(info.Durable && info.StoreError == nil)
-	reflection.Register(s.grpc)
+	registerReflection(s.grpc, described)
 	if o.Channelz {
 		channelz.RegisterChannelzServiceToServer(s.grpc)
 	}
@@ -181,6 +182,11 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 		options = append(options, grpc.StatsHandler(connStats{}))
 	}
 	unary, stream = append(unary, o.UnaryInterceptors...), append(stream, o.StreamInterceptors...)
+	if !o.NoMethods {
+		serve := s.methodHandler(unary)
+		options = append(options, grpc.UnknownServiceHandler(serve))
+		stream = append([]grpc.StreamServerInterceptor{divertMethods(serve)}, stream...)
+	}
 	unary, stream = append(unary, s.admitUnary), append(stream, s.admitStream, s.endWithDrain)
 	return append(options, grpc.ChainUnaryInterceptor(unary...), grpc.ChainStreamInterceptor(stream...))
 }

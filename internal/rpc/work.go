@@ -14,17 +14,19 @@ import (
 	"reparto/internal/admission"
 	"reparto/internal/api"
 	"reparto/internal/auth"
+	"reparto/internal/descriptors"
 	"reparto/internal/dispatch"
 )
 
 // workService implements WorkerService.
 type workService struct {
 	pb.UnimplementedWorkerServiceServer
-	services *api.Services
-	backend  api.Backend
-	opt      Options
-	ack      *pb.Ack // the part that is the same in every Ack
-	events   *lifecycle
+	services  *api.Services
+	backend   api.Backend
+	opt       Options
+	ack       *pb.Ack // the part that is the same in every Ack
+	events    *lifecycle
+	described *descriptors.Registry
 }
 
 // Work serves one session of a worker. The reader, the writer or the backend may end the
@@ -120,11 +122,7 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 	if err := caller.MayWork(reg.Functions); err != nil {
 		return nil, api.Refuse(err)
 	}
-	ses, err := s.backend.Attach(reg)
-	if err != nil {
-		return nil, api.Refuse(err)
-	}
-	return ses, nil
+	return s.attach(reg, r.GetDescriptors())
 }
 
 // read receives frames until the worker closes its side (io.EOF) or the stream breaks.
@@ -157,7 +155,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 		for _, r := range frame.GetTaskResults() {
 			results = append(results, dispatch.Result{
 				TaskID: api.KnownID(r.GetTaskId()), Attempt: int(r.GetAttempt()), Token: r.GetToken(),
-				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()),
+				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(),
 			})
 			if r.GetResultRef() != "" {
 				s.services.UseUpload(stream.Context(), &results[len(results)-1], r.GetResultRef())
@@ -175,7 +173,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 // clearResults removes large fields from a frame that will be reused.
 func clearResults(frame *pb.WorkRequest) {
 	for _, r := range frame.TaskResults {
-		r.Result, r.Failure = nil, nil
+		r.Result, r.Failure, r.ResultMetadata = nil, nil, nil
 	}
 	frame.Progress = nil
 }

@@ -119,7 +119,7 @@ func (s *Server) openBorder() {
 // kubelet or a proxy has none. They reveal only the balancer's state.
 func (s *Server) pages(console http.Handler) http.Handler {
 	probes, pages := http.NewServeMux(), http.NewServeMux()
-	probes.Handle("/", s.http.Protect(pages))
+	probes.Handle("/", s.http.Protect(s.http.Beside(pages)))
 	for _, prefix := range s.http.Prefixes() {
 		pages.Handle(prefix, s.http)
 	}

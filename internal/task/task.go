@@ -25,6 +25,9 @@ type Task struct {
 	FailFast bool
 	// TakesBlob means that the waiting client can take a result from the blob store.
 	TakesBlob bool
+	// AtMostOnce fails the task with ReasonWorkerLost when an attempt ends without an answer,
+	// instead of assigning it again. It is not for durable tasks, and MaxAttempts must be 1.
+	AtMostOnce bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and
@@ -147,6 +150,8 @@ type Outcome struct {
 	// Blob is the result if that is in the blob store; Result is then empty.
 	Blob    *Blob
 	Failure *Failure
+	// Metadata is what the worker sent beside its answer. Stores do not keep it.
+	Metadata map[string]string
 	// Attempt is the number of the attempt that produced the outcome, from 1; 0 if the
 	// task ended before its first attempt.
 	Attempt int
@@ -161,9 +166,20 @@ type Outcome struct {
 
 // Bytes returns the memory that the outcome takes while it is kept.
 func (o *Outcome) Bytes() int {
-	n := overhead + len(o.Result)
+	n := overhead + len(o.Result) + MetadataBytes(o.Metadata)
 	if o.Failure != nil {
-		n += len(o.Failure.Reason) + len(o.Failure.Message)
+		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status)
+	}
+	return n
+}
+
+// MetadataBytes returns the size of all keys and values.
+func MetadataBytes(m map[string]string) (n int) {
+	if len(m) == 0 { // ranging over a map is slow even if it is nil
+		return 0
+	}
+	for k, v := range m {
+		n += len(k) + len(v)
 	}
 	return n
 }
@@ -177,6 +193,8 @@ type Failure struct {
 	// Retry asks for another attempt, after RetryAfter if that is not 0.
 	Retry      bool
 	RetryAfter time.Duration
+	// Status is the encoded status that a gRPC method returned. Stores do not keep it.
+	Status string
 }
 
 // Reasons of failures and cancellations, as they are sent to clients and workers.
@@ -198,6 +216,9 @@ const (
 	// ReasonBlobMissing ends an attempt if its payload or result is not in the blob store, or
 	// is damaged there.
 	ReasonBlobMissing = "BLOB_MISSING"
+
+	// ReasonMetadataTooLarge replaces an answer whose metadata or status exceeds its limit.
+	ReasonMetadataTooLarge = "METADATA_TOO_LARGE"
 
 	CancelClientGone     = "CLIENT_GONE"
 	CancelDeadline       = "DEADLINE"

@@ -113,8 +113,12 @@ func nameByte(c byte, punctuation string) bool {
 	return false
 }
 
+// reservedMetadata begins the keys that only the balancer sets, so that a gRPC service can
+// trust them.
+const reservedMetadata = "rpc:reparto-"
+
 // CheckMetadata returns an *InvalidError for field unless m has at most 64 entries and 16
-// KiB in total, its keys are not empty, and all text is UTF-8.
+// KiB in total, its keys are neither empty nor reserved, and all text is UTF-8.
 func CheckMetadata(field string, m map[string]string) error {
 	if len(m) > MaxMetadataItems {
 		return &InvalidError{field, fmt.Sprintf("has %d entries; at most %d are allowed", len(m), MaxMetadataItems)}
@@ -126,6 +130,9 @@ func CheckMetadata(field string, m map[string]string) error {
 		}
 		if !utf8.ValidString(k) || !utf8.ValidString(v) {
 			return &InvalidError{field, fmt.Sprintf("the entry %.64q is not UTF-8", k)}
+		}
+		if n := len(reservedMetadata); len(k) >= n && strings.EqualFold(k[:n], reservedMetadata) {
+			return &InvalidError{field, fmt.Sprintf("the key %.64q is reserved for the balancer; choose another", k)}
 		}
 		size += len(k) + len(v)
 	}

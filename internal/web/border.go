@@ -101,7 +101,7 @@ func New(s *api.Services, o Options) *Border {
 	b.bodies.most = int64(o.MaxBodies)
 	b.addRPCs()
 	b.addRoutes()
-	b.handler = b.AllowOrigins(b.routes, http.MethodGet, http.MethodPost)
+	b.handler = b.AllowOrigins(b.withMethods(), http.MethodGet, http.MethodPost)
 	for _, origin := range o.Origins {
 		_ = b.origins.AddTrustedOrigin(origin) // CheckOrigins has accepted it
 	}

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -51,6 +52,9 @@ func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if kind := resp.GetMetadata()["content-type"]; kind == "application/proto" || kind == "application/json" { // no browser runs these
+		w.Header().Set("Content-Type", kind)
+	}
 	writeOutcome(w, resp.GetTaskId(), resp.GetResult(), resp.GetFailure())
 	return nil
 }
@@ -95,7 +99,7 @@ func writeOutcome(w http.ResponseWriter, id string, result []byte, failure *pb.F
 		kind = "text/plain; charset=utf-8"
 	}
 	// A browser must never show a worker's output as a page of this origin.
-	w.Header().Set("Content-Type", kind)
+	w.Header().Set("Content-Type", cmp.Or(w.Header().Get("Content-Type"), kind))
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	_, _ = w.Write(result) // fails if the client has disconnected
 }

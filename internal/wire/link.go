@@ -114,7 +114,7 @@ func (w *writer) linkResults(m *linkpb.Results) {
 }
 
 func hintOfLinkResult(r *linkpb.Result) int {
-	return 22 + len(r.TaskId) + len(r.WorkerId) + len(r.Output)
+	return 22 + len(r.TaskId) + len(r.WorkerId) + len(r.Output) + hintOfMap(r.Metadata)
 }
 
 func (w *writer) linkResult(r *linkpb.Result) {
@@ -126,6 +126,7 @@ func (w *writer) linkResult(r *linkpb.Result) {
 	w.bytes(6, r.Output)
 	putMessage(w, 7, r.Failure)
 	putMessage(w, 8, r.OutputBlob)
+	w.resultMetadata(r.Metadata)
 }
 
 // LinkReader decodes messages between balancers, one after another. Of a message, only
@@ -294,6 +295,7 @@ func appendMessage[M any, P interface {
 
 func (d *decoder) linkResult(r *linkpb.Result, b []byte) {
 	for len(b) > 0 {
+		field := b
 		tag, n, v, rest := next(b)
 		b = rest
 		switch tag {
@@ -314,8 +316,7 @@ func (d *decoder) linkResult(r *linkpb.Result, b []byte) {
 		case 8<<3 | bytes:
 			mergeMessage(d, &r.OutputBlob, v)
 		default:
-			d.useLibrary = true
-			return
+			b = d.resultMetadata(&r.Metadata, field)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func linkSamples() []*linkpb.Message {
 		{Magic: 5, Assign: &linkpb.Assign{Number: 1, Tasks: many}},
 		{Magic: 5, Results: &linkpb.Results{}},
 		{Magic: 5, Results: &linkpb.Results{Conversation: 1, Number: 1 << 40, Seen: 7, Results: []*linkpb.Result{{}, {
-			TaskId: "t", Attempt: -1, Token: 3, Offer: 4, WorkerId: "w", Output: long, Failure: &linkpb.Failure{Reason: "R", Message: "m", Retry: true, RetryAfterUs: 5}, OutputBlob: &linkpb.Blob{Key: "k"},
+			TaskId: "t", Attempt: -1, Token: 3, Offer: 4, WorkerId: "w", Output: long, Failure: &linkpb.Failure{Reason: "R", Message: "m", Retry: true, RetryAfterUs: 5, Status: long}, Metadata: map[string]string{"k": "v", "": ""}, OutputBlob: &linkpb.Blob{Key: "k"},
 		}, {}},
 			Returned: []*linkpb.Returned{{}, {Token: 1, Offer: 2}}, Lost: []*linkpb.Lost{{Token: 1, WorkerId: "w", Counted: true}},
 			Progress: []*linkpb.Progress{{Percent: 0.5, Message: "m"}}, Slots: []*linkpb.Slots{{Offer: 1, Free: 2, Running: 3}}}},

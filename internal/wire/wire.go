@@ -42,6 +42,9 @@ func (Codec) Name() string { return proto.Name }
 
 // Marshal implements encoding.CodecV2.
 func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
+	if raw, ok := v.(*Raw); ok {
+		return mem.BufferSlice{mem.SliceBuffer(*raw)}, nil
+	}
 	size := hintOf(v)
 	if size == encodedByLibrary {
 		return library.Marshal(v)
@@ -127,6 +130,10 @@ func (w *writer) write(v any) {
 
 // Unmarshal implements encoding.CodecV2.
 func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
+	if raw, ok := v.(*Raw); ok {
+		*raw = data.Materialize()
+		return nil
+	}
 	d := decoder{buffers: data, bytesAfter: data.Len()}
 	if d.read(v); !d.useLibrary {
 		return nil

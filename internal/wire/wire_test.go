@@ -61,7 +61,7 @@ func samples() []proto.Message {
 		&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Functions: []string{"f"}}},
 		&pb.WorkRequest{Progress: []*pb.Progress{{Token: 1, Percent: 2, Message: "m"}}},
 		&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}, Drain: &pb.Drain{}, TaskResults: []*pb.TaskResult{
-			{}, {TaskId: "t", Attempt: 1, Token: 1 << 60, Result: []byte("15")}, {Token: 2, Failure: failure}, {Token: 3}, {Token: 4, ResultRef: "day/task/x:5:ab:"},
+			{}, {TaskId: "t", Attempt: 1, Token: 1 << 60, Result: []byte("15")}, {Token: 2, Failure: failure}, {Token: 3}, {Token: 5, ResultMetadata: pairs, Failure: &pb.Failure{Status: long}}, {Token: 4, ResultRef: "day/task/x:5:ab:"},
 		}},
 		&pb.WorkResponse{Ack: &pb.Ack{WorkerId: "w"}},
 		&pb.WorkResponse{Heartbeat: &pb.Heartbeat{}, Drain: &pb.Drain{ReconnectAfterMs: 5, Leave: true}, AckedTokens: []uint64{1, 0, 1 << 63},

@@ -54,7 +54,7 @@ func (d *decoder) workRequest(m *pb.WorkRequest) {
 }
 
 func hintOfTaskResult(t *pb.TaskResult) int {
-	return 18 + len(t.TaskId) + len(t.Result) + len(t.ResultRef)
+	return 18 + len(t.TaskId) + len(t.Result) + len(t.ResultRef) + hintOfMap(t.ResultMetadata)
 }
 
 func (w *writer) taskResult(t *pb.TaskResult) {
@@ -64,10 +64,12 @@ func (w *writer) taskResult(t *pb.TaskResult) {
 	w.bytes(4, t.Result)
 	putMessage(w, 5, t.Failure)
 	w.string(6, t.ResultRef)
+	w.resultMetadata(t.ResultMetadata)
 }
 
 func (d *decoder) taskResult(t *pb.TaskResult, b []byte) {
 	for len(b) > 0 {
+		field := b
 		tag, n, v, rest := next(b)
 		b = rest
 		switch tag {
@@ -84,8 +86,7 @@ func (d *decoder) taskResult(t *pb.TaskResult, b []byte) {
 		case 6<<3 | bytes:
 			t.ResultRef = d.string(v)
 		default:
-			d.useLibrary = true
-			return
+			b = d.resultMetadata(&t.ResultMetadata, field)
 		}
 	}
 }

@@ -248,6 +248,18 @@ const (
 	Reason_WAIT                      Reason = 211
 	Reason_TASK_IDS                  Reason = 212
 	Reason_AFTER_SEQ                 Reason = 213
+	// UNIMPLEMENTED: no worker offers this method, or has recently.
+	Reason_UNKNOWN_METHOD Reason = 280
+	// UNIMPLEMENTED: the call has no request message, or more than one.
+	Reason_NOT_UNARY Reason = 281
+	// RESOURCE_EXHAUSTED: the call has too much metadata. As a failure: the result has, or its
+	// status is too large.
+	Reason_METADATA_TOO_LARGE Reason = 282
+	// A failure: the method returned the status in Failure.status.
+	Reason_RPC_STATUS Reason = 283
+	// INVALID_ARGUMENT, about these fields of Register.
+	Reason_DESCRIPTORS          Reason = 284
+	Reason_REPEATABLE_FUNCTIONS Reason = 285
 	// INVALID_ARGUMENT: a header is invalid.
 	Reason_HEADER Reason = 220
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -387,6 +399,12 @@ var (
 		211: "WAIT",
 		212: "TASK_IDS",
 		213: "AFTER_SEQ",
+		280: "UNKNOWN_METHOD",
+		281: "NOT_UNARY",
+		282: "METADATA_TOO_LARGE",
+		283: "RPC_STATUS",
+		284: "DESCRIPTORS",
+		285: "REPEATABLE_FUNCTIONS",
 		220: "HEADER",
 		221: "BODY",
 		222: "BODY_TIMEOUT",
@@ -518,6 +536,12 @@ var (
 		"WAIT":                         211,
 		"TASK_IDS":                     212,
 		"AFTER_SEQ":                    213,
+		"UNKNOWN_METHOD":               280,
+		"NOT_UNARY":                    281,
+		"METADATA_TOO_LARGE":           282,
+		"RPC_STATUS":                   283,
+		"DESCRIPTORS":                  284,
+		"REPEATABLE_FUNCTIONS":         285,
 		"HEADER":                       220,
 		"BODY":                         221,
 		"BODY_TIMEOUT":                 222,
@@ -558,7 +582,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xd2\x12\n" +
+	"reparto.v1*\xce\x13\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -699,7 +723,14 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x06LINGER\x10\xd2\x01\x12\t\n" +
 	"\x04WAIT\x10\xd3\x01\x12\r\n" +
 	"\bTASK_IDS\x10\xd4\x01\x12\x0e\n" +
-	"\tAFTER_SEQ\x10\xd5\x01\x12\v\n" +
+	"\tAFTER_SEQ\x10\xd5\x01\x12\x13\n" +
+	"\x0eUNKNOWN_METHOD\x10\x98\x02\x12\x0e\n" +
+	"\tNOT_UNARY\x10\x99\x02\x12\x17\n" +
+	"\x12METADATA_TOO_LARGE\x10\x9a\x02\x12\x0f\n" +
+	"\n" +
+	"RPC_STATUS\x10\x9b\x02\x12\x10\n" +
+	"\vDESCRIPTORS\x10\x9c\x02\x12\x19\n" +
+	"\x14REPEATABLE_FUNCTIONS\x10\x9d\x02\x12\v\n" +
 	"\x06HEADER\x10\xdc\x01\x12\t\n" +
 	"\x04BODY\x10\xdd\x01\x12\x11\n" +
 	"\fBODY_TIMEOUT\x10\xde\x01\x12\x15\n" +

@@ -163,7 +163,8 @@ type SubmitRequest struct {
 	// minute ago; with other content it is refused with TASK_ID_CONFLICT. Empty: the
 	// balancer makes a UUIDv7.
 	TaskId string `protobuf:"bytes,4,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// Passed to the worker with the task. At most 64 entries and 16 KiB.
+	// Passed to the worker with the task. At most 64 entries and 16 KiB. Keys that begin with
+	// rpc:reparto- are reserved.
 	Metadata map[string]string `protobuf:"bytes,5,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The time limit of the task, including queueing and retries: 1 ms to 24 h. 0 or
 	// absent: the balancer's default (5 minutes).
@@ -368,8 +369,10 @@ type SubmitResponse struct {
 	WorkerId string `protobuf:"bytes,6,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// Where to get the output if it is large. Only if the request had `download_result`.
 	ResultDownload *Download `protobuf:"bytes,7,opt,name=result_download,json=resultDownload,proto3" json:"result_download,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The worker's TaskResult.result_metadata. At most 64 entries and 16 KiB.
+	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitResponse) Reset() {
@@ -460,6 +463,13 @@ func (x *SubmitResponse) GetResultDownload() *Download {
 	return nil
 }
 
+func (x *SubmitResponse) GetMetadata() map[string]string {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
 type isSubmitResponse_OptionalText interface {
 	isSubmitResponse_OptionalText()
 }
@@ -485,7 +495,11 @@ type Failure struct {
 	Retry bool `protobuf:"varint,3,opt,name=retry,proto3" json:"retry,omitempty"`
 	// How long to wait before that attempt, in milliseconds. 0: the balancer's
 	// backoff.
-	RetryAfterMs  int64 `protobuf:"varint,4,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	RetryAfterMs int64 `protobuf:"varint,4,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	// With reason RPC_STATUS: the google.rpc.Status that a gRPC method returned. Only in
+	// TaskResult and SubmitResponse. With more than 16 KiB, the task fails with
+	// METADATA_TOO_LARGE.
+	Status        []byte `protobuf:"bytes,35,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -546,6 +560,13 @@ func (x *Failure) GetRetryAfterMs() int64 {
 		return x.RetryAfterMs
 	}
 	return 0
+}
+
+func (x *Failure) GetStatus() []byte {
+	if x != nil {
+		return x.Status
+	}
+	return nil
 }
 
 // SubmitStreamRequest is a frame from the client. Send together what is ready; do not
@@ -3612,7 +3633,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\x8d\x02\n" +
+	"\roptional_text\"\x90\x03\n" +
 	"\x0eSubmitResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\fR\x06result\x12\x14\n" +
@@ -3620,13 +3641,18 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x1b\n" +
 	"\tworker_id\x18\x06 \x01(\tR\bworkerId\x12=\n" +
-	"\x0fresult_download\x18\a \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownloadB\x0f\n" +
-	"\roptional_text\"w\n" +
+	"\x0fresult_download\x18\a \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12D\n" +
+	"\bmetadata\x18# \x03(\v2(.reparto.v1.SubmitResponse.MetadataEntryR\bmetadata\x1a;\n" +
+	"\rMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
+	"\roptional_text\"\x8f\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05retry\x18\x03 \x01(\bR\x05retry\x12$\n" +
-	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\"j\n" +
+	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x16\n" +
+	"\x06status\x18# \x01(\fR\x06status\"j\n" +
 	"\x13SubmitStreamRequest\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.reparto.v1.StreamTaskR\x05tasks\x12%\n" +
 	"\x0ecancel_numbers\x18\x02 \x03(\x04R\rcancelNumbers\"\xf1\x03\n" +
@@ -3930,7 +3956,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(TaskView)(0),                      // 1: reparto.v1.TaskView
@@ -3977,122 +4003,124 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*WatchTasksRequest)(nil),          // 42: reparto.v1.WatchTasksRequest
 	(*WatchTasksResponse)(nil),         // 43: reparto.v1.WatchTasksResponse
 	nil,                                // 44: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 45: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 46: reparto.v1.Error.MetadataEntry
-	nil,                                // 47: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 48: reparto.v1.Task.MetadataEntry
-	nil,                                // 49: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 50: google.protobuf.Duration
-	(*Download)(nil),                   // 51: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 52: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 53: reparto.v1.Blob
+	nil,                                // 45: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 46: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 47: reparto.v1.Error.MetadataEntry
+	nil,                                // 48: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 49: reparto.v1.Task.MetadataEntry
+	nil,                                // 50: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 51: google.protobuf.Duration
+	(*Download)(nil),                   // 52: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 54: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
 	44, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	50, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	50, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	50, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	51, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	51, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	51, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	4,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	51, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	6,  // 6: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	45, // 7: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
-	8,  // 8: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
-	9,  // 9: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
-	4,  // 10: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
-	10, // 11: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	46, // 12: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	12, // 13: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	47, // 14: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	52, // 15: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	50, // 16: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	13, // 17: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	50, // 18: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	52, // 19: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	50, // 20: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	50, // 21: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	50, // 22: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	50, // 23: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	15, // 24: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	10, // 25: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,  // 26: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	52, // 27: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,  // 28: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	52, // 29: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	52, // 30: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	52, // 31: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	52, // 32: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	52, // 33: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	17, // 34: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	48, // 35: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	4,  // 36: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	53, // 37: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	53, // 38: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	52, // 39: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	52, // 40: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	4,  // 41: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	1,  // 42: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	16, // 43: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	50, // 44: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	1,  // 45: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	16, // 46: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,  // 47: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	23, // 48: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	0,  // 49: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	52, // 50: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	52, // 51: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	49, // 52: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	16, // 53: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	16, // 54: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	16, // 55: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	23, // 56: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 57: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 58: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 59: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	37, // 60: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	52, // 61: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 62: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	52, // 63: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	50, // 64: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	50, // 65: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	12, // 66: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	50, // 67: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	16, // 68: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	16, // 69: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,  // 70: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,  // 71: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11, // 72: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	18, // 73: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	20, // 74: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	22, // 75: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	25, // 76: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	27, // 77: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	29, // 78: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	31, // 79: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	33, // 80: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	35, // 81: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	38, // 82: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	40, // 83: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	42, // 84: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,  // 85: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,  // 86: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	14, // 87: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	19, // 88: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	21, // 89: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	24, // 90: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	26, // 91: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	28, // 92: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	30, // 93: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	32, // 94: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	34, // 95: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	36, // 96: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	39, // 97: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	41, // 98: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	43, // 99: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	85, // [85:100] is the sub-list for method output_type
-	70, // [70:85] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	52, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	45, // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	6,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
+	46, // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	8,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
+	9,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
+	4,  // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
+	10, // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
+	47, // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	12, // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	48, // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	53, // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	51, // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	13, // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	51, // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	53, // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	51, // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	51, // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	51, // 23: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	51, // 24: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	15, // 25: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	10, // 26: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,  // 27: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	53, // 28: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,  // 29: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	53, // 30: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	53, // 31: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	53, // 32: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	53, // 33: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	53, // 34: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	17, // 35: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	49, // 36: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	4,  // 37: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	54, // 38: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	54, // 39: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	53, // 40: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	53, // 41: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	4,  // 42: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	1,  // 43: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	16, // 44: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	51, // 45: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	1,  // 46: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	16, // 47: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,  // 48: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	23, // 49: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	0,  // 50: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	53, // 51: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	53, // 52: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	50, // 53: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	16, // 54: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	16, // 55: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	16, // 56: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	23, // 57: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	23, // 58: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	23, // 59: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	23, // 60: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	37, // 61: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	53, // 62: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,  // 63: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	53, // 64: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	51, // 65: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	51, // 66: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	12, // 67: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	51, // 68: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	16, // 69: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	16, // 70: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	2,  // 71: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	5,  // 72: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	11, // 73: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	18, // 74: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	20, // 75: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	22, // 76: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	25, // 77: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	27, // 78: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	29, // 79: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	31, // 80: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	33, // 81: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	35, // 82: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	38, // 83: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	40, // 84: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	42, // 85: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	3,  // 86: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	7,  // 87: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	14, // 88: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	19, // 89: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	21, // 90: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	24, // 91: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	26, // 92: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	28, // 93: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	30, // 94: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	32, // 95: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	34, // 96: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	36, // 97: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	39, // 98: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	41, // 99: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	43, // 100: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	86, // [86:101] is the sub-list for method output_type
+	71, // [71:86] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -4122,7 +4150,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -214,9 +214,15 @@ type Register struct {
 	// the balancer's limit, as bytes.
 	Blobs bool `protobuf:"varint,9,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	// With `blobs`: the largest payload that the worker downloads, in bytes. 0: any.
-	MaxBlobBytes  int64 `protobuf:"varint,10,opt,name=max_blob_bytes,json=maxBlobBytes,proto3" json:"max_blob_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxBlobBytes int64 `protobuf:"varint,10,opt,name=max_blob_bytes,json=maxBlobBytes,proto3" json:"max_blob_bytes,omitempty"`
+	// For the balancer's reflection: a google.protobuf.FileDescriptorSet with the files that
+	// define the offered services, and all that they import. At most 1 MiB and 1024 files.
+	Descriptors []byte `protobuf:"bytes,35,opt,name=descriptors,proto3" json:"descriptors,omitempty"`
+	// Those of `functions` that are gRPC methods and may run again after a worker was lost:
+	// their idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS.
+	RepeatableFunctions []string `protobuf:"bytes,36,rep,name=repeatable_functions,json=repeatableFunctions,proto3" json:"repeatable_functions,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
@@ -317,6 +323,20 @@ func (x *Register) GetMaxBlobBytes() int64 {
 		return x.MaxBlobBytes
 	}
 	return 0
+}
+
+func (x *Register) GetDescriptors() []byte {
+	if x != nil {
+		return x.Descriptors
+	}
+	return nil
+}
+
+func (x *Register) GetRepeatableFunctions() []string {
+	if x != nil {
+		return x.RepeatableFunctions
+	}
+	return nil
 }
 
 // RunningTask is an assignment of an earlier session whose result is not acknowledged.
@@ -719,9 +739,12 @@ type TaskResult struct {
 	Result  []byte   `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
 	Failure *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The output, uploaded before: `ref` from PayloadService.PrepareUpload.
-	ResultRef     string `protobuf:"bytes,6,opt,name=result_ref,json=resultRef,proto3" json:"result_ref,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ResultRef string `protobuf:"bytes,6,opt,name=result_ref,json=resultRef,proto3" json:"result_ref,omitempty"`
+	// Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
+	// task. With more than 64 entries or 16 KiB, the task fails with METADATA_TOO_LARGE.
+	ResultMetadata map[string]string `protobuf:"bytes,35,rep,name=result_metadata,json=resultMetadata,proto3" json:"result_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TaskResult) Reset() {
@@ -794,6 +817,13 @@ func (x *TaskResult) GetResultRef() string {
 		return x.ResultRef
 	}
 	return ""
+}
+
+func (x *TaskResult) GetResultMetadata() map[string]string {
+	if x != nil {
+		return x.ResultMetadata
+	}
+	return nil
 }
 
 // Progress reports how far a running task is. AdminService.ListWorkers shows the last
@@ -1033,7 +1063,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\fcancel_tasks\x18\x03 \x03(\v2\x16.reparto.v1.CancelTaskR\vcancelTasks\x123\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
 	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12!\n" +
-	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\"\x95\x03\n" +
+	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\"\xea\x03\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -1045,7 +1075,9 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x04text\x18\b \x01(\bR\x04text\x12\x14\n" +
 	"\x05blobs\x18\t \x01(\bR\x05blobs\x12$\n" +
 	"\x0emax_blob_bytes\x18\n" +
-	" \x01(\x03R\fmaxBlobBytes\x1a9\n" +
+	" \x01(\x03R\fmaxBlobBytes\x12 \n" +
+	"\vdescriptors\x18# \x01(\fR\vdescriptors\x121\n" +
+	"\x14repeatable_functions\x18$ \x03(\tR\x13repeatableFunctions\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
@@ -1084,7 +1116,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	" \x01(\bR\fuploadResult\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x02\n" +
 	"\n" +
 	"TaskResult\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1093,7 +1125,11 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\fR\x06result\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x1d\n" +
 	"\n" +
-	"result_ref\x18\x06 \x01(\tR\tresultRef\"T\n" +
+	"result_ref\x18\x06 \x01(\tR\tresultRef\x12S\n" +
+	"\x0fresult_metadata\x18# \x03(\v2*.reparto.v1.TaskResult.ResultMetadataEntryR\x0eresultMetadata\x1aA\n" +
+	"\x13ResultMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"T\n" +
 	"\bProgress\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x18\n" +
 	"\apercent\x18\x02 \x01(\x01R\apercent\x12\x18\n" +
@@ -1122,7 +1158,7 @@ func file_reparto_v1_worker_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_worker_proto_rawDescData
 }
 
-var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_reparto_v1_worker_proto_goTypes = []any{
 	(*WorkRequest)(nil),  // 0: reparto.v1.WorkRequest
 	(*WorkResponse)(nil), // 1: reparto.v1.WorkResponse
@@ -1138,8 +1174,9 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	(*Drain)(nil),        // 11: reparto.v1.Drain
 	nil,                  // 12: reparto.v1.Register.LabelsEntry
 	nil,                  // 13: reparto.v1.AssignTask.MetadataEntry
-	(*Download)(nil),     // 14: reparto.v1.Download
-	(*Failure)(nil),      // 15: reparto.v1.Failure
+	nil,                  // 14: reparto.v1.TaskResult.ResultMetadataEntry
+	(*Download)(nil),     // 15: reparto.v1.Download
+	(*Failure)(nil),      // 16: reparto.v1.Failure
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
@@ -1156,15 +1193,16 @@ var file_reparto_v1_worker_proto_depIdxs = []int32{
 	3,  // 11: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
 	5,  // 12: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
 	13, // 13: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
-	14, // 14: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	15, // 15: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	0,  // 16: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 17: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	17, // [17:18] is the sub-list for method output_type
-	16, // [16:17] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	15, // 14: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
+	16, // 15: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	14, // 16: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	0,  // 17: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 18: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	18, // [18:19] is the sub-list for method output_type
+	17, // [17:18] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }
@@ -1180,7 +1218,7 @@ func file_reparto_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_worker_proto_rawDesc), len(file_reparto_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

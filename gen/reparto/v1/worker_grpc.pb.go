@@ -110,6 +110,23 @@ type WorkerServiceClient interface {
 	// the worker sends them again in the order of `running`; should the stream break again,
 	// the first one was too large.
 	//
+	// SERVICES. A function named /package.Service/Method is a unary gRPC method: clients call
+	// it at the balancer with their own stubs. Do not offer streaming methods. Services whose
+	// names begin with reparto., grpc.health., grpc.reflection. or grpc.channelz. are the
+	// balancer's own, and calls to them never reach a worker.
+	//
+	//   - `payload` is the request message, and `result` the response message.
+	//   - Request metadata is in `metadata`: the first value of NAME under `rpc:NAME`, further
+	//     ones under `rpc:NAME#2`, `rpc:NAME#3`. Names are in lower case. Values of names that
+	//     end in -bin are in base64 without padding. `traceparent` and `tracestate` have no prefix.
+	//     `rpc:reparto-principal` is the identified caller; only the balancer can set it.
+	//   - Put response headers into `result_metadata` in the same way, and trailers with the
+	//     prefix `rpc-trailer:`, also beside a failure.
+	//   - Report a status other than OK as a failure with reason RPC_STATUS and `status`, without
+	//     `retry`.
+	//   - The balancer assigns a call only once, unless its method is in `repeatable_functions`.
+	//     If the worker is lost or gives the call back, the client gets UNAVAILABLE · WORKER_LOST.
+	//
 	// KEEPALIVE. Send HTTP/2 pings no more often than every 10 s, or the balancer closes the
 	// connection with ENHANCE_YOUR_CALM ("too_many_pings"); 20 s is a good interval.
 	Work(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[WorkRequest, WorkResponse], error)
@@ -223,6 +240,23 @@ type WorkerServiceServer interface {
 	// with RESULT_TOO_LARGE, and the frame with `ack` acknowledges it. If it lacks several,
 	// the worker sends them again in the order of `running`; should the stream break again,
 	// the first one was too large.
+	//
+	// SERVICES. A function named /package.Service/Method is a unary gRPC method: clients call
+	// it at the balancer with their own stubs. Do not offer streaming methods. Services whose
+	// names begin with reparto., grpc.health., grpc.reflection. or grpc.channelz. are the
+	// balancer's own, and calls to them never reach a worker.
+	//
+	//   - `payload` is the request message, and `result` the response message.
+	//   - Request metadata is in `metadata`: the first value of NAME under `rpc:NAME`, further
+	//     ones under `rpc:NAME#2`, `rpc:NAME#3`. Names are in lower case. Values of names that
+	//     end in -bin are in base64 without padding. `traceparent` and `tracestate` have no prefix.
+	//     `rpc:reparto-principal` is the identified caller; only the balancer can set it.
+	//   - Put response headers into `result_metadata` in the same way, and trailers with the
+	//     prefix `rpc-trailer:`, also beside a failure.
+	//   - Report a status other than OK as a failure with reason RPC_STATUS and `status`, without
+	//     `retry`.
+	//   - The balancer assigns a call only once, unless its method is in `repeatable_functions`.
+	//     If the worker is lost or gives the call back, the client gets UNAVAILABLE · WORKER_LOST.
 	//
 	// KEEPALIVE. Send HTTP/2 pings no more often than every 10 s, or the balancer closes the
 	// connection with ENHANCE_YOUR_CALM ("too_many_pings"); 20 s is a good interval.

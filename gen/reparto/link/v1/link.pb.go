@@ -225,7 +225,9 @@ type Offer struct {
 	// The largest payload that these workers accept, in bytes. 0: any.
 	MaxPayloadBytes int64 `protobuf:"varint,4,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
 	// The same for payloads in the blob store.
-	MaxBlobBytes  int64 `protobuf:"varint,5,opt,name=max_blob_bytes,json=maxBlobBytes,proto3" json:"max_blob_bytes,omitempty"`
+	MaxBlobBytes int64 `protobuf:"varint,5,opt,name=max_blob_bytes,json=maxBlobBytes,proto3" json:"max_blob_bytes,omitempty"`
+	// The gRPC methods that may run again after a loss.
+	Repeatable    []string `protobuf:"bytes,35,rep,name=repeatable,proto3" json:"repeatable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,6 +295,13 @@ func (x *Offer) GetMaxBlobBytes() int64 {
 		return x.MaxBlobBytes
 	}
 	return 0
+}
+
+func (x *Offer) GetRepeatable() []string {
+	if x != nil {
+		return x.Repeatable
+	}
+	return nil
 }
 
 // Hello opens a conversation with a peer, and ends the one before.
@@ -1040,7 +1049,9 @@ type Result struct {
 	Output  []byte   `protobuf:"bytes,6,opt,name=output,proto3" json:"output,omitempty"`
 	Failure *Failure `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The output, if it is in the blob store.
-	OutputBlob    *Blob `protobuf:"bytes,8,opt,name=output_blob,json=outputBlob,proto3" json:"output_blob,omitempty"`
+	OutputBlob *Blob `protobuf:"bytes,8,opt,name=output_blob,json=outputBlob,proto3" json:"output_blob,omitempty"`
+	// As reparto.v1.TaskResult.result_metadata.
+	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1131,13 +1142,22 @@ func (x *Result) GetOutputBlob() *Blob {
 	return nil
 }
 
+func (x *Result) GetMetadata() map[string]string {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
 // Failure is why an attempt failed.
 type Failure struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	Retry         bool                   `protobuf:"varint,3,opt,name=retry,proto3" json:"retry,omitempty"`
-	RetryAfterUs  int64                  `protobuf:"varint,4,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Reason       string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message      string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Retry        bool                   `protobuf:"varint,3,opt,name=retry,proto3" json:"retry,omitempty"`
+	RetryAfterUs int64                  `protobuf:"varint,4,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
+	// As in reparto.v1.Failure.
+	Status        []byte `protobuf:"bytes,35,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1198,6 +1218,13 @@ func (x *Failure) GetRetryAfterUs() int64 {
 		return x.RetryAfterUs
 	}
 	return 0
+}
+
+func (x *Failure) GetStatus() []byte {
+	if x != nil {
+		return x.Status
+	}
+	return nil
 }
 
 // Returned gives a task back that did not run.
@@ -1525,13 +1552,16 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
 	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x14\n" +
-	"\x05blobs\x18\x05 \x01(\tR\x05blobs\"\x9b\x01\n" +
+	"\x05blobs\x18\x05 \x01(\tR\x05blobs\"\xbb\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
 	"\x04free\x18\x03 \x01(\x05R\x04free\x12*\n" +
 	"\x11max_payload_bytes\x18\x04 \x01(\x03R\x0fmaxPayloadBytes\x12$\n" +
-	"\x0emax_blob_bytes\x18\x05 \x01(\x03R\fmaxBlobBytes\"u\n" +
+	"\x0emax_blob_bytes\x18\x05 \x01(\x03R\fmaxBlobBytes\x12\x1e\n" +
+	"\n" +
+	"repeatable\x18# \x03(\tR\n" +
+	"repeatable\"u\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -1593,7 +1623,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\breturned\x18\x05 \x03(\v2\x19.reparto.link.v1.ReturnedR\breturned\x12)\n" +
 	"\x04lost\x18\x06 \x03(\v2\x15.reparto.link.v1.LostR\x04lost\x125\n" +
 	"\bprogress\x18\a \x03(\v2\x19.reparto.link.v1.ProgressR\bprogress\x12,\n" +
-	"\x05slots\x18\b \x03(\v2\x16.reparto.link.v1.SlotsR\x05slots\"\x88\x02\n" +
+	"\x05slots\x18\b \x03(\v2\x16.reparto.link.v1.SlotsR\x05slots\"\x88\x03\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -1603,12 +1633,17 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06output\x18\x06 \x01(\fR\x06output\x122\n" +
 	"\afailure\x18\a \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x126\n" +
 	"\voutput_blob\x18\b \x01(\v2\x15.reparto.link.v1.BlobR\n" +
-	"outputBlob\"w\n" +
+	"outputBlob\x12A\n" +
+	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
+	"\rMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8f\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05retry\x18\x03 \x01(\bR\x05retry\x12$\n" +
-	"\x0eretry_after_us\x18\x04 \x01(\x03R\fretryAfterUs\"6\n" +
+	"\x0eretry_after_us\x18\x04 \x01(\x03R\fretryAfterUs\x12\x16\n" +
+	"\x06status\x18# \x01(\fR\x06status\"6\n" +
 	"\bReturned\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\"i\n" +
@@ -1642,7 +1677,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),     // 0: reparto.link.v1.Message
 	(*Report)(nil),      // 1: reparto.link.v1.Report
@@ -1664,6 +1699,7 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Slots)(nil),       // 17: reparto.link.v1.Slots
 	(*Resume)(nil),      // 18: reparto.link.v1.Resume
 	nil,                 // 19: reparto.link.v1.Task.MetadataEntry
+	nil,                 // 20: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
@@ -1687,11 +1723,12 @@ var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	17, // 18: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
 	13, // 19: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
 	9,  // 20: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	20, // 21: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -1705,7 +1742,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -244,16 +244,18 @@ class ExplainTaskResponse(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ["message", "reason", "retry", "retry_after_ms"]
+    __slots__ = ["message", "reason", "retry", "retry_after_ms", "status"]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     RETRY_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
     message: str
     reason: str
     retry: bool
     retry_after_ms: int
-    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ...) -> None: ...
+    status: bytes
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., status: _Optional[bytes] = ...) -> None: ...
 
 class FailureReason(_message.Message):
     __slots__ = ["function", "last_message", "last_task_id", "last_time", "reason", "tasks"]
@@ -474,9 +476,17 @@ class SubmitRequest(_message.Message):
     def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_attempts: _Optional[int] = ..., fail_fast: bool = ..., priority: _Optional[int] = ..., payload_ref: _Optional[str] = ..., download_result: bool = ..., linger: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., key: _Optional[str] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ["attempt", "failure", "result", "result_download", "task_id", "text", "worker_id"]
+    __slots__ = ["attempt", "failure", "metadata", "result", "result_download", "task_id", "text", "worker_id"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
     RESULT_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
@@ -484,12 +494,13 @@ class SubmitResponse(_message.Message):
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     attempt: int
     failure: Failure
+    metadata: _containers.ScalarMap[str, str]
     result: bytes
     result_download: _payload_pb2.Download
     task_id: str
     text: str
     worker_id: str
-    def __init__(self, task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class SubmitStreamRequest(_message.Message):
     __slots__ = ["cancel_numbers", "tasks"]

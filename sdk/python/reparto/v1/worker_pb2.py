@@ -15,7 +15,7 @@ from reparto.v1 import payload_pb2 as reparto_dot_v1_dot_payload__pb2
 from reparto.v1 import task_pb2 as reparto_dot_v1_dot_task__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17reparto/v1/worker.proto\x12\nreparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xd7\x01\n\x0bWorkRequest\x12&\n\x08register\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Register\x12,\n\x0ctask_results\x18\x02 \x03(\x0b\x32\x16.reparto.v1.TaskResult\x12&\n\x08progress\x18\x03 \x03(\x0b\x32\x14.reparto.v1.Progress\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\"\xea\x01\n\x0cWorkResponse\x12\x1c\n\x03\x61\x63k\x18\x01 \x01(\x0b\x32\x0f.reparto.v1.Ack\x12,\n\x0c\x61ssign_tasks\x18\x02 \x03(\x0b\x32\x16.reparto.v1.AssignTask\x12,\n\x0c\x63\x61ncel_tasks\x18\x03 \x03(\x0b\x32\x16.reparto.v1.CancelTask\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\x12\x14\n\x0c\x61\x63ked_tokens\x18\x06 \x03(\x06\"\xa9\x02\n\x08Register\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x11\n\tfunctions\x18\x02 \x03(\t\x12\r\n\x05slots\x18\x03 \x01(\x05\x12\x30\n\x06labels\x18\x04 \x03(\x0b\x32 .reparto.v1.Register.LabelsEntry\x12\r\n\x05\x62uild\x18\x05 \x01(\t\x12(\n\x07running\x18\x06 \x03(\x0b\x32\x17.reparto.v1.RunningTask\x12\x19\n\x11max_payload_bytes\x18\x07 \x01(\x03\x12\x0c\n\x04text\x18\x08 \x01(\x08\x12\r\n\x05\x62lobs\x18\t \x01(\x08\x12\x16\n\x0emax_blob_bytes\x18\n \x01(\x03\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"P\n\x0bRunningTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66inished\x18\x04 \x01(\x08\"\xdc\x01\n\x03\x41\x63k\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x12\n\nsession_id\x18\x02 \x01(\t\x12\x1d\n\x15heartbeat_interval_ms\x18\x03 \x01(\x03\x12(\n\x06limits\x18\x04 \x01(\x0b\x32\x18.reparto.v1.WorkerLimits\x12\x11\n\tserver_id\x18\x05 \x01(\t\x12\x1c\n\x14\x61\x63knowledges_results\x18\x06 \x01(\x08\x12\x1b\n\x13reconnect_window_ms\x18\x07 \x01(\x03\x12\x17\n\x0f\x63laim_window_ms\x18\x08 \x01(\x03\"u\n\x0cWorkerLimits\x12\x19\n\x11max_payload_bytes\x18\x01 \x01(\x03\x12\x19\n\x11max_message_bytes\x18\x02 \x01(\x03\x12\x17\n\x0fmax_frame_tasks\x18\x03 \x01(\x05\x12\x16\n\x0emin_blob_bytes\x18\x04 \x01(\x03\"\xc9\x02\n\nAssignTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66unction\x18\x04 \x01(\t\x12\x0f\n\x07payload\x18\x05 \x01(\x0c\x12\x36\n\x08metadata\x18\x06 \x03(\x0b\x32$.reparto.v1.AssignTask.MetadataEntry\x12\x19\n\x11time_remaining_ms\x18\x07 \x01(\x03\x12\x1c\n\x14\x61ttempt_remaining_ms\x18\x08 \x01(\x03\x12.\n\x10payload_download\x18\t \x01(\x0b\x32\x14.reparto.v1.Download\x12\x15\n\rupload_result\x18\n \x01(\x08\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x87\x01\n\nTaskResult\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x0e\n\x06result\x18\x04 \x01(\x0c\x12$\n\x07\x66\x61ilure\x18\x05 \x01(\x0b\x32\x13.reparto.v1.Failure\x12\x12\n\nresult_ref\x18\x06 \x01(\t\";\n\x08Progress\x12\r\n\x05token\x18\x01 \x01(\x06\x12\x0f\n\x07percent\x18\x02 \x01(\x01\x12\x0f\n\x07message\x18\x03 \x01(\t\"<\n\nCancelTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x06\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x0b\n\tHeartbeat\"2\n\x05\x44rain\x12\x1a\n\x12reconnect_after_ms\x18\x01 \x01(\x03\x12\r\n\x05leave\x18\x02 \x01(\x08\x32N\n\rWorkerService\x12=\n\x04Work\x12\x17.reparto.v1.WorkRequest\x1a\x18.reparto.v1.WorkResponse(\x01\x30\x01\x42\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17reparto/v1/worker.proto\x12\nreparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xd7\x01\n\x0bWorkRequest\x12&\n\x08register\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Register\x12,\n\x0ctask_results\x18\x02 \x03(\x0b\x32\x16.reparto.v1.TaskResult\x12&\n\x08progress\x18\x03 \x03(\x0b\x32\x14.reparto.v1.Progress\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\"\xea\x01\n\x0cWorkResponse\x12\x1c\n\x03\x61\x63k\x18\x01 \x01(\x0b\x32\x0f.reparto.v1.Ack\x12,\n\x0c\x61ssign_tasks\x18\x02 \x03(\x0b\x32\x16.reparto.v1.AssignTask\x12,\n\x0c\x63\x61ncel_tasks\x18\x03 \x03(\x0b\x32\x16.reparto.v1.CancelTask\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\x12\x14\n\x0c\x61\x63ked_tokens\x18\x06 \x03(\x06\"\xdc\x02\n\x08Register\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x11\n\tfunctions\x18\x02 \x03(\t\x12\r\n\x05slots\x18\x03 \x01(\x05\x12\x30\n\x06labels\x18\x04 \x03(\x0b\x32 .reparto.v1.Register.LabelsEntry\x12\r\n\x05\x62uild\x18\x05 \x01(\t\x12(\n\x07running\x18\x06 \x03(\x0b\x32\x17.reparto.v1.RunningTask\x12\x19\n\x11max_payload_bytes\x18\x07 \x01(\x03\x12\x0c\n\x04text\x18\x08 \x01(\x08\x12\r\n\x05\x62lobs\x18\t \x01(\x08\x12\x16\n\x0emax_blob_bytes\x18\n \x01(\x03\x12\x13\n\x0b\x64\x65scriptors\x18# \x01(\x0c\x12\x1c\n\x14repeatable_functions\x18$ \x03(\t\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"P\n\x0bRunningTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66inished\x18\x04 \x01(\x08\"\xdc\x01\n\x03\x41\x63k\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x12\n\nsession_id\x18\x02 \x01(\t\x12\x1d\n\x15heartbeat_interval_ms\x18\x03 \x01(\x03\x12(\n\x06limits\x18\x04 \x01(\x0b\x32\x18.reparto.v1.WorkerLimits\x12\x11\n\tserver_id\x18\x05 \x01(\t\x12\x1c\n\x14\x61\x63knowledges_results\x18\x06 \x01(\x08\x12\x1b\n\x13reconnect_window_ms\x18\x07 \x01(\x03\x12\x17\n\x0f\x63laim_window_ms\x18\x08 \x01(\x03\"u\n\x0cWorkerLimits\x12\x19\n\x11max_payload_bytes\x18\x01 \x01(\x03\x12\x19\n\x11max_message_bytes\x18\x02 \x01(\x03\x12\x17\n\x0fmax_frame_tasks\x18\x03 \x01(\x05\x12\x16\n\x0emin_blob_bytes\x18\x04 \x01(\x03\"\xc9\x02\n\nAssignTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66unction\x18\x04 \x01(\t\x12\x0f\n\x07payload\x18\x05 \x01(\x0c\x12\x36\n\x08metadata\x18\x06 \x03(\x0b\x32$.reparto.v1.AssignTask.MetadataEntry\x12\x19\n\x11time_remaining_ms\x18\x07 \x01(\x03\x12\x1c\n\x14\x61ttempt_remaining_ms\x18\x08 \x01(\x03\x12.\n\x10payload_download\x18\t \x01(\x0b\x32\x14.reparto.v1.Download\x12\x15\n\rupload_result\x18\n \x01(\x08\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x83\x02\n\nTaskResult\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x0e\n\x06result\x18\x04 \x01(\x0c\x12$\n\x07\x66\x61ilure\x18\x05 \x01(\x0b\x32\x13.reparto.v1.Failure\x12\x12\n\nresult_ref\x18\x06 \x01(\t\x12\x43\n\x0fresult_metadata\x18# \x03(\x0b\x32*.reparto.v1.TaskResult.ResultMetadataEntry\x1a\x35\n\x13ResultMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\";\n\x08Progress\x12\r\n\x05token\x18\x01 \x01(\x06\x12\x0f\n\x07percent\x18\x02 \x01(\x01\x12\x0f\n\x07message\x18\x03 \x01(\t\"<\n\nCancelTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x06\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x0b\n\tHeartbeat\"2\n\x05\x44rain\x12\x1a\n\x12reconnect_after_ms\x18\x01 \x01(\x03\x12\r\n\x05leave\x18\x02 \x01(\x08\x32N\n\rWorkerService\x12=\n\x04Work\x12\x17.reparto.v1.WorkRequest\x1a\x18.reparto.v1.WorkResponse(\x01\x30\x01\x42\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto.v1.worker_pb2', globals())
@@ -27,34 +27,38 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _REGISTER_LABELSENTRY._serialized_options = b'8\001'
   _ASSIGNTASK_METADATAENTRY._options = None
   _ASSIGNTASK_METADATAENTRY._serialized_options = b'8\001'
+  _TASKRESULT_RESULTMETADATAENTRY._options = None
+  _TASKRESULT_RESULTMETADATAENTRY._serialized_options = b'8\001'
   _WORKREQUEST._serialized_start=89
   _WORKREQUEST._serialized_end=304
   _WORKRESPONSE._serialized_start=307
   _WORKRESPONSE._serialized_end=541
   _REGISTER._serialized_start=544
-  _REGISTER._serialized_end=841
-  _REGISTER_LABELSENTRY._serialized_start=796
-  _REGISTER_LABELSENTRY._serialized_end=841
-  _RUNNINGTASK._serialized_start=843
-  _RUNNINGTASK._serialized_end=923
-  _ACK._serialized_start=926
-  _ACK._serialized_end=1146
-  _WORKERLIMITS._serialized_start=1148
-  _WORKERLIMITS._serialized_end=1265
-  _ASSIGNTASK._serialized_start=1268
-  _ASSIGNTASK._serialized_end=1597
-  _ASSIGNTASK_METADATAENTRY._serialized_start=1550
-  _ASSIGNTASK_METADATAENTRY._serialized_end=1597
-  _TASKRESULT._serialized_start=1600
-  _TASKRESULT._serialized_end=1735
-  _PROGRESS._serialized_start=1737
-  _PROGRESS._serialized_end=1796
-  _CANCELTASK._serialized_start=1798
-  _CANCELTASK._serialized_end=1858
-  _HEARTBEAT._serialized_start=1860
-  _HEARTBEAT._serialized_end=1871
-  _DRAIN._serialized_start=1873
-  _DRAIN._serialized_end=1923
-  _WORKERSERVICE._serialized_start=1925
-  _WORKERSERVICE._serialized_end=2003
+  _REGISTER._serialized_end=892
+  _REGISTER_LABELSENTRY._serialized_start=847
+  _REGISTER_LABELSENTRY._serialized_end=892
+  _RUNNINGTASK._serialized_start=894
+  _RUNNINGTASK._serialized_end=974
+  _ACK._serialized_start=977
+  _ACK._serialized_end=1197
+  _WORKERLIMITS._serialized_start=1199
+  _WORKERLIMITS._serialized_end=1316
+  _ASSIGNTASK._serialized_start=1319
+  _ASSIGNTASK._serialized_end=1648
+  _ASSIGNTASK_METADATAENTRY._serialized_start=1601
+  _ASSIGNTASK_METADATAENTRY._serialized_end=1648
+  _TASKRESULT._serialized_start=1651
+  _TASKRESULT._serialized_end=1910
+  _TASKRESULT_RESULTMETADATAENTRY._serialized_start=1857
+  _TASKRESULT_RESULTMETADATAENTRY._serialized_end=1910
+  _PROGRESS._serialized_start=1912
+  _PROGRESS._serialized_end=1971
+  _CANCELTASK._serialized_start=1973
+  _CANCELTASK._serialized_end=2033
+  _HEARTBEAT._serialized_start=2035
+  _HEARTBEAT._serialized_end=2046
+  _DRAIN._serialized_start=2048
+  _DRAIN._serialized_end=2098
+  _WORKERSERVICE._serialized_start=2100
+  _WORKERSERVICE._serialized_end=2178
 # @@protoc_insertion_point(module_scope)

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLXAQoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluIuoBCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGIqkCCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCLcAQoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLJAgoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIocBCgpUYXNrUmVzdWx0Eg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIOCgZyZXN1bHQYBCABKAwSJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRISCgpyZXN1bHRfcmVmGAYgASgJIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI8CgpDYW5jZWxUYXNrEg8KB3Rhc2tfaWQYASABKAkSDQoFdG9rZW4YAiABKAYSDgoGcmVhc29uGAMgASgJIgsKCUhlYXJ0YmVhdCIyCgVEcmFpbhIaChJyZWNvbm5lY3RfYWZ0ZXJfbXMYASABKAMSDQoFbGVhdmUYAiABKAgyTgoNV29ya2VyU2VydmljZRI9CgRXb3JrEhcucmVwYXJ0by52MS5Xb3JrUmVxdWVzdBoYLnJlcGFydG8udjEuV29ya1Jlc3BvbnNlKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLXAQoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluIuoBCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGItwCCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCLcAQoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLJAgoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIoMCCgpUYXNrUmVzdWx0Eg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIOCgZyZXN1bHQYBCABKAwSJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRISCgpyZXN1bHRfcmVmGAYgASgJEkMKD3Jlc3VsdF9tZXRhZGF0YRgjIAMoCzIqLnJlcGFydG8udjEuVGFza1Jlc3VsdC5SZXN1bHRNZXRhZGF0YUVudHJ5GjUKE1Jlc3VsdE1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI7CghQcm9ncmVzcxINCgV0b2tlbhgBIAEoBhIPCgdwZXJjZW50GAIgASgBEg8KB21lc3NhZ2UYAyABKAkiPAoKQ2FuY2VsVGFzaxIPCgd0YXNrX2lkGAEgASgJEg0KBXRva2VuGAIgASgGEg4KBnJlYXNvbhgDIAEoCSILCglIZWFydGJlYXQiMgoFRHJhaW4SGgoScmVjb25uZWN0X2FmdGVyX21zGAEgASgDEg0KBWxlYXZlGAIgASgIMk4KDVdvcmtlclNlcnZpY2USPQoEV29yaxIXLnJlcGFydG8udjEuV29ya1JlcXVlc3QaGC5yZXBhcnRvLnYxLldvcmtSZXNwb25zZSgBMAFCIlogcmVwYXJ0by9nZW4vcmVwYXJ0by92MTtyZXBhcnRvdjFiBnByb3RvMw", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -184,6 +184,22 @@ export type Register = Message<"reparto.v1.Register"> & {
    * @generated from field: int64 max_blob_bytes = 10;
    */
   maxBlobBytes: bigint;
+
+  /**
+   * For the balancer's reflection: a google.protobuf.FileDescriptorSet with the files that
+   * define the offered services, and all that they import. At most 1 MiB and 1024 files.
+   *
+   * @generated from field: bytes descriptors = 35;
+   */
+  descriptors: Uint8Array;
+
+  /**
+   * Those of `functions` that are gRPC methods and may run again after a worker was lost:
+   * their idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS.
+   *
+   * @generated from field: repeated string repeatable_functions = 36;
+   */
+  repeatableFunctions: string[];
 };
 
 /**
@@ -472,6 +488,14 @@ export type TaskResult = Message<"reparto.v1.TaskResult"> & {
    * @generated from field: string result_ref = 6;
    */
   resultRef: string;
+
+  /**
+   * Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
+   * task. With more than 64 entries or 16 KiB, the task fails with METADATA_TOO_LARGE.
+   *
+   * @generated from field: map<string, string> result_metadata = 35;
+   */
+  resultMetadata: { [key: string]: string };
 };
 
 /**
@@ -678,6 +702,23 @@ export const WorkerService: GenService<{
    * with RESULT_TOO_LARGE, and the frame with `ack` acknowledges it. If it lacks several,
    * the worker sends them again in the order of `running`; should the stream break again,
    * the first one was too large.
+   *
+   * SERVICES. A function named /package.Service/Method is a unary gRPC method: clients call
+   * it at the balancer with their own stubs. Do not offer streaming methods. Services whose
+   * names begin with reparto., grpc.health., grpc.reflection. or grpc.channelz. are the
+   * balancer's own, and calls to them never reach a worker.
+   *
+   * - `payload` is the request message, and `result` the response message.
+   * - Request metadata is in `metadata`: the first value of NAME under `rpc:NAME`, further
+   *   ones under `rpc:NAME#2`, `rpc:NAME#3`. Names are in lower case. Values of names that
+   *   end in -bin are in base64 without padding. `traceparent` and `tracestate` have no prefix.
+   *   `rpc:reparto-principal` is the identified caller; only the balancer can set it.
+   * - Put response headers into `result_metadata` in the same way, and trailers with the
+   *   prefix `rpc-trailer:`, also beside a failure.
+   * - Report a status other than OK as a failure with reason RPC_STATUS and `status`, without
+   *   `retry`.
+   * - The balancer assigns a call only once, unless its method is in `repeatable_functions`.
+   *   If the worker is lost or gives the call back, the client gets UNAVAILABLE · WORKER_LOST.
    *
    * KEEPALIVE. Send HTTP/2 pings no more often than every 10 s, or the balancer closes the
    * connection with ENHANCE_YOUR_CALM ("too_many_pings"); 20 s is a good interval.

@@ -1,0 +1,165 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	spb "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/admission"
+	"reparto/internal/dispatch"
+	"reparto/internal/method"
+	"reparto/internal/task"
+)
+
+// AnyMethod stands for the gRPC methods of all workers, in Call and in metrics. Their real
+// names come from peers, so there is no bound on their number.
+const AnyMethod = "/_workers/_call"
+
+// MethodCall is a call to a unary gRPC method of a worker.
+type MethodCall struct {
+	Method   string // "/package.Service/Method"
+	Metadata metadata.MD
+	Request  []byte // must not be modified afterwards
+
+	// CallMethod sets the rest; Header and Trailer also if the method returns an error.
+	Response        []byte // must not be modified
+	Header, Trailer metadata.MD
+}
+
+// FindMethod describes a method or service that workers offer, or did within
+// Options.RememberMethods.
+func (s *Services) FindMethod(name string) (_ dispatch.MethodInfo, known bool) {
+	m, found := s.backend.Methods().Find(name)
+	return m, found && !s.opt.NoMethods && (m.Offered || time.Since(m.Withdrawn) < s.opt.RememberMethods)
+}
+
+// CheckMethod returns an error for the peer unless the caller may call the method, and the
+// method is known. Call it before reading the request: the client of a streaming method may
+// wait for a response before it sends anything.
+func (s *Services) CheckMethod(ctx context.Context, name string) error {
+	if len(name) > task.MaxFunctionLen {
+		return UnknownMethod(name)
+	}
+	if err := admission.From(ctx).MaySubmit(name); err != nil {
+		return Refuse(err)
+	}
+	if _, known := s.FindMethod(name); !known {
+		return UnknownMethod(name)
+	}
+	return nil
+}
+
+// UnknownMethod returns the error for a call to a method that is not served.
+func UnknownMethod(name string) error {
+	return NewRefusal(codes.Unimplemented, "UNKNOWN_METHOD",
+		fmt.Sprintf("unknown method %.128q: neither the balancer nor a worker offers it; workers can offer only unary methods", name))
+}
+
+// CallMethod runs a call that CheckMethod has accepted, and waits for its end. The error is
+// the method's own status, or the balancer's.
+func (s *Services) CallMethod(ctx context.Context, m *MethodCall) error {
+	if err := ctx.Err(); err != nil { // it ended while the request was read
+		return status.FromContextError(err).Err()
+	}
+	now := time.Now()
+	c := calls.Get().(*call)
+	defer c.release()
+	t := &c.batch[0].Task
+	req, err := s.methodRequest(m)
+	if err != nil {
+		return err
+	}
+	if err := s.limits.task(t, now, req, false, 0, 0); err != nil {
+		return err
+	}
+	if end, ok := ctx.Deadline(); ok {
+		t.Deadline = now.Add(min(end.Sub(now), s.limits.MaxTimeout))
+	}
+	if err := admit(ctx, now, t); err != nil {
+		return err
+	}
+	if t.Owner != "" {
+		if t.Metadata == nil {
+			t.Metadata = map[string]string{}
+		}
+		t.Metadata[method.Header+method.Principal] = t.Owner
+	}
+	info, _ := s.FindMethod(m.Method)
+	t.AtMostOnce = !info.Repeatable
+	if err := s.submitAndWait(ctx, c, 0); err != nil {
+		return err
+	}
+	if c.o.Blob != nil { // it has joined a task that Submit or Enqueue began
+		return Refuse(errIsBlob)
+	}
+	m.Response, m.Header, m.Trailer = c.o.Result, method.Decode(c.o.Metadata, method.Header), method.Decode(c.o.Metadata, method.Trailer)
+	if c.o.Failure != nil {
+		return methodError(c.o.Failure)
+	}
+	return nil
+}
+
+// methodRequest converts a call. Sizes are refused with RESOURCE_EXHAUSTED, as gRPC servers do.
+func (s *Services) methodRequest(m *MethodCall) (*pb.SubmitRequest, error) {
+	header := func(name string) string {
+		if values := m.Metadata[name]; len(values) > 0 {
+			return values[0]
+		}
+		return ""
+	}
+	req := &pb.SubmitRequest{
+		Function: m.Method, Payload: m.Request, Metadata: method.EncodeRequest(m.Metadata), MaxAttempts: 1,
+		TaskId: header("reparto-task-id"), Key: header("reparto-key"),
+	}
+	if n := len(m.Request); n > s.limits.MaxPayload {
+		return nil, NewRefusal(codes.ResourceExhausted, "PAYLOAD_TOO_LARGE", fmt.Sprintf("the request has %d bytes; at most %d are allowed", n, s.limits.MaxPayload))
+	}
+	if n, size := len(req.Metadata), task.MetadataBytes(req.Metadata); n > task.MaxMetadataItems || size > task.MaxMetadataBytes {
+		return nil, NewRefusal(codes.ResourceExhausted, task.ReasonMetadataTooLarge,
+			fmt.Sprintf("the metadata has %d values and %d bytes; at most %d and %d are allowed", n, size, task.MaxMetadataItems, task.MaxMetadataBytes))
+	}
+	priority, err := strconv.ParseInt(cmp.Or(header("reparto-priority"), "0"), 10, 32)
+	if err != nil {
+		return nil, Invalid("priority", fmt.Sprintf("reparto-priority is %.32q; give 1 (urgent) to 5 (idle)", header("reparto-priority")))
+	}
+	req.Priority = int32(priority)
+	if req.FailFast, err = strconv.ParseBool(cmp.Or(header("reparto-fail-fast"), "0")); err != nil {
+		return nil, Invalid("metadata", fmt.Sprintf("reparto-fail-fast is %.32q; give 1 or 0", header("reparto-fail-fast")))
+	}
+	return req, nil
+}
+
+// codeOfFailure has the codes for failures without a status. All others are UNKNOWN.
+var codeOfFailure = map[string]codes.Code{
+	task.ReasonWorkerLost:               codes.Unavailable,
+	task.ReasonCancelled:                codes.Canceled,
+	task.ReasonResultTooLarge:           codes.ResourceExhausted,
+	task.ReasonMetadataTooLarge:         codes.ResourceExhausted,
+	task.ReasonPayloadTooLargeForWorker: codes.ResourceExhausted,
+	task.ReasonPayloadTooLargeForText:   codes.ResourceExhausted,
+	"UNKNOWN_FUNCTION":                  codes.Unimplemented,
+	"PANIC":                             codes.Internal,
+}
+
+// methodError returns the status of a failed call, which is never OK. The error is no
+// refusal: those are counted by reason, and a worker may invent any number of reasons.
+func methodError(f *task.Failure) error {
+	var st spb.Status
+	if proto.Unmarshal([]byte(f.Status), &st) == nil && st.Code != 0 {
+		if codes.Code(st.Code) > codes.Unauthenticated {
+			st.Code = int32(codes.Unknown)
+		}
+		return status.ErrorProto(&st)
+	}
+	r := refusal{code: cmp.Or(codeOfFailure[f.Reason], codes.Unknown), reason: f.Reason, message: f.Message}
+	return r.GRPCStatus().Err()
+}

@@ -1,0 +1,132 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"reparto/internal/method"
+)
+
+// Services serves unary gRPC methods as a worker, without a port. It takes the place of a
+// grpc.Server; clients keep their stubs and dial the balancer.
+//
+//	services := &worker.Services{}
+//	pb.RegisterGreeterServer(services, &server{})
+//	err := worker.Run(ctx, conn, services.Handlers(), worker.Options{})
+//
+// Deadlines, cancellation, metadata, headers, trailers and statuses work as with a server.
+// Streaming methods are not served, and the context has no peer. If the balancer identifies
+// callers, the incoming metadata "reparto-principal" names the caller.
+//
+// A call runs at most once: if its worker is lost, the client gets UNAVAILABLE. It runs again
+// instead if the method's idempotency_level is IDEMPOTENT or NO_SIDE_EFFECTS.
+//
+// The zero value is ready to use. Its methods must not be called concurrently.
+type Services struct {
+	registered   map[string]service
+	interceptors []grpc.UnaryServerInterceptor
+}
+
+type service struct {
+	desc *grpc.ServiceDesc
+	impl any
+}
+
+// RegisterService implements grpc.ServiceRegistrar; generated code calls it. Handlers omits health,
+// reflection and channelz, which the balancer serves itself. It panics if the service is
+// already registered, or if impl does not implement it.
+func (s *Services) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	if _, twice := s.registered[desc.ServiceName]; twice {
+		panic(fmt.Sprintf("worker: service %s is registered twice", desc.ServiceName))
+	}
+	if impl != nil && !reflect.TypeOf(impl).Implements(reflect.TypeOf(desc.HandlerType).Elem()) {
+		panic(fmt.Sprintf("worker: %T does not implement service %s", impl, desc.ServiceName))
+	}
+	if s.registered == nil {
+		s.registered = map[string]service{}
+	}
+	s.registered[desc.ServiceName] = service{desc, impl}
+}
+
+// UnaryInterceptor adds interceptors to all methods, like grpc.ChainUnaryInterceptor: the
+// first is the outermost. Call it before Handlers.
+func (s *Services) UnaryInterceptor(interceptors ...grpc.UnaryServerInterceptor) {
+	s.interceptors = append(s.interceptors, interceptors...)
+}
+
+// Handlers returns a handler for each unary method that is registered by now, under the
+// name /package.Service/Method. Run also sends the descriptors of these services, for the
+// balancer's reflection.
+func (s *Services) Handlers() Handlers {
+	h, intercept := Handlers{}, chain(s.interceptors)
+	for name, service := range s.registered {
+		if method.Reserved(name) {
+			continue
+		}
+		for _, m := range service.desc.Methods {
+			full := "/" + name + "/" + m.MethodName
+			h[full] = (&unaryMethod{full, service.impl, m.Handler, intercept}).handle
+		}
+	}
+	return h
+}
+
+// Unsupported returns the full names of the registered methods that Handlers omits, in order:
+// streaming methods, and those of services that belong to the balancer.
+func (s *Services) Unsupported() (names []string) {
+	for name, info := range s.GetServiceInfo() {
+		for _, m := range info.Methods {
+			if m.IsClientStream || m.IsServerStream || method.Reserved(name) {
+				names = append(names, "/"+name+"/"+m.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// GetServiceInfo describes the registered services like the method of grpc.Server, so that
+// code such as reflection.Register accepts Services.
+func (s *Services) GetServiceInfo() map[string]grpc.ServiceInfo {
+	all := make(map[string]grpc.ServiceInfo, len(s.registered))
+	for name, service := range s.registered {
+		info := grpc.ServiceInfo{Metadata: service.desc.Metadata}
+		for _, m := range service.desc.Methods {
+			info.Methods = append(info.Methods, grpc.MethodInfo{Name: m.MethodName})
+		}
+		for _, m := range service.desc.Streams {
+			info.Methods = append(info.Methods, grpc.MethodInfo{Name: m.StreamName, IsClientStream: m.ClientStreams, IsServerStream: m.ServerStreams})
+		}
+		all[name] = info
+	}
+	return all
+}
+
+// Merge returns the handlers of all its arguments, which it does not change. If several have
+// the same function, the last one applies.
+func Merge(all ...Handlers) Handlers {
+	merged := Handlers{}
+	for _, h := range all {
+		maps.Copy(merged, h)
+	}
+	return merged
+}
+
+// chain combines interceptors; it returns nil for none.
+func chain(all []grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
+	if len(all) == 0 {
+		return nil
+	}
+	first, rest := all[0], chain(all[1:])
+	if rest == nil {
+		return first
+	}
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		return first(ctx, req, info, func(ctx context.Context, req any) (any, error) { return rest(ctx, req, info, handler) })
+	}
+}

@@ -339,7 +339,7 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 5 {
-		t.Errorf("%d strings, want 5: look whether the new one is cut", seen)
+	if seen != 7 {
+		t.Errorf("%d strings, want 7: look whether the new one is cut", seen)
 	}
 }

@@ -28,8 +28,10 @@ type Backend interface {
 	// channel that receives when that has changed; see dispatch.Dispatcher.
 	Offers() []dispatch.Offer
 	OffersChanged() <-chan struct{}
-	// Methods returns the gRPC methods that workers offer.
-	Methods() *dispatch.Methods
+	// FindMethod describes a gRPC method or service of workers, and MethodsChanged returns a
+	// channel that is closed at the next change; see dispatch.Dispatcher.
+	FindMethod(name string) (_ dispatch.MethodInfo, found bool)
+	MethodsChanged() <-chan struct{}
 	// LateResults accepts results that workers delivered to another process.
 	LateResults(ctx context.Context, results []dispatch.LateResult)
 }

@@ -38,7 +38,7 @@ type MethodCall struct {
 // FindMethod describes a method or service that workers offer, or did within
 // Options.RememberMethods.
 func (s *Services) FindMethod(name string) (_ dispatch.MethodInfo, known bool) {
-	m, found := s.backend.Methods().Find(name)
+	m, found := s.backend.FindMethod(name)
 	return m, found && !s.opt.NoMethods && (m.Offered || time.Since(m.Withdrawn) < s.opt.RememberMethods)
 }
 

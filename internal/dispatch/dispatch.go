@@ -52,7 +52,7 @@ type Dispatcher struct {
 	id       string
 	watch    stopwatch
 	ids      idGenerator
-	methods  Methods // has its own lock
+	methods  methodTable // has its own lock
 
 	mu       sync.Mutex
 	state    *balance.State

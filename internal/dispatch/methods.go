@@ -14,9 +14,9 @@ import (
 // maxWithdrawn is how many methods and services without a worker are remembered.
 const maxWithdrawn = 10_000
 
-// Methods records the gRPC methods and services that sessions offer, including those of
+// methodTable records the gRPC methods and services that sessions offer, including those of
 // other balancers. The zero value is empty. Its methods may be called concurrently.
-type Methods struct {
+type methodTable struct {
 	mu        sync.RWMutex
 	byName    map[string]*methodEntry // "/package.Service/Method" and "package.Service"
 	withdrawn list.List               // names without a session, the oldest first
@@ -38,11 +38,9 @@ type methodEntry struct {
 	place              *list.Element // in withdrawn
 }
 
-// Methods returns the gRPC methods that workers offer.
-func (d *Dispatcher) Methods() *Methods { return &d.methods }
-
-// Find describes a method or a service that is offered, or was.
-func (m *Methods) Find(name string) (_ MethodInfo, found bool) {
+// FindMethod describes a gRPC method or a service that is offered, or was.
+func (d *Dispatcher) FindMethod(name string) (_ MethodInfo, found bool) {
+	m := &d.methods
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if e := m.byName[name]; e != nil {
@@ -51,8 +49,9 @@ func (m *Methods) Find(name string) (_ MethodInfo, found bool) {
 	return MethodInfo{}, false
 }
 
-// Changed returns a channel that is closed when MethodInfo.Offered changes for any name.
-func (m *Methods) Changed() <-chan struct{} {
+// MethodsChanged returns a channel that is closed when MethodInfo.Offered changes for any name.
+func (d *Dispatcher) MethodsChanged() <-chan struct{} {
+	m := &d.methods
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.changed == nil {
@@ -62,7 +61,7 @@ func (m *Methods) Changed() <-chan struct{} {
 }
 
 // count adds the methods of a session with delta 1, and removes them with -1.
-func (m *Methods) count(r *Registration, delta int) {
+func (m *methodTable) count(r *Registration, delta int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, f := range r.Functions {
@@ -76,7 +75,7 @@ func (m *Methods) count(r *Registration, delta int) {
 	}
 }
 
-func (m *Methods) countName(name string, delta int, repeatable bool) {
+func (m *methodTable) countName(name string, delta int, repeatable bool) {
 	e := m.byName[name]
 	if e == nil {
 		if m.byName == nil {

@@ -31,7 +31,7 @@ func TestMethod_AtAPeer_KeepsItsProperties(t *testing.T) {
 		}
 		meet()
 		for name, want := range map[string]bool{someMethod: false, get[0]: true} {
-			if m, _ := a.Methods().Find(name); !m.Offered || m.Repeatable != want {
+			if m, _ := a.FindMethod(name); !m.Offered || m.Repeatable != want {
 				t.Errorf("%s: %+v", name, m)
 			}
 		}

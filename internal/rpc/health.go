@@ -7,7 +7,6 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"reparto/internal/api"
-	"reparto/internal/dispatch"
 	"reparto/internal/method"
 	"reparto/internal/task"
 )
@@ -20,7 +19,7 @@ const maxServiceName = 256
 type healthService struct {
 	*health.Server
 	services *api.Services
-	methods  *dispatch.Methods
+	backend  api.Backend
 	draining <-chan struct{}
 }
 
@@ -59,7 +58,7 @@ func (h healthService) Watch(r *healthpb.HealthCheckRequest, stream healthpb.Hea
 	}
 	sent, draining := healthpb.HealthCheckResponse_UNKNOWN, h.draining
 	for {
-		changed := h.methods.Changed()
+		changed := h.backend.MethodsChanged()
 		if s := h.ofWorkers(r.GetService()); s != sent {
 			sent = s
 			if err := stream.Send(&healthpb.HealthCheckResponse{Status: s}); err != nil {

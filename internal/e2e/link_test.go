@@ -2,16 +2,20 @@ package e2e
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"reparto/internal/services"
 	"reparto/internal/testkit"
+	"reparto/worker"
 )
 
 // startLinked starts a balancer that exchanges tasks with others of the test.
@@ -129,5 +133,36 @@ func TestLink_OwnerKilled_AdopterGetsResult(t *testing.T) {
 	}
 	if done := b.worker("w").GetTasksDone(); done != 1 {
 		t.Errorf("the worker ran %d tasks, want 1", done)
+	}
+}
+
+// TestLink_TaskEndsWithoutOwner_AdopterGetsResult: the task ends after its owner was killed,
+// and before its adopter starts. The peer has no access to the database and no worker any
+// more, so the result can only come from its memory, through RabbitMQ.
+func TestLink_TaskEndsWithoutOwner_AdopterGetsResult(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	url, store := services.SharedRabbitMQ(t).URL(""), services.SharedPostgres(t).Database(t)
+	link := []string{"--link", url, "--cluster", t.Name(), "--claim-window", "1m"}
+	owner, peer := startNode(t, store, "owner", link...), startLinked(t, url, "peer")
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	var began atomic.Bool
+	var working sync.WaitGroup
+	t.Cleanup(working.Wait)
+	working.Go(func() {
+		_ = worker.Run(ctx, peer.conn, worker.Handlers{"f": func(context.Context, worker.Task) ([]byte, error) {
+			began.Store(true)
+			<-ctx.Done()
+			return []byte("late"), nil
+		}}, worker.Options{})
+	})
+	id := owner.client("enqueue", "f", "x")
+	testkit.Eventually(t, "the task runs at the peer", began.Load)
+	owner.Kill()
+	leave() // the worker delivers the result first
+	working.Wait()
+	if out := startNode(t, store, "adopter", link...).client("wait", id); out != "late" {
+		t.Errorf("wait at the adopter prints %q, want late", out)
 	}
 }

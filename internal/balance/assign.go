@@ -276,7 +276,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		s.effects[len(s.effects)-1].Task.Absent = true
 	}
 	if ses.remote() {
-		s.effects[len(s.effects)-1].Task.Origin = e.origin()
+		s.effects[len(s.effects)-1].Task.Origin = ses.originOf(e)
 	}
 }
 

@@ -73,12 +73,16 @@ type Origin struct {
 	Durable bool
 }
 
-func (e *entry) origin() *Origin {
-	o := &Origin{Owner: e.task.Owner, Key: e.task.Key, Priority: e.task.Priority, Durable: e.d != nil}
+// originOf returns the origin of e. Successive tasks share one if it is the same.
+func (ses *Session) originOf(e *entry) *Origin {
+	o := Origin{Owner: e.task.Owner, Key: e.task.Key, Priority: e.task.Priority, Durable: e.d != nil}
 	if e.d != nil {
 		o.Journal = e.d.journal
 	}
-	return o
+	if ses.origin == nil || *ses.origin != o {
+		ses.origin = new(o)
+	}
+	return ses.origin
 }
 
 // Take returns the effects of all facts since the last Take. The slice is valid until

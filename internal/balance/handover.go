@@ -132,6 +132,14 @@ func (s *State) SetSlots(now time.Time, ses *Session, free int) {
 	s.fillFreeSlots(now, ses)
 }
 
+// TaskID returns the ID of the task that the session holds under a token, or "".
+func (s *State) TaskID(ses *Session, token uint64) (id string) {
+	if a := s.held(ses, token); a != nil {
+		id, _ = a.names()
+	}
+	return id
+}
+
 // answeredByPeer records that an assignment has ended at a remote session. Call release
 // next. It returns the worker that ran the task.
 func (a *assignment) answeredByPeer() (worker string) {

@@ -65,6 +65,8 @@ type Session struct {
 	available      bool        // the rings have it as free
 	group          *offerGroup // nil for a remote session
 	done           int64
+
+	origin *Origin // of the last task that was handed over
 }
 
 // offer is the session's position in the ring of a function.

@@ -39,6 +39,7 @@ type Frame struct {
 // each for their own reason.
 type outbox struct {
 	clock        stopwatch
+	remote       bool          // the worker is another balancer
 	ready        chan struct{} // holds a token if there may be something to send
 	suppressWake atomic.Bool   // suppresses wake-ups while the caller is about to drain the outbox
 
@@ -310,10 +311,13 @@ func (o *outbox) takeLarge(f *Frame) {
 }
 
 func (o *outbox) takeSmall(f *Frame) {
-	n, size := 0, 0
+	n, size, most := 0, 0, MaxFrameTasks
+	if o.remote {
+		most = MaxLinkTasks
+	}
 	for i := o.head; i < len(o.pending); i++ {
 		size += o.pending[i].size()
-		if n == MaxFrameTasks || (n > 0 && size > MaxFrameBytes) {
+		if n == most || (n > 0 && size > MaxFrameBytes) {
 			break
 		}
 		n++

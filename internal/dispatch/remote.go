@@ -12,6 +12,10 @@ type (
 	Origin = balance.Origin
 )
 
+// MaxLinkTasks replaces MaxFrameTasks between balancers: a message costs a broker as much as
+// hundreds of small tasks in it.
+const MaxLinkTasks = 1024
+
 func (s *session) SetSlots(slots int) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()

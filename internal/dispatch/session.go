@@ -48,7 +48,7 @@ type Assignment struct {
 	AttemptMargin time.Duration
 	// Fetched means that payload and metadata were read from the store for this attempt.
 	Fetched bool
-	// Origin is set if the worker is another balancer.
+	// Origin is set if the worker is another balancer. Do not modify it.
 	Origin *Origin
 }
 
@@ -165,7 +165,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 	}
 	ses := &session{d: d, workerID: r.WorkerID, id: r.SessionID, ended: make(chan struct{})}
 	ses.outbox.ready = make(chan struct{}, 1)
-	ses.outbox.clock = d.watch
+	ses.outbox.clock, ses.outbox.remote = d.watch, r.Node != ""
 	ses.Heard()
 	claims := r.Running
 	if d.opt.Blobs != nil {
@@ -229,6 +229,9 @@ func (s *session) Results(results []Result) {
 	now := s.d.now()
 	for i := range results {
 		r := &results[i]
+		if r.TaskID == "" && s.core.Node != "" { // another balancer sends only the token
+			r.TaskID = s.d.state.TaskID(s.core, r.Token)
+		}
 		if r.Metadata != nil || r.Failure != nil {
 			limitMetadata(r)
 		}

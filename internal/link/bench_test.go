@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -23,7 +24,7 @@ func (p *pipe) Self() string { return p.address }
 func (p *pipe) Send(to string, body []byte) error {
 	for address, other := range p.ends {
 		if to == "" || to == address {
-			other.events <- Event{From: p.address, Body: body}
+			other.events <- Event{From: p.address, Body: slices.Clone(body)}
 		}
 	}
 	return nil

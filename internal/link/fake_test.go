@@ -70,6 +70,7 @@ func (e *end) Send(to string, body []byte) error {
 	if !e.up || e.blocked {
 		return errors.New("no connection")
 	}
+	body = slices.Clone(body)
 	var m linkpb.Message
 	if err := proto.Unmarshal(body, &m); err != nil {
 		return err

@@ -19,13 +19,44 @@ type foreign struct {
 	call     bool // of a gRPC method, which may have to run at most once
 	token    uint64
 	journal  uint32 // 0: not of a durable task that other balancers can adopt
+	claimed  bool   // it was assigned in an earlier conversation
 	number   uint64 // in Link.running; 0: it has ended
 	ticket   dispatch.Ticket
 	progress dispatch.Progress // as the owner knows it
 
-	// How it has ended; both are nil if it was returned.
-	result *linkpb.Result
+	// How it has ended; result and lost are nil if it was returned.
+	result *linkpb.Result // points to answer
 	lost   *linkpb.Lost
+	worker string
+	answer linkpb.Result
+}
+
+// maxUnusedTasks is how many foreign values are kept for reuse.
+const maxUnusedTasks = 4096
+
+func (l *Link) newForeign() *foreign {
+	last := len(l.unused) - 1
+	if last < 0 {
+		return &foreign{}
+	}
+	f := l.unused[last]
+	l.unused[last], l.unused = nil, l.unused[:last]
+	return f
+}
+
+// acknowledged deletes the results that the owner does not need any more.
+func (o *owner) acknowledged(tokens []uint64) {
+	for _, token := range tokens {
+		f := o.tasks[token]
+		if f == nil || f.number != 0 {
+			continue
+		}
+		delete(o.tasks, token)
+		if len(o.ended) == 0 && len(o.l.unused) < maxUnusedTasks { // o.ended may refer to it
+			*f = foreign{}
+			o.l.unused = append(o.l.unused, f)
+		}
+	}
 }
 
 // run submits the tasks of an Assign.
@@ -41,7 +72,8 @@ func (o *owner) run(m *linkpb.Assign) {
 		if o.tasks[t.Token] != nil {
 			continue // which can't happen, since tokens are unique
 		}
-		f := &foreign{owner: o, share: share, id: t.TaskId, attempt: t.Attempt, token: t.Token, journal: t.Journal}
+		f := l.newForeign()
+		f.owner, f.share, f.id, f.attempt, f.token, f.journal = o, share, t.TaskId, t.Attempt, t.Token, t.Journal
 		_, f.call = method.Service(t.Function)
 		o.tasks[t.Token] = f
 		if !valid(t) {
@@ -95,7 +127,7 @@ func (f *foreign) end(r *linkpb.Result) {
 	f.number = 0
 	f.share.running--
 	if f.result = r; r != nil {
-		r.TaskId, r.Attempt, r.Token, r.Offer = f.id, f.attempt, f.token, f.share.offer.Id
+		r.Attempt, r.Token, r.Offer = f.attempt, f.token, f.share.offer.Id
 	}
 	f.owner.ended = append(f.owner.ended, f)
 }
@@ -147,18 +179,21 @@ func (l *Link) finish() {
 
 // finish records the outcome of the task.
 func (f *foreign) finish(o *task.Outcome) {
+	f.worker, f.answer.Metadata = o.WorkerID, o.Metadata
 	switch x := o.Failure; {
 	case o.State == task.Succeeded:
-		f.end(&linkpb.Result{Output: o.Result, OutputBlob: blobToWire(o.Blob), Metadata: o.Metadata, WorkerId: o.WorkerID})
+		f.answer.Output, f.answer.OutputBlob = o.Result, blobToWire(o.Blob)
+		f.end(&f.answer)
 	case o.State != task.Failed && (!f.call || o.Attempt == 0):
 		f.end(nil) // the owner decides whether there is time for another attempt
 	case o.State != task.Failed, x.Reason == task.ReasonWorkerLost: // a call that has begun must not count as returned
 		f.lost = &linkpb.Lost{Token: f.token, Offer: f.share.offer.Id, WorkerId: o.WorkerID, Counted: o.LossCounted}
 		f.end(nil)
 	default:
-		f.end(&linkpb.Result{WorkerId: o.WorkerID, Metadata: o.Metadata, Failure: &linkpb.Failure{
+		f.answer.Failure = &linkpb.Failure{
 			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(), Status: []byte(x.Status),
-		}})
+		}
+		f.end(&f.answer)
 	}
 }
 
@@ -168,7 +203,7 @@ func (o *owner) answer(progress ...*linkpb.Progress) {
 		return
 	}
 	for last := false; !last; {
-		m := &linkpb.Results{Conversation: o.conversation, Number: o.sent + 1, Seen: o.seen, Progress: progress}
+		m := &linkpb.Results{Conversation: o.conversation, Number: o.sent + 1, Seen: o.seen, Progress: progress, Results: o.l.results}
 		n := o.fill(m)
 		if last = n == len(o.ended); last {
 			o.l.refreshOffers()
@@ -178,7 +213,10 @@ func (o *owner) answer(progress ...*linkpb.Progress) {
 				m.Slots = append(m.Slots, &linkpb.Slots{Offer: s.offer.Id, Free: s.offer.Free, Running: s.running})
 			}
 		}
-		if !o.l.send(o.address, &linkpb.Message{Results: m}) {
+		sent := o.l.send(o.address, &linkpb.Message{Results: m})
+		clear(m.Results)
+		o.l.results = m.Results[:0]
+		if !sent {
 			return // the rest is sent later
 		}
 		o.sent++
@@ -193,18 +231,33 @@ func (o *owner) answer(progress ...*linkpb.Progress) {
 	}
 }
 
+// resultAfter returns the result for a message in which one of the given worker precedes it.
+// It leaves out the IDs that the owner knows, which are most of a small result.
+func (f *foreign) resultAfter(worker string) *linkpb.Result {
+	r := f.result
+	if f.claimed {
+		r.TaskId = f.id
+	}
+	if r.WorkerId = f.worker; f.worker == worker && r.Failure == nil {
+		r.WorkerId = ""
+	}
+	return r
+}
+
 // fill adds as many ended tasks as fit into a message, and returns how many.
 func (o *owner) fill(m *linkpb.Results) (n int) {
-	size := 0
+	size, worker := 0, ""
 	for _, f := range o.ended {
-		if n == dispatch.MaxFrameTasks || n > 0 && size+len(f.result.GetOutput()) > dispatch.MaxFrameBytes {
+		if n == dispatch.MaxLinkTasks || n > 0 && size+len(f.result.GetOutput()) > dispatch.MaxFrameBytes {
 			break
 		}
 		n++
 		size += len(f.result.GetOutput()) + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
+		size += len(f.result.GetFailure().GetMessage())
 		switch {
 		case f.result != nil:
-			m.Results = append(m.Results, f.result)
+			m.Results = append(m.Results, f.resultAfter(worker))
+			worker = f.worker
 		case f.lost != nil:
 			m.Lost = append(m.Lost, f.lost)
 		default:

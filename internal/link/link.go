@@ -54,7 +54,8 @@ type Link struct {
 	stopped  bool
 	reported time.Time
 	offers   offers
-	ignored  int64 // messages that were not understood
+	ignored  int64  // messages that were not understood
+	encoded  []byte // reused by send
 	// As an owner of tasks:
 	peers         map[string]*peer // by address
 	journals      []task.Journal
@@ -64,7 +65,9 @@ type Link struct {
 	epochs  map[uint32]uint32 // the highest that was seen of each journal
 	running table.Of[*foreign]
 	numbers uint64                // the last one in running
-	batch   []dispatch.Submission // reused
+	batch   []dispatch.Submission // reused, like results and unused
+	results []*linkpb.Result
+	unused  []*foreign
 }
 
 // New returns a Link that does nothing until Run is called.

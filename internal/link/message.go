@@ -11,14 +11,20 @@ import (
 // which might otherwise look like a message by chance.
 const magic = 0x52c3b1e5d70a9f41
 
+// maxReusedBytes is the largest buffer that is kept for the next message.
+const maxReusedBytes = 256 << 10
+
 // send sends a message to one balancer, or to all if the address is empty. It reports
 // whether the transport has taken it. The caller holds l.mu.
 func (l *Link) send(to string, m *linkpb.Message) bool {
 	m.Magic = magic
-	body, err := wire.MarshalLink(m)
+	body, err := wire.MarshalLink(l.encoded, m)
 	if err != nil { // a string is not UTF-8, which the borders exclude
 		l.log.Error("a message to another balancer can't be encoded", "error", err)
 		return false
+	}
+	if cap(body) <= maxReusedBytes {
+		l.encoded = body
 	}
 	return l.transport.Send(to, body) == nil
 }

@@ -51,6 +51,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	m := &linkpb.Running{Conversation: h.Conversation, Offers: slices.Clone(l.offers.now)}
 	o.ended = o.ended[:0]
 	for _, f := range o.tasks {
+		f.claimed = true
 		m.Tasks = append(m.Tasks, &linkpb.RunningTask{TaskId: f.id, Attempt: f.attempt, Token: f.token, Offer: f.share.offer.Id, Finished: f.result != nil})
 		if !slices.Contains(m.Offers, f.share.offer) {
 			m.Offers = append(m.Offers, f.share.offer)
@@ -106,11 +107,7 @@ func (l *Link) heardAssign(from string, m *linkpb.Assign) {
 		return
 	}
 	o.seen = m.Number
-	for _, token := range m.Acked {
-		if f := o.tasks[token]; f != nil && f.number == 0 {
-			delete(o.tasks, token)
-		}
-	}
+	o.acknowledged(m.Acked)
 	o.run(m)
 	for _, c := range m.Cancels {
 		if f := o.tasks[c.Token]; f != nil && f.number != 0 {

@@ -45,6 +45,10 @@ func (r *remote) ended() bool {
 	}
 }
 
+// maxWaitingAcks is how many acknowledgements get a message of their own. It is more than a
+// busy peer answers between two messages with tasks.
+const maxWaitingAcks = 2 * dispatch.MaxLinkTasks
+
 // write sends what the dispatcher has for the peer, until the session ends.
 func (r *remote) write() {
 	var f dispatch.Frame
@@ -54,7 +58,7 @@ func (r *remote) write() {
 		}
 		r.p.l.mu.Lock()
 		r.acked = append(r.acked, f.Acked...)
-		if len(f.Assign)+len(f.Cancel) > 0 || len(r.acked) >= dispatch.MaxFrameTasks || r.received >= dispatch.MaxFrameBytes {
+		if len(f.Assign)+len(f.Cancel) > 0 || len(r.acked) >= maxWaitingAcks || r.received >= dispatch.MaxFrameBytes {
 			r.send(&f)
 		} // otherwise the next message or peer.check does it
 		r.p.l.mu.Unlock()
@@ -158,11 +162,15 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 		}
 		return r != nil
 	}
+	worker := ""
 	for _, x := range m.Results {
+		if x.WorkerId != "" || x.Failure != nil {
+			worker = x.WorkerId
+		}
 		if find(x.Offer) {
 			r.received += len(x.Output)
 			r.results = append(r.results, dispatch.Result{
-				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: x.WorkerId,
+				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
 				Metadata: x.Metadata,
 			})
 			x.Output = nil // l.reader keeps the message

@@ -11,7 +11,7 @@ type Transport interface {
 	Self() string
 	// Send sends body to one address, or to all balancers if to is empty. It does not
 	// wait for delivery. It returns an error if there is no connection, or if too much
-	// waits to be sent. The caller does not modify body afterwards.
+	// waits to be sent. It does not use body after it has returned.
 	Send(to string, body []byte) error
 	// Receive blocks until the next event, or until ctx ends, and then returns its error.
 	// The first event of a working connection is Up. Receive returns any other error only

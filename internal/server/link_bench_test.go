@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,21 +33,21 @@ func BenchmarkLink(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	const local, remote, raw, rpc = 0, 1, 2, 3
-	var waits, rates [4][]float64
-	var spent [4]time.Duration // by RabbitMQ
-	var calls [4]float64
+	const local, remote, raw, rpc, callbacks = 0, 1, 2, 3, 4
+	var waits, rates [5][]float64
+	var spent [5]time.Duration // by RabbitMQ
+	var calls [5]float64
 	for b.Loop() {
-		for range 5 {
+		for range 7 {
 			for i, call := range []func() error{local: submit("here"), remote: submit("there"), raw: one.call} {
 				waits[i] = append(waits[i], medianWait(b, call))
 			}
 			for i, run := range []func(time.Duration) float64{
 				local: closedLoop(1024, submit("here")), remote: closedLoop(1024, submit("there")),
-				raw: closedLoop(4, frame.call), rpc: closedLoop(1024, one.call),
+				raw: closedLoop(4, frame.call), rpc: closedLoop(1024, one.call), callbacks: callbackLoop(b, here, "there"),
 			} {
 				began, before := time.Now(), broker.CPU(b)
-				rates[i] = append(rates[i], run(time.Second))
+				rates[i] = append(rates[i], run(400*time.Millisecond))
 				spent[i] += broker.CPU(b) - before
 				calls[i] += rates[i][len(rates[i])-1] * time.Since(began).Seconds()
 			}
@@ -64,12 +65,38 @@ func BenchmarkLink(b *testing.B) {
 	b.ReportMetric(ratio(func(i int) float64 { return rates[remote][i] / rates[local][i] }), "rate/local")
 	b.ReportMetric(ratio(func(i int) float64 { return rates[remote][i] / (256 * rates[raw][i]) }), "rate/frames")
 	b.ReportMetric(ratio(func(i int) float64 { return rates[remote][i] / rates[rpc][i] }), "rate/rpc")
+	b.ReportMetric(ratio(func(i int) float64 { return rates[callbacks][i] / rates[rpc][i] }), "callback-rate/rpc")
 	brokerCPU := func(i int) float64 { return float64(spent[i].Nanoseconds()) / calls[i] }
 	b.ReportMetric(brokerCPU(remote)/(brokerCPU(raw)/256), "broker-cpu/frames")
 	b.Logf("processor time of RabbitMQ: %.0f ns a task, %.0f ns in messages of 256", brokerCPU(remote), brokerCPU(raw)/256)
 	b.Logf("p50: here %.0f µs, there %.0f µs, round trip of a message %.0f µs", median(waits[local]), median(waits[remote]), median(waits[raw]))
 	b.Logf("tasks/s with 1,024 in flight: here %.0f, there %.0f; messages of 256: %.0f, a message a task: %.0f",
 		median(rates[local]), median(rates[remote]), 256*median(rates[raw]), median(rates[rpc]))
+}
+
+// callbackLoop is like closedLoop with 1,024 callers, but needs no goroutine for each task.
+func callbackLoop(b *testing.B, c *client.Client, function string) func(time.Duration) float64 {
+	t := client.Task{Function: function, Payload: []byte("123456789")}
+	return func(d time.Duration) float64 {
+		var chains sync.WaitGroup
+		var done func(client.Outcome, error)
+		n, began := 0, time.Now()
+		done = func(_ client.Outcome, err error) {
+			if n++; err != nil {
+				b.Error(err)
+			} else if time.Since(began) < d {
+				c.SubmitNext(b.Context(), t, done)
+				return
+			}
+			chains.Done()
+		}
+		for range 1024 {
+			chains.Add(1)
+			c.SubmitFunc(b.Context(), t, done)
+		}
+		chains.Wait()
+		return float64(n) / time.Since(began).Seconds()
+	}
 }
 
 func median(all []float64) float64 {

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -10,29 +11,29 @@ import (
 )
 
 // MarshalLink encodes a message between balancers. It must not contain unknown fields.
-func MarshalLink(m *linkpb.Message) ([]byte, error) {
+// The result overwrites buffer if it fits there.
+func MarshalLink(buffer []byte, m *linkpb.Message) ([]byte, error) {
 	var w writer
 	var field uint64
+	var hint int
 	switch {
 	case m.Assign != nil:
 		field = 5
-		hint := 2*baseHint + 8*len(m.Assign.Acked) + baseHint*len(m.Assign.Cancels)
+		hint = 2*baseHint + 8*len(m.Assign.Acked) + baseHint*len(m.Assign.Cancels)
 		for _, t := range m.Assign.Tasks {
 			hint += taskHint + hintOfLinkTask(t)
 		}
-		w.b = make([]byte, 0, hint)
 	case m.Results != nil:
 		field = 6
-		hint := 2*baseHint + baseHint*(len(m.Results.Returned)+len(m.Results.Lost)+len(m.Results.Progress)+len(m.Results.Slots))
+		hint = 2*baseHint + baseHint*(len(m.Results.Returned)+len(m.Results.Lost)+len(m.Results.Progress)+len(m.Results.Slots))
 		for _, r := range m.Results.Results {
 			hint += taskHint + hintOfLinkResult(r)
 		}
-		w.b = make([]byte, 0, hint)
 	default:
 		return proto.Marshal(m)
 	}
+	w.b = slices.Grow(buffer[:0], hint)
 	w.fixed(1, m.Magic)
-	hint := cap(w.b)
 	at := w.open(field, hint)
 	if m.Assign != nil {
 		w.linkAssign(m.Assign)
@@ -109,7 +110,11 @@ func (w *writer) linkResults(m *linkpb.Results) {
 		putMessage(w, 7, p)
 	}
 	for _, s := range m.Slots {
-		putMessage(w, 8, s)
+		at := w.open(8, baseHint)
+		w.varint(1, uint64(s.Offer))
+		w.varint(2, uint64(s.Free))
+		w.varint(3, uint64(s.Running))
+		w.close(at, baseHint)
 	}
 }
 
@@ -275,12 +280,32 @@ func (d *decoder) linkResults(m *linkpb.Results) {
 		case 7<<3 | bytes:
 			m.Progress = appendMessage(d, m.Progress, v)
 		case 8<<3 | bytes:
-			m.Slots = appendMessage(d, m.Slots, v)
+			m.Slots = append(m.Slots, d.linkSlots(v))
 		default:
 			d.useLibrary = true
 			return
 		}
 	}
+}
+
+func (d *decoder) linkSlots(b []byte) *linkpb.Slots {
+	s := &linkpb.Slots{}
+	for len(b) > 0 {
+		tag, n, _, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | varint:
+			s.Offer = uint32(n)
+		case 2<<3 | varint:
+			s.Free = int32(n)
+		case 3<<3 | varint:
+			s.Running = int32(n)
+		default:
+			d.useLibrary = true
+			return s
+		}
+	}
+	return s
 }
 
 // appendMessage decodes a rare kind of message with the library.

@@ -45,7 +45,7 @@ func linkSamples() []*linkpb.Message {
 func TestLink_Samples_MatchLibrary(t *testing.T) {
 	var reader LinkReader
 	for _, m := range slices.Concat(linkSamples(), linkSamples()) {
-		b, err := MarshalLink(m)
+		b, err := MarshalLink([]byte(strings.Repeat("old", 100)), m)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,7 +91,7 @@ func TestLink_DamagedMessages_MatchesLibrary(t *testing.T) {
 			}
 		}
 	}
-	if _, err := MarshalLink(&linkpb.Message{Assign: &linkpb.Assign{Tasks: []*linkpb.Task{{Function: "\xff"}}}}); err == nil {
+	if _, err := MarshalLink(nil, &linkpb.Message{Assign: &linkpb.Assign{Tasks: []*linkpb.Task{{Function: "\xff"}}}}); err == nil {
 		t.Error("invalid UTF-8 was written")
 	}
 }

@@ -57,7 +57,7 @@ func (s *session) probe(ctx context.Context, i *Inspection) error {
 	blocked := s.out.conn.NotifyBlocked(make(chan amqp.Blocking, 2)) // an alarm and its end
 	for _, to := range []string{"", t.address, "", t.address} {
 		began := time.Now()
-		if err := t.publish(s.out.ch, message{to: to, kind: checkType, Event: link.Event{Body: []byte(checkType)}}); err != nil {
+		if err := t.publish(s.out, message{to: to, kind: checkType, Event: link.Event{Body: []byte(checkType)}}); err != nil {
 			return s.out.reason(t, err.Error())
 		}
 		for back := false; !back; {

@@ -9,6 +9,8 @@
 package rabbit
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -53,12 +55,12 @@ const (
 	// received, in bytes.
 	maxQueued = 64 << 20
 	// maxDirect is the size up to which Send writes a message itself, in bytes.
-	maxDirect = 64 << 10
+	maxDirect = 128 << 10
 	// writeLimit is how long RabbitMQ may not read. It reads all the time, except where its
 	// memory is full, and then it says so.
 	writeLimit = 5 * time.Second
-	// expiration is how long a message may wait in a queue, in milliseconds.
-	expiration = "30000"
+	// expiration is how long a message may wait in a queue.
+	expiration = 30 * time.Second
 )
 
 var (
@@ -84,9 +86,9 @@ type Transport struct {
 	// writing is held while a message is taken from out and written, which keeps the order.
 	writing sync.Mutex
 
-	mu  sync.Mutex // guards what follows
-	err error      // why nothing can be sent; nil: messages pass
-	ch  *amqp.Channel
+	mu   sync.Mutex  // guards what follows
+	err  error       // why nothing can be sent; nil: messages pass
+	conn *connection // for sending
 }
 
 // message is a message to be sent, or an event that was received.
@@ -184,7 +186,7 @@ func (t *Transport) Err() error {
 // that is faster than to wake another goroutine.
 func (t *Transport) Send(to string, body []byte) error {
 	t.mu.Lock()
-	err, ch := t.err, t.ch
+	err, conn := t.err, t.conn
 	t.mu.Unlock()
 	if err != nil {
 		return err
@@ -193,9 +195,10 @@ func (t *Transport) Send(to string, body []byte) error {
 	if len(body) <= maxDirect && t.writing.TryLock() {
 		defer t.writing.Unlock()
 		if t.out.empty() {
-			return t.publish(ch, m)
+			return t.publish(conn, m)
 		}
 	}
+	m.Body = bytes.Clone(body)
 	if !t.out.push(m, len(body)) {
 		return errFull
 	}
@@ -203,13 +206,17 @@ func (t *Transport) Send(to string, body []byte) error {
 }
 
 // publish writes a message. It blocks for at most writeLimit.
-func (t *Transport) publish(ch *amqp.Channel, m message) error {
+func (t *Transport) publish(c *connection, m message) (err error) {
+	if len(m.Body) <= maxDirect {
+		c.socket.join()
+		defer func() { err = cmp.Or(c.socket.flush(), err) }()
+	}
 	exchange := ""
 	if m.to == "" {
 		exchange = t.exchange
 	}
-	return ch.PublishWithContext(context.Background(), exchange, m.to, false, false, amqp.Publishing{ // which ignores the context
-		DeliveryMode: amqp.Transient, Expiration: expiration, ReplyTo: t.address, Type: m.kind, Body: m.Body,
+	return c.ch.PublishWithContext(context.Background(), exchange, m.to, false, false, amqp.Publishing{ // which ignores the context
+		ReplyTo: t.address, Type: m.kind, Body: m.Body,
 	})
 }
 
@@ -220,11 +227,11 @@ func (t *Transport) Receive(ctx context.Context) (link.Event, error) {
 }
 
 // up records that messages pass, and where to write them.
-func (t *Transport) up(ch *amqp.Channel) {
+func (t *Transport) up(c *connection) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.err != nil {
-		t.err, t.ch = nil, ch
+		t.err, t.conn = nil, c
 		t.in.push(message{Event: link.Event{Up: true}}, 0)
 	}
 }

@@ -113,6 +113,26 @@ func TestTransport_ThreeBalancers_ExchangeMessagesInOrder(t *testing.T) {
 	expectPass(t, other, other, "own") // and nothing of the other cluster before it
 }
 
+// TestTransport_BufferReused_SendsWhatItHeld covers messages that Send writes itself, and
+// those that wait.
+func TestTransport_BufferReused_SendsWhatItHeld(t *testing.T) {
+	x := open(t, services.SharedRabbitMQ(t).URL(""), "reused")
+	expectUp(t, x)
+	sizes := []int{maxDirect, maxDirect + 1, 1}
+	for _, size := range sizes {
+		body := bytes.Repeat([]byte("x"), size)
+		if err := x.Send(x.Self(), body); err != nil {
+			t.Fatal(err)
+		}
+		clear(body)
+	}
+	for _, size := range sizes {
+		if e := next(t, x); string(e.Body) != strings.Repeat("x", size) {
+			t.Errorf("a message of %d bytes has changed", size)
+		}
+	}
+}
+
 func TestTransport_Closed_SendsLastMessagesAndDeletesQueue(t *testing.T) {
 	url := services.SharedRabbitMQ(t).URL("")
 	a := open(t, url, "close")

@@ -29,6 +29,7 @@ type session struct {
 
 // connection is a connection to RabbitMQ with one channel.
 type connection struct {
+	socket socket
 	conn   *amqp.Connection
 	ch     *amqp.Channel
 	broken chan *amqp.Error
@@ -103,7 +104,10 @@ func (s *session) open(ctx context.Context) (err error) {
 	if err = s.in.ch.ExchangeDeclare(t.exchange, amqp.ExchangeFanout, false, true, false, false, nil); err != nil {
 		return t.explain("declare the exchange "+t.exchange, err)
 	}
-	classic := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeClassic} // whatever the default is
+	classic := amqp.Table{
+		amqp.QueueTypeArg:       amqp.QueueTypeClassic, // whatever the default is
+		amqp.QueueMessageTTLArg: expiration.Milliseconds(),
+	}
 	if _, err = s.in.ch.QueueDeclare(t.address, false, true, true, false, classic); err != nil {
 		return t.explain("declare the queue "+t.address, err)
 	}
@@ -129,7 +133,8 @@ func (t *Transport) dial(ctx context.Context, does string) (*connection, error) 
 			if err == nil {
 				context.AfterFunc(ctx, func() { _ = raw.Close() })
 			}
-			return limited{raw}, err
+			c.socket.Conn = raw
+			return &c.socket, err
 		},
 	})
 	if err != nil {
@@ -141,16 +146,6 @@ func (t *Transport) dial(ctx context.Context, does string) (*connection, error) 
 	}
 	c.ch.NotifyClose(c.broken)
 	return c, nil
-}
-
-// limited wraps a connection and fails any write that takes longer than writeLimit.
-type limited struct{ net.Conn }
-
-func (c limited) Write(p []byte) (int, error) {
-	if err := c.SetWriteDeadline(time.Now().Add(writeLimit)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Write(p)
 }
 
 // reason returns why the connection does not work any more.
@@ -184,7 +179,7 @@ func (s *session) close() {
 func (s *session) write(ctx context.Context) error {
 	t := s.t
 	for {
-		if ok, err := t.writeNext(s.out.ch); err != nil {
+		if ok, err := t.writeNext(s.out); err != nil {
 			return s.out.reason(t, err.Error())
 		} else if ok {
 			continue
@@ -200,12 +195,12 @@ func (s *session) write(ctx context.Context) error {
 }
 
 // writeNext writes the first message that waits. It returns false if there is none.
-func (t *Transport) writeNext(ch *amqp.Channel) (ok bool, err error) {
+func (t *Transport) writeNext(c *connection) (ok bool, err error) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	m, ok := t.out.next()
 	if ok {
-		err = t.publish(ch, m)
+		err = t.publish(c, m)
 	}
 	return ok, err
 }
@@ -227,7 +222,7 @@ func (s *session) deliver(d *amqp.Delivery) {
 		s.fromAll, s.direct = s.fromAll || d.Exchange != "", s.direct || d.Exchange == ""
 		if s.fromAll && s.direct {
 			s.passed, s.fromAll, s.direct = time.Now(), false, false
-			t.up(s.out.ch)
+			t.up(s.out)
 		}
 		return
 	}

@@ -562,7 +562,7 @@ func (x *RunningTask) GetFinished() bool {
 	return false
 }
 
-// Assign is what the owner sends. It has at most 256 tasks, and at most 1 MiB of them
+// Assign is what the owner sends. It has at most 1024 tasks, and at most 1 MiB of them
 // unless it has only one.
 type Assign struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -1038,12 +1038,14 @@ func (x *Results) GetSlots() []*Slots {
 
 // Result is the outcome of a task. The peer keeps it until the owner acknowledges it.
 type Result struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	TaskId  string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	Attempt int32                  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Token   uint64                 `protobuf:"fixed64,3,opt,name=token,proto3" json:"token,omitempty"`
-	Offer   uint32                 `protobuf:"varint,4,opt,name=offer,proto3" json:"offer,omitempty"`
-	// The worker that ran the task.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the task was assigned in this conversation: the token is enough.
+	TaskId  string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Attempt int32  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Token   uint64 `protobuf:"fixed64,3,opt,name=token,proto3" json:"token,omitempty"`
+	Offer   uint32 `protobuf:"varint,4,opt,name=offer,proto3" json:"offer,omitempty"`
+	// The worker that ran the task. Empty, and no failure: that of the result before it in
+	// this message.
 	WorkerId string `protobuf:"bytes,5,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// The output, unless failure is set.
 	Output  []byte   `protobuf:"bytes,6,opt,name=output,proto3" json:"output,omitempty"`

@@ -10,7 +10,8 @@ import (
 
 // Wait blocks until an enqueued task has its outcome, or ctx ends. If the task failed,
 // the error is a *TaskError. Otherwise it is an *Error: with reason TASK_CANCELLED,
-// TASK_EXPIRED or TASK_NOT_FOUND, or with the balancer's reason for rejecting the call.
+// SUPERSEDED, TASK_EXPIRED or TASK_NOT_FOUND, or with the balancer's reason for rejecting
+// the call.
 //
 // While the balancer is unreachable or stopping, Wait retries, with pauses of up to 2 s.
 // So it continues across a restart, and only ctx limits it, not the connect timeout. The

@@ -103,6 +103,8 @@ type Explanation struct {
 	FreeSlots int `json:"free_slots"`
 	// Paused is true if the function is paused; see admin.Admin.Pause.
 	Paused bool `json:"paused"`
+	// Limited is true if the task waits for a limit of its function or its key.
+	Limited bool `json:"limited"`
 	// Position is roughly how many tasks are ahead in the queue, counted up to 10,000.
 	Position int64 `json:"position"`
 	// RunAt is when the task may run; zero if it may run now.
@@ -146,7 +148,7 @@ func errOf(t *pb.Task) error {
 		return failureOf(id, f, number, worker)
 	case pb.TaskState_TASK_STATE_CANCELLED:
 		return &Error{
-			Code: codes.Canceled, Reason: "TASK_CANCELLED", TaskID: id, cause: context.Canceled,
+			Code: codes.Canceled, Reason: cmp.Or(f.GetReason(), "TASK_CANCELLED"), TaskID: id, cause: context.Canceled,
 			Message: cmp.Or(f.GetMessage(), "the task was cancelled"),
 		}
 	case pb.TaskState_TASK_STATE_EXPIRED:
@@ -204,6 +206,6 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 		ID: x.GetTaskId(), State: stateOf(x.GetState()), Text: x.GetExplanation(), Workers: int(x.GetWorkers()), Slots: int(x.GetSlots()),
 		FreeSlots: int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: timeOf(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
-		Attempt: int(x.GetAttempt()),
+		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(),
 	}
 }

@@ -1,5 +1,5 @@
 // Package admin is the SDK for operators: it lists the workers and functions of a
-// balancer, pauses functions and drains workers.
+// balancer, pauses and limits functions, and drains workers.
 //
 //	c, err := client.Dial("localhost:9090")
 //	if err != nil { … }
@@ -78,8 +78,8 @@ func (a *Admin) Workers(ctx context.Context, function string) iter.Seq2[Worker, 
 	}, workerOf)
 }
 
-// Functions yields the functions that have a worker or a task, ordered by name. It
-// requests one page at a time and ends at the first error.
+// Functions yields the functions that have a worker, a task or limits, ordered by name.
+// It requests one page at a time and ends at the first error.
 func (a *Admin) Functions(ctx context.Context) iter.Seq2[Function, error] {
 	return paging.All(func(token string) ([]*pb.Function, string, error) {
 		req, resp := &pb.ListFunctionsRequest{PageSize: paging.Size, PageToken: token}, &pb.ListFunctionsResponse{}

@@ -49,7 +49,7 @@ type Assignment struct {
 	Message string  `json:"progress_message"`
 }
 
-// Function is a named kind of work that has a worker or a task.
+// Function is a named kind of work that has a worker, a task or limits.
 type Function struct {
 	Name string `json:"name"`
 	// Workers is how many workers offer the function, including draining ones. FreeSlots
@@ -83,6 +83,11 @@ type Function struct {
 	DispatchLatency Latency `json:"dispatch_latency"`
 	RunTime         Latency `json:"run_time"`
 	Lost            int64   `json:"lost"`
+	// Limits are zero if the function has none. Keys is how many keys are in use, and Limited
+	// how many queued tasks wait for a limit.
+	Limits  FunctionLimits `json:"limits"`
+	Keys    int64          `json:"keys"`
+	Limited int64          `json:"limited"`
 }
 
 // Latency summarizes Count durations; it is zero if there were none. The quantiles may be
@@ -159,6 +164,7 @@ func functionOf(f *pb.Function) Function {
 		SubmittedRate: f.GetSubmittedPerSecond(), FinishedRate: f.GetFinishedPerSecond(), Submitted: f.GetSubmitted(),
 		Succeeded: f.GetSucceeded(), Failed: f.GetFailed(), Cancelled: f.GetCancelled(), Expired: f.GetExpired(),
 		Retried: f.GetRetried(), Lost: f.GetLost(), Paused: f.GetPaused(),
+		Limits: functionLimitsOf(f.GetLimits()), Keys: f.GetKeys(), Limited: f.GetLimited(),
 		DispatchLatency: latencyOf(f.GetDispatchLatency()), RunTime: latencyOf(f.GetRunTime()),
 	}
 }

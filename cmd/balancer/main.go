@@ -209,7 +209,7 @@ func (o *settings) serve(cmd *cobra.Command, s *server.Server) error {
 var reloadable = []string{
 	"log-level",
 	"max-lost", "max-lost-durable", "submit-share", "max-queued-tasks", "max-function-queued-tasks", "max-function-queued-bytes", "max-bytes",
-	"max-durable-tasks", "max-resident", "backoff", "max-backoff", "keep-outcomes", "max-kept-bytes",
+	"max-function-keys", "max-durable-tasks", "max-resident", "backoff", "max-backoff", "keep-outcomes", "max-kept-bytes",
 	"principal-tasks", "principal-bytes", "principal-blob-bytes", "principal-rate", "principal-burst", "principal-streams", "principal-connections",
 	"address-streams", "address-tasks", "address-bytes", "address-rate", "address-burst",
 }
@@ -284,6 +284,9 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.IntVar(&b.MaxQueuedTasks, "max-queued-tasks", 1_000_000, "queued tasks in total")
 	f.IntVar(&b.MaxFunctionQueuedTasks, "max-function-queued-tasks", 100_000, "queued tasks of one function")
 	f.IntVar(&b.MaxFunctionQueuedBytes, "max-function-queued-bytes", 0, "bytes of queued tasks of one function; 0: by --memory, up to 256 MiB")
+	f.IntVar(&b.MaxKeys, "max-function-keys", 100_000, "keys of one function that are in use at a time")
+	f.StringVar(&o.Functions, "functions", "", "YAML file with limits per function and per key (see docs/limits.md), read again when it changes")
+	config.Include("functions", server.CheckFunctions)
 	f.IntVar(&b.MaxBytes, "max-bytes", 0, "bytes of all queued and running tasks; 0: by --memory, up to 1 GiB")
 	f.IntVar(&b.MaxDurableTasks, "max-durable-tasks", 0, "durable tasks without an outcome; 0: by --memory, up to 2,000,000")
 	f.IntVar(&b.MaxResident, "max-resident", 0, "bytes of durable tasks' payloads in memory; others are read from disk when they are assigned; 0: by --memory, up to 32 MiB")

@@ -57,10 +57,11 @@ func (c *caller) workers(ctx context.Context, function string) error {
 func newFunctions() *cobra.Command {
 	c := &caller{}
 	cmd := &cobra.Command{
-		Use: "functions [flags]", Short: "List the functions that have a worker or a task", Long: functionsLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		Use: "functions [flags]", Short: "List the functions that have a worker, a task or limits", Long: functionsLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 	}
 	c.addFlags(cmd.Flags())
 	c.addWatchFlags(cmd.Flags())
+	cmd.AddCommand(newLimits(), newKeys())
 	cluster := cmd.Flags().Bool("cluster", false, "add up the numbers of all balancers that share the store")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return c.withView(cmd, func(ctx context.Context) error {

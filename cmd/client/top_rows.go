@@ -69,6 +69,8 @@ func functionRow(f admin.Function) row {
 	state := "open"
 	if f.Paused {
 		state = "paused"
+	} else if f.Limited > 0 {
+		state = "limited"
 	}
 	return row{f.Name, f.Paused, []cell{
 		word(clean(f.Name)), word(state), number(f.Queued), number(f.Running), number(f.Scheduled), {oldest(f.OldestAge), f.OldestAge.Seconds()},

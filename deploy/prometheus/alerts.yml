@@ -66,7 +66,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A task for {{ $labels.function }} has waited for {{ $value | humanizeDuration }}
-          description: Too few workers for it, none, or it is paused. client functions tells which, client explain ID what a task waits for.
+          description: Too few workers for it, none, or it is paused or limited. client functions tells which, client explain ID what a task waits for.
 
       - alert: RepartoQueueGrowing
         expr: reparto_queued_tasks > 1000 and deriv(reparto_queued_tasks[10m]) > 0
@@ -85,7 +85,7 @@ groups:
           description: Workers have ended, or can't reach it. Look at their logs, and examine the way from their machine by client doctor --balancer ADDRESS.
 
       - alert: RepartoNobodyTakesTasks
-        expr: reparto_queued_tasks > 0 and reparto_running_tasks == 0 and increase(reparto_attempts_total[5m]) == 0
+        expr: reparto_queued_tasks > 0 and reparto_running_tasks == 0 and increase(reparto_attempts_total[5m]) == 0 unless reparto_limited_tasks == reparto_queued_tasks
         for: 5m
         labels: {severity: warning}
         annotations:

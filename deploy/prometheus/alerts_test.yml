@@ -49,6 +49,10 @@ tests:
       - {series: 'reparto_queued_tasks{instance="a",function="slow"}', values: '2x60'}
       - {series: 'reparto_running_tasks{instance="a",function="slow"}', values: '1x60'}
       - {series: 'reparto_attempts_total{instance="a",function="slow"}', values: '1x60'}
+      - {series: 'reparto_queued_tasks{instance="a",function="hourly"}', values: '2x60'}
+      - {series: 'reparto_limited_tasks{instance="a",function="hourly"}', values: '2x60'}
+      - {series: 'reparto_running_tasks{instance="a",function="hourly"}', values: '0x60'}
+      - {series: 'reparto_attempts_total{instance="a",function="hourly"}', values: '1x60'}
     alert_rule_test:
       - eval_time: 12m
         alertname: RepartoNobodyTakesTasks

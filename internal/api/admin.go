@@ -12,6 +12,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/admission"
 	"reparto/internal/dispatch"
+	"reparto/internal/limitform"
 	"reparto/internal/task"
 )
 
@@ -82,7 +83,7 @@ func functionToWire(f *dispatch.FunctionInfo) *pb.Function {
 		SubmittedPerSecond: f.SubmittedPerSecond, FinishedPerSecond: f.FinishedPerSecond,
 		Submitted: f.Totals.Submitted, Succeeded: f.Totals.Succeeded, Failed: f.Totals.Failed,
 		Cancelled: f.Totals.Cancelled, Expired: f.Totals.Expired, Retried: f.Totals.Retried,
-		Lost: f.Totals.Lost, Paused: f.Paused,
+		Lost: f.Totals.Lost, Paused: f.Paused, Limits: limitform.ToWire(&f.Limits), Keys: int64(f.Keys), Limited: int64(f.Limited),
 	}
 	if f.Queued > 0 {
 		to.OldestAge = durationpb.New(f.OldestAge)

@@ -14,6 +14,7 @@ import (
 type Backend interface {
 	DurableTasks
 	Operator
+	Limiter
 
 	// Submit accepts a batch of valid tasks and reports their outcomes to w.
 	Submit(w dispatch.Waiter, batch []dispatch.Submission)
@@ -54,6 +55,13 @@ type DurableTasks interface {
 	// before which every change has been passed on; see dispatch.Dispatcher.
 	Follow(f dispatch.Follower, which dispatch.Followed) (stop func())
 	Position() time.Time
+}
+
+// Limiter exposes the limits of functions and their use; see dispatch.Dispatcher.
+type Limiter interface {
+	FunctionLimits(name string) (l task.FunctionLimits, inFile bool)
+	SetFunctionLimits(ctx context.Context, name string, l task.FunctionLimits) error
+	Keys(function, prefix string, limit int) (keys []dispatch.KeyInfo, total int)
 }
 
 // Operator exposes administrative actions.

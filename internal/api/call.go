@@ -42,6 +42,9 @@ var rightTo = map[string]admission.Right{
 
 	AnyMethod: admission.Submit,
 
+	pb.AdminService_GetFunctionLimits_FullMethodName: admission.Observe,
+	pb.AdminService_ListKeys_FullMethodName:          admission.Observe,
+
 	pb.AdminService_ReportTextPeers_FullMethodName: admission.Adapt,
 
 	pb.PayloadService_PrepareUpload_FullMethodName:   admission.Anybody, // the right depends on the function

@@ -138,6 +138,9 @@ func Refuse(err error) error {
 			metadata: map[string]string{"limit": strconv.Itoa(full.Max)},
 		}
 	}
+	if over, ok := errors.AsType[*dispatch.LimitError](err); ok {
+		return overLimit(over)
+	}
 	if store, ok := errors.AsType[*dispatch.StoreError](err); ok {
 		return &refusal{
 			code: codes.Unavailable, reason: "STORE_UNAVAILABLE", message: store.Error(), retryAfter: retryHint,
@@ -183,6 +186,7 @@ var refusalOf = []struct {
 	{dispatch.ErrNotFinished, codes.FailedPrecondition, "TASK_NOT_FINISHED", 0},
 	{dispatch.ErrWorkerNotFound, codes.NotFound, "WORKER_NOT_FOUND", 0},
 	{dispatch.ErrWorkerIDTaken, codes.PermissionDenied, "WORKER_ID_TAKEN", 0},
+	{dispatch.ErrLimitsInFile, codes.FailedPrecondition, "LIMITS_IN_FILE", 0},
 	{dispatch.ErrReplaced, codes.Aborted, "SESSION_REPLACED", 0},
 	{dispatch.ErrSilent, codes.Aborted, "WORKER_SILENT", retryHint},
 	{dispatch.ErrSendBlocked, codes.Aborted, "SEND_BLOCKED", retryHint},
@@ -229,6 +233,8 @@ func noVerdict(o *task.Outcome) *refusal {
 			code: codes.Unavailable, reason: "DRAINING", message: o.Failure.Message, retryAfter: retryHint,
 			metadata: map[string]string{"attempts": strconv.Itoa(o.Attempt)},
 		}
+	case o.State == task.Cancelled && o.Failure != nil && o.Failure.Reason == task.CancelSuperseded:
+		return &refusal{code: codes.Canceled, reason: o.Failure.Reason, message: o.Failure.Message}
 	case o.State == task.Cancelled:
 		return &refusal{code: codes.Canceled, reason: task.ReasonTaskCancelled, message: "the task was cancelled"}
 	case o.State == task.Expired:

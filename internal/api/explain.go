@@ -39,6 +39,7 @@ func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
 	}
 	to.Workers, to.Slots, to.FreeSlots, to.Paused = int32(x.Workers), int32(x.Slots), int32(x.FreeSlots), x.Paused
 	to.Position, to.WorkerId, to.Attempt = int64(x.Position), x.WorkerID, int32(x.Attempt)
+	to.Limited = limited(x)
 	if r.State == task.Scheduled || x.Awaited {
 		to.RunAt = moment(r.Due)
 	}
@@ -81,6 +82,8 @@ func explain(x *dispatch.Explanation) string {
 		say("It is delayed until %s.", clock(r.Due))
 	case r.State == task.Scheduled:
 		say("It waits until %s, after attempt %d failed.", clock(r.Due), r.Attempts[len(r.Attempts)-1].Number)
+	case limited(x):
+		say("It waits for a limit: %s; %s.", explainLimits(x), before(x.Position))
 	default:
 		say("It waits for a worker; %s.", before(x.Position))
 	}

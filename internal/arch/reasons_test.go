@@ -34,6 +34,7 @@ var otherWords = []string{
 	"PAYLOAD_TOO_LARGE_FOR_", // a prefix of two reasons
 	"RSA", "OKP",             // kinds of keys
 	"OWNER", "REASON", // conditions of a filter
+	"ON_LIMIT_", "ADMIT_", // prefixes of enum values
 	"HTTP", "RST_STREAM",
 }
 

@@ -30,9 +30,9 @@ type mark struct {
 }
 
 type queuePlace struct {
-	fn    *function
-	owner string
-	index int
+	fn         *function
+	owner, key string
+	index      int
 }
 
 // Adopt begins an Adoption, and ends the one before. Tasks that were RUNNING wait until
@@ -129,7 +129,7 @@ func (s *State) TakeMissing() (missing bool) {
 func (a *Adoption) sort(e *entry) {
 	f := e.fn
 	f.queue.remove(e)
-	at := queuePlace{f, e.task.Owner, e.queueIndex()}
+	at := queuePlace{f, e.task.Owner, e.task.Key, e.queueIndex()}
 	marks := a.marks[at]
 	i, _ := slices.BinarySearchFunc(marks, e, func(m mark, e *entry) int {
 		return cmp.Or(cmp.Compare(m.rank, e.rank), cmp.Compare(m.seq, e.seq))

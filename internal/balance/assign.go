@@ -13,6 +13,7 @@ type assignment struct {
 	token         uint64 // identifies it to the worker
 	session       *Session
 	entry         *entry           // nil once the answer is not needed
+	key           *keyQueue        // whose limits it counts against; nil for a foreign or unknown task
 	began         time.Duration    // when it began, after session.joined
 	extra         *assignmentExtra // nil while empty
 	index         uint32           // in State.assignments
@@ -124,6 +125,8 @@ func (s *State) leaveState(e *entry) {
 	case task.Scheduled:
 		s.scheduled--
 		e.fn.waiting--
+		s.uncount(e.key)
+		e.key = nil
 	case task.Running:
 		s.running--
 		e.fn.running--
@@ -182,6 +185,7 @@ func (s *State) assignDeferred(now time.Time) {
 	}
 	clear(s.deferred)
 	s.deferred = s.deferred[:0]
+	s.assignReopened(now)
 }
 
 // fillFreeSlots assigns waiting tasks to a session that has just got a free slot: the
@@ -190,9 +194,15 @@ func (s *State) assignDeferred(now time.Time) {
 // The rings learn of a slot only if it is still free after that, so a worker that is
 // always busy costs nothing for each function that it offers.
 func (s *State) fillFreeSlots(now time.Time, ses *Session) {
+	if len(s.reopened) > 0 {
+		s.assignReopenedInTurn(now)
+	}
 	s.assignTo(now, ses)
 	if ses.free() > 0 && !ses.draining {
 		ses.setAvailable(true)
+	}
+	if len(s.reopened) > 0 {
+		s.assignReopened(now)
 	}
 }
 
@@ -218,16 +228,26 @@ func (s *State) assignTo(now time.Time, ses *Session) {
 
 // assign gives a queued task to a session with a free slot.
 func (s *State) assign(now time.Time, e *entry, ses *Session) {
-	e.fn.queue.chargeQueued(e)
+	k := e.key
+	e.fn.queue.charge(k, e)
+	s.countAttempt(now, k)
 	s.leaveState(e)
 	s.startAttempt(now, e, ses)
+	e.current.key = k
 }
 
 // assignUnqueued gives a new task to a session with a free slot, without queueing it.
 func (s *State) assignUnqueued(now time.Time, e *entry, ses *Session) {
 	s.become(e, task.Queued)
-	e.fn.queue.chargeUnqueued(e)
+	k := e.fn.queue.findOrAddKey(e)
+	e.fn.queue.charge(k, e)
 	s.startAttempt(now, e, ses)
+	if e.foreign() {
+		e.fn.queue.dropIfIdle(k)
+		return
+	}
+	s.countAttempt(now, k)
+	e.current.key = k
 }
 
 // startAttempt assigns a task that is in no queue to a session with a free slot.
@@ -368,6 +388,7 @@ func (ses *Session) otherSuspect() *assignment {
 }
 
 func (s *State) recycle(a *assignment) {
+	s.uncount(a.key)
 	if a.extra != nil {
 		*a.extra = assignmentExtra{}
 	}

@@ -107,6 +107,9 @@ func (s *State) Check() error {
 	if err := s.checkOffers(); err != nil {
 		return err
 	}
+	if err := s.checkGates(); err != nil {
+		return err
+	}
 	return s.checkTimers()
 }
 
@@ -129,8 +132,8 @@ func (q *queue) check(belongs func(*entry) bool) error {
 func (s *State) checkEntry(index uint32, e *entry) error {
 	queued := 0
 	if e.fn != nil {
-		for h := e.fn.queue.first; h != nil; h = h.next {
-			for _, line := range h.each {
+		for _, k := range e.fn.queue.waiting {
+			for _, line := range k.each {
 				for q := line.head; q != nil; q = q.next {
 					queued += btoi(q == e)
 				}
@@ -297,46 +300,6 @@ func (r *ring) checkLimits(pos int, free bool) error {
 	}
 	if want := free && r.limit > 0 && limit != r.limit; r.aboveLimit.has(pos) != want {
 		return fmt.Errorf("%s with the limit %d of at least %d may get big tasks: %v", r.members[pos].WorkerID, limit, r.limit, !want)
-	}
-	return nil
-}
-
-// checkOwnerQueues verifies the counts of each owner's tasks, and that an owner has a
-// turn exactly while it has waiting tasks.
-func (f *function) checkOwnerQueues() error {
-	var all backlog
-	turns := 0
-	for h := f.queue.first; h != nil; h = h.next {
-		if turns++; h.len == 0 || h.next != nil && h.next.tag < h.tag || f.queue.byOwner[h.owner] != h || h.next != nil && h.next.prev != h || h.next == nil && f.queue.last != h {
-			return fmt.Errorf("owner %q does not belong where its turn is", h.owner)
-		}
-	}
-	for _, h := range f.queue.byOwner {
-		var own backlog
-		for i := range 8 * priorities {
-			q := h.at(i)
-			if q == nil {
-				continue
-			}
-			if err := q.check(func(e *entry) bool {
-				return e.state == task.Queued && e.fn == f && e.queueIndex() == i && e.ownerQueue == h && e.task.Owner == h.owner
-			}); err != nil {
-				return err
-			}
-			for e := q.head; e != nil; e = e.next {
-				own.add(e, 1)
-				all.add(e, 1)
-			}
-			if (q.head != nil) != (h.occupied>>i&1 == 1) {
-				return fmt.Errorf("queue %d is marked wrongly as occupied", i)
-			}
-		}
-		if turns -= btoi(own.len > 0); own != h.backlog {
-			return fmt.Errorf("owner %q counts %+v waiting; its queues hold %+v", h.owner, h.backlog, own)
-		}
-	}
-	if all != f.queue.backlog || turns != 0 {
-		return fmt.Errorf("counts %+v waiting, its queues hold %+v; %d turns too many", f.queue.backlog, all, turns)
 	}
 	return nil
 }

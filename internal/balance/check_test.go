@@ -12,7 +12,7 @@ func TestCheck_CorruptedState_ReturnsError(t *testing.T) {
 	for name, damage := range map[string]func(*State){
 		"a queued task is in no queue": func(s *State) { s.find("q1").fn.queue = fairQueue{} },
 		"a queue holds what is in no table": func(s *State) {
-			s.functions["f"].queue.first.plain[2].pushBack(&entry{task: task.Task{Priority: 3}})
+			s.functions["f"].queue.first.keyless.plain[2].pushBack(&entry{task: task.Task{Priority: 3}})
 		},
 		"a queue's count of bytes is off":       func(s *State) { s.functions["f"].queue.bytes++ },
 		"an owner's count of tasks is off":      func(s *State) { s.functions["f"].queue.first.submitted++ },
@@ -101,9 +101,15 @@ func TestCheck_CorruptedState_ReturnsError(t *testing.T) {
 			s.find("r1").task.Foreign = 1
 			s.find("r1").history = &attemptHistory{past: []pastAttempt{{token: 5}}}
 		},
-		"an offer's free slots are off":   func(s *State) { s.byWorker["free"].group.available = 0 },
-		"an offer's count of workers off": func(s *State) { s.byWorker["free"].group.sessions++ },
-		"a worker is not offered":         func(s *State) { s.byWorker["free"].group = nil },
+		"an offer's free slots are off":     func(s *State) { s.byWorker["free"].group.available = 0 },
+		"an offer's count of workers off":   func(s *State) { s.byWorker["free"].group.sessions++ },
+		"a key's running count has leaked":  func(s *State) { s.find("q1").key.running++; s.functions["f"].queue.gate.running++ },
+		"a function's running count is off": func(s *State) { s.functions["f"].queue.gate.running-- },
+		"an attempt counts for no key":      func(s *State) { a := s.find("r1").current; s.uncount(a.key); a.key = nil },
+		"nothing opens a throttled key":     func(s *State) { s.find("q1").key.throttled = true },
+		"a key at its limit has a turn":     func(s *State) { s.functions["f"].queue.limits = &functionLimits{perKey: rule{maxRunning: 1}} },
+		"an idle key is kept":               func(s *State) { s.functions["f"].queue.findOrAddKey(&entry{task: task.Task{Key: "k"}}) },
+		"a worker is not offered":           func(s *State) { s.byWorker["free"].group = nil },
 	} {
 		s := New(Options{})
 		full := s.Join(start, Registration{WorkerID: "full", Functions: []string{"f"}, Slots: 1})

@@ -131,6 +131,7 @@ func (s *State) Written(now time.Time) {
 			s.completeStored(now, e)
 		} else if isNew {
 			s.makeAbsent(e)
+			s.supersede(now, e)
 		}
 	}
 }
@@ -178,6 +179,7 @@ func (s *State) Refused(now time.Time, i int, reason string) Refusal {
 	}
 	if !e.state.Terminal() {
 		s.finish(now, e, o, task.ReasonStoreRefused)
+		s.assignReopened(now)
 	} else {
 		o.Attempt, o.WorkerID, o.WasRunning = e.completion.outcome.Attempt, e.completion.outcome.WorkerID, e.completion.outcome.WasRunning
 		e.completion.outcome = o
@@ -392,6 +394,9 @@ func (s *State) schedule(e *entry, at time.Time) {
 	e.due = at
 	s.scheduled++
 	e.fn.waiting++
+	if e.awaitedAttempt > 0 {
+		e.key = e.countEarlier()
+	}
 	s.setTimer(e)
 }
 

@@ -28,6 +28,7 @@ type durableSimulation struct {
 	workers     map[string]*simWorker
 
 	refusesSome bool // the disk refuses single changes
+	limited     bool // the function gets limits
 	killed      time.Time
 	confirmed   map[string]time.Time // confirmed IDs, and from when their tasks may run
 	reported    map[string]task.Outcome

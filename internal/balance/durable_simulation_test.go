@@ -32,7 +32,7 @@ func TestDurableSimulation_RandomFaults_KeepsPromises(t *testing.T) {
 
 func simulateDurable(t *testing.T, seed uint64) {
 	k := newDurableSimulation(seed)
-	k.refusesSome = seed%2 == 0
+	k.refusesSome, k.limited = seed%2 == 0, seed%4 < 2
 	defer func() {
 		if p := recover(); p != nil {
 			tail := strings.Join(k.log[max(0, len(k.log)-60):], "\n")
@@ -45,6 +45,12 @@ func simulateDurable(t *testing.T, seed uint64) {
 	}()
 	for range 30 + k.rng.IntN(150) {
 		k.now = k.now.Add(time.Duration(k.rng.IntN(15)) * time.Millisecond)
+		if k.limited && k.rng.IntN(20) == 0 {
+			l := randomLimits(k.rng)
+			k.note("limits %+v", l)
+			k.s.LimitFunction(k.now, "f", l)
+			k.checkAndApply()
+		}
 		k.step()
 		k.checkAndApply()
 		if k.rng.IntN(2) == 0 && !k.s.storeDown || k.rng.IntN(6) == 0 {
@@ -95,7 +101,7 @@ func (k *durableSimulation) enqueue() {
 	t := &task.Task{
 		ID: id, OwnID: k.rng.IntN(2) == 0, Function: "f", Payload: []byte(strings.Repeat(id, 1+k.rng.IntN(20))),
 		Deadline: k.now.Add(time.Hour), MaxAttempts: 1 + k.rng.IntN(3), Priority: k.rng.IntN(6),
-		Owner: [...]string{"", "shop"}[k.rng.IntN(2)],
+		Owner: [...]string{"", "shop"}[k.rng.IntN(2)], Key: randomKey(k.rng),
 	}
 	if k.rng.IntN(5) == 0 { // submitted, not durable
 		t.Deadline = k.now.Add(time.Second)
@@ -264,7 +270,7 @@ func (k *durableSimulation) kill() {
 			k.fail("%s was %v and is %v after a restart", id, r.State, k.s.Record(ref).State)
 		}
 	}
-	for h := k.s.function("f").queue.first; h != nil; h = h.next {
+	for _, h := range k.s.function("f").queue.waiting {
 		for _, q := range h.each {
 			var last *entry
 			for e := q.head; e != nil; e = e.next {

@@ -1,8 +1,11 @@
 package balance
 
+import "strings"
+
 // fairQueue holds the waiting tasks of one function, by owner. Owners take turns, so
 // that one with a hundred thousand tasks and one with ten get the same number of
-// workers. Priorities only order the tasks of one owner.
+// workers. The keys of an owner share its turns (see keyTurns), so an owner gains nothing
+// by using more keys. Priorities only order the tasks of one key.
 //
 // The algorithm is start-time fair queueing (Goyal, Vin and Cheng, 1996): each owner
 // has a tag, the lowest tag goes first, and each task adds its cost to the owner's tag.
@@ -11,55 +14,134 @@ package balance
 type fairQueue struct {
 	byOwner map[string]*ownerQueue
 	recent  *ownerQueue // of the latest task: the next one often has the same owner
-	// Owners with waiting tasks, in order of their tags.
+	// Owners with ready keys, in order of their tags.
 	first, last *ownerQueue
 	virtualTime int64 // the tag of the owner that had the last turn
 	dropAt      int   // how many owners make it worthwhile to call dropIdle
 	backlog
+	limits  *functionLimits // nil if there are none
+	gate    gate            // of the function as a whole
+	owners  int             // from first to last
+	named   int             // keys in all ownerQueue.byKey
+	waiting []*keyQueue     // all that have tasks, ready or not
 }
 
 // ownerQueue holds the waiting tasks of one owner. It may be empty and only keep the
 // owner's tag; see dropIdle.
 type ownerQueue struct {
-	owner string
-	priorityQueues
+	name string
+	fn   *function
+	backlog
 	tag        int64
-	prev, next *ownerQueue // among the owners with waiting tasks
+	prev, next *ownerQueue // among the owners with ready keys
+	byKey      map[string]*keyQueue
+	keyless    keyQueue // the tasks without a key
+	turns      keyTurns
+}
+
+// ready reports whether the owner has a waiting task whose key is not at a limit.
+func (h *ownerQueue) ready() bool { return h.turns.weights > 0 }
+
+// keys yields the queues of the owner in any order. The caller may drop them meanwhile.
+func (h *ownerQueue) keys(yield func(*keyQueue) bool) {
+	for _, k := range h.byKey {
+		if !yield(k) {
+			return
+		}
+	}
+	yield(&h.keyless)
+}
+
+// keys is ownerQueue.keys for all owners.
+func (s *fairQueue) keys(yield func(*keyQueue) bool) {
+	for _, h := range s.byOwner {
+		for k := range h.keys {
+			if !yield(k) {
+				return
+			}
+		}
+	}
 }
 
 // find returns the queue of an owner, or nil if there is none.
 func (s *fairQueue) find(owner string) *ownerQueue {
-	if s.recent != nil && s.recent.owner == owner {
+	if s.recent != nil && s.recent.name == owner {
 		return s.recent
 	}
 	return s.byOwner[owner]
 }
 
-func (s *fairQueue) findOrAdd(owner string) *ownerQueue {
-	h := s.find(owner)
-	if h == nil {
-		if s.byOwner == nil {
-			s.byOwner = map[string]*ownerQueue{}
-		}
-		if len(s.byOwner) >= max(s.dropAt, minOwnersToDrop) {
-			s.dropIdle()
-		}
-		h = &ownerQueue{owner: owner}
-		s.byOwner[owner] = h
+// findKey returns the queue of an owner's key, or nil if there is none.
+func (s *fairQueue) findKey(owner, key string) *keyQueue {
+	switch h := s.find(owner); {
+	case h == nil:
+		return nil
+	case key == "":
+		return &h.keyless
+	default:
+		return h.byKey[key]
 	}
-	s.recent = h
+}
+
+// findOrAddKey returns the queue that e belongs in.
+func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
+	h := s.find(e.task.Owner)
+	if h == nil {
+		h = s.addOwner(e)
+	}
+	if s.recent = h; e.task.Key == "" {
+		return &h.keyless
+	}
+	k := h.byKey[e.task.Key]
+	if k == nil {
+		if h.byKey == nil {
+			h.byKey = map[string]*keyQueue{}
+		}
+		// The name is copied, because that of the task shares its memory with a whole frame.
+		k = &keyQueue{owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key)}
+		h.byKey[k.name] = k
+		s.named++
+	}
+	return k
+}
+
+func (s *fairQueue) addOwner(e *entry) *ownerQueue {
+	if s.byOwner == nil {
+		s.byOwner = map[string]*ownerQueue{}
+	}
+	if len(s.byOwner) >= max(s.dropAt, minOwnersToDrop) {
+		s.dropIdle()
+	}
+	h := &ownerQueue{name: e.task.Owner, fn: e.fn}
+	h.keyless.owner, h.keyless.weight = h, s.weight("")
+	s.byOwner[h.name] = h
 	return h
+}
+
+func (s *fairQueue) weight(key string) int {
+	if s.limits == nil {
+		return 1
+	}
+	return s.limits.Weight(key)
+}
+
+// dropIfIdle removes the queue of a key that is not in use.
+func (s *fairQueue) dropIfIdle(k *keyQueue) {
+	if k.name != "" && k.idle() {
+		delete(k.owner.byKey, k.name)
+		s.named--
+	}
 }
 
 // minOwnersToDrop is how many owners may have a queue before dropIdle is called.
 const minOwnersToDrop = 64
 
-// dropIdle removes the queues of owners without waiting tasks, except those that have
+// dropIdle removes the queues of owners without a key in use, except those that have
 // used more than one turn in advance. It looks at all of them, so it is not called
 // again until their number has doubled.
 func (s *fairQueue) dropIdle() {
 	for owner, h := range s.byOwner {
-		if h.len == 0 && (s.first == nil || h.tag <= s.virtualTime+1) {
+		if len(h.byKey) == 0 && h.keyless.idle() && (s.first == nil || h.tag <= s.virtualTime+1) {
 			delete(s.byOwner, owner)
 		}
 	}
@@ -67,19 +149,20 @@ func (s *fairQueue) dropIdle() {
 	s.dropAt = 2 * len(s.byOwner)
 }
 
-// pushBack puts e behind all tasks of the same owner and priority.
+// pushBack puts e behind all tasks of the same key and priority.
 func (s *fairQueue) pushBack(e *entry) {
-	h := s.findOrAdd(e.task.Owner)
-	h.pushBack(e)
-	s.added(h, e)
+	k := s.findOrAddKey(e)
+	was := k.occupied
+	k.pushBack(e)
+	s.added(k, e, was)
 }
 
 // giveBack is insert for a task whose assignment was never sent. An owner without other
 // waiting tasks gets the next turn, because it has already used one for this task.
 func (s *fairQueue) giveBack(e *entry) {
 	s.insert(e, nil)
-	h := e.ownerQueue
-	if h.len == 1 && s.first != h {
+	h := e.key.owner
+	if h.len == 1 && h.ready() && s.first != h {
 		s.unlink(h)
 		h.tag = min(h.tag, s.first.tag)
 		h.next, s.first.prev = s.first, h
@@ -87,30 +170,69 @@ func (s *fairQueue) giveBack(e *entry) {
 	}
 }
 
-// insert puts e among the tasks of its owner, in order of rank; see
+// insert puts e among the tasks of its key, in order of rank; see
 // priorityQueues.insert.
 func (s *fairQueue) insert(e, near *entry) {
-	h := s.findOrAdd(e.task.Owner)
-	h.insert(e, near)
-	s.added(h, e)
+	k := s.findOrAddKey(e)
+	was := k.occupied
+	k.insert(e, near)
+	s.added(k, e, was)
 }
 
-func (s *fairQueue) added(h *ownerQueue, e *entry) {
-	e.ownerQueue = h
+// added counts a task of k. was are the queues of k that had tasks before.
+func (s *fairQueue) added(k *keyQueue, e *entry, was queueSet) {
+	e.key = k
 	s.add(e, 1)
-	if h.len == 1 {
-		h.tag = max(h.tag, s.virtualTime) // an idle owner accrues no credit
-		s.link(h)
+	k.owner.add(e, 1)
+	if was == 0 {
+		k.waiting = len(s.waiting)
+		s.waiting = append(s.waiting, k)
+	}
+	if was != k.occupied {
+		s.refresh(k)
 	}
 }
 
 func (s *fairQueue) remove(e *entry) {
-	h := e.ownerQueue
-	e.ownerQueue = nil
-	h.remove(e)
+	k := e.key
+	was := k.occupied
+	e.key = nil
+	k.remove(e)
+	k.owner.add(e, -1)
 	s.add(e, -1)
-	if h.len == 0 {
+	if was != k.occupied {
+		s.refresh(k)
+	}
+	if k.len == 0 {
+		last := len(s.waiting) - 1
+		s.waiting[k.waiting] = s.waiting[last]
+		s.waiting[last].waiting = k.waiting
+		s.waiting[last], s.waiting = nil, s.waiting[:last]
+		s.dropIfIdle(k)
+	}
+}
+
+// refresh gives a key and its owner their turns, or takes them away, after the key's queues
+// or its gate have changed.
+func (s *fairQueue) refresh(k *keyQueue) {
+	var in classSet
+	if !s.keyClosed(k) {
+		in = classesOf(k.occupied)
+	}
+	if in == k.classes {
+		return
+	}
+	h := k.owner
+	wasReady := h.ready()
+	h.turns.place(k, in)
+	switch {
+	case !wasReady:
+		h.tag = max(h.tag, s.virtualTime) // an idle owner accrues no credit
+		s.link(h)
+		s.owners++
+	case !h.ready():
 		s.unlink(h)
+		s.owners--
 	}
 }
 
@@ -151,7 +273,13 @@ func (s *fairQueue) unlink(h *ownerQueue) {
 // head returns the next task, or nil; see priorityQueues.head.
 func (s *fairQueue) head(of queueSet, limit int) *entry {
 	for h := s.first; h != nil; h = h.next {
-		if e := h.head(of, limit); e != nil {
+		var e *entry
+		if len(h.byKey) == 0 {
+			e = h.keyless.head(of, limit)
+		} else {
+			e = h.turns.head(of, limit)
+		}
+		if e != nil {
 			return e
 		}
 	}
@@ -161,28 +289,20 @@ func (s *fairQueue) head(of queueSet, limit int) *entry {
 // turnBytes is the payload size from which a task costs more than one turn.
 const turnBytes = 64 << 10
 
-// chargeQueued charges the owner of e, a waiting task that is now assigned.
-func (s *fairQueue) chargeQueued(e *entry) { s.charge(e.ownerQueue, e) }
-
-// chargeUnqueued is chargeQueued for a new task that is assigned at once, without
-// waiting.
-func (s *fairQueue) chargeUnqueued(e *entry) {
-	h := s.findOrAdd(e.task.Owner)
-	if h.len == 0 {
-		h.tag = max(h.tag, s.virtualTime)
+// charge charges a key and its owner for a task that is now assigned.
+func (s *fairQueue) charge(k *keyQueue, e *entry) {
+	h, turns := k.owner, 1+int64(e.bytes/turnBytes)
+	if len(h.byKey) > 0 {
+		h.turns.charge(k, turns)
 	}
-	s.charge(h, e)
-}
-
-func (s *fairQueue) charge(h *ownerQueue, e *entry) {
 	s.virtualTime = max(h.tag, s.virtualTime)
 	h.tag = s.virtualTime
 	// Owners before it had no task that could be assigned: they accrue no credit.
 	for p := s.first; p != nil && p.tag < s.virtualTime; p = p.next {
 		p.tag = s.virtualTime
 	}
-	h.tag += 1 + int64(e.bytes/turnBytes)
-	if h.len > 0 && h != s.last {
+	h.tag += turns
+	if h.ready() && h != s.last {
 		s.unlink(h)
 		s.link(h)
 	}
@@ -191,26 +311,18 @@ func (s *fairQueue) charge(h *ownerQueue, e *entry) {
 // oldest returns the waiting task with the lowest rank, or nil.
 func (s *fairQueue) oldest() *entry {
 	var best *entry
-	for h := s.first; h != nil; h = h.next {
-		if e := h.head(allQueues, 0); best == nil || e.before(best) {
+	for _, k := range s.waiting {
+		if e := k.head(allQueues, 0); best == nil || e.before(best) {
 			best = e
 		}
 	}
 	return best
 }
 
-// countOwners returns the number of owners with waiting tasks.
-func (s *fairQueue) countOwners() (n int) {
-	for h := s.first; h != nil; h = h.next {
-		n++
-	}
-	return n
-}
-
-// sort sorts the queues of each owner.
+// sort sorts the queues of each key.
 func (s *fairQueue) sort(compare func(a, b *entry) int) {
-	for h := s.first; h != nil; h = h.next {
-		for _, q := range h.each {
+	for _, k := range s.waiting {
+		for _, q := range k.each {
 			q.sort(compare)
 		}
 	}
@@ -227,4 +339,13 @@ const maxShareRatio = 9
 // authentication tasks have no owner, and the rule does not apply.
 func exceedsFairShare(owner string, held, used, limit int) bool {
 	return owner != "" && held >= maxShareRatio*(limit-used)
+}
+
+// exceedsKeyShare is exceedsFairShare for a key, within the room that its owner has left. The
+// key has used ofKey of the limit.
+func exceedsKeyShare(owner string, ofKey, ofOwner, free int) bool {
+	if owner != "" {
+		free = (maxShareRatio*free - ofOwner) / (maxShareRatio + 1)
+	}
+	return ofKey > 0 && ofKey >= maxShareRatio*free
 }

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -18,6 +19,8 @@ type shape struct {
 	inFlight        int  // tasks that run or wait
 	orphans         int  // additional functions with a waiting task and no session
 	mixed           bool // no two tasks have the same time limit
+	keys            int  // the tasks have so many keys
+	limited         bool // the keys have a rate, and a limit of one running task
 }
 
 // growth is a dimension in which a state grows while all others stay the same.
@@ -50,6 +53,14 @@ var growths = []growth{
 	{"deadlines", decades, func(n int) shape {
 		return shape{sessions: 3, slots: 4, functions: 1, offers: 1, inFlight: 12 + n, mixed: true}
 	}},
+	// n keys with 3 tasks each wait for 2 busy sessions.
+	{"keys", decades, func(n int) shape {
+		return shape{sessions: 2, slots: 2, functions: 1, offers: 1, inFlight: 3 * n, keys: n}
+	}},
+	// The same, but each task takes a token and brings its key to its limit.
+	{"limited-keys", decades, func(n int) shape {
+		return shape{sessions: 2, slots: 2, functions: 1, offers: 1, inFlight: 3 * n, keys: n, limited: true}
+	}},
 	// 1,000 tasks wait for 3 busy sessions, each of which offers n functions.
 	{"offers", []int{1, 16, 256}, func(n int) shape {
 		return shape{sessions: 3, slots: 4, functions: n, offers: n, inFlight: 1012}
@@ -72,7 +83,7 @@ func newGrown(tb testing.TB, sh shape) *grownCycle {
 		s: New(Options{
 			MaxFunctionQueuedBytes: 1 << 40, MaxBytes: 1 << 40, MaxFunctionQueuedTasks: 1 << 30, MaxQueuedTasks: 1 << 30}),
 		now:     start,
-		tasks:   make([]task.Task, 2*sh.inFlight+64),
+		tasks:   make([]task.Task, cmp.Or(sh.keys, 2*sh.inFlight+64)),
 		running: make([]answer, 2*sh.sessions*sh.slots+1),
 	}
 	names := make([]string, sh.functions)
@@ -96,6 +107,12 @@ func newGrown(tb testing.TB, sh shape) *grownCycle {
 	for i := range g.tasks {
 		g.tasks[i] = task.Task{
 			ID: fmt.Sprintf("t%d", i), Function: names[i%len(names)], Payload: []byte("1,2,3,4,5"), MaxAttempts: 3}
+	}
+	for i := range sh.keys {
+		g.tasks[i].Key = fmt.Sprint("k", i)
+	}
+	if sh.limited {
+		g.s.LimitFunction(g.now, names[0], task.FunctionLimits{KeyMaxRunning: 1, KeyRate: task.Rate{Count: task.MaxLimit, Per: time.Second}})
 	}
 	if sh.mixed {
 		chance := rand.New(rand.NewPCG(1, 2))

@@ -122,8 +122,10 @@ type Explanation struct {
 	Peers, PeerSlots int
 	Paused           bool
 	// Position estimates how many tasks go before it, up to maxPosition: those ahead of
-	// it in its queue, times the number of owners, since these take turns.
+	// it in its queue, and those of other keys and owners, since these take turns.
 	Position int
+	// FunctionUse and KeyUse are set while the task is queued.
+	FunctionUse, KeyUse Use
 	// Session runs the task, since Started; nil if none does. Unsent says that the task
 	// is not on its way to the worker yet.
 	Session *Session
@@ -144,7 +146,7 @@ const maxPosition = 10_000
 
 // Explain says why a durable task in the tables waits, or where it runs. It returns
 // false if there is no such task.
-func (s *State) Explain(ref Ref) (x Explanation, ok bool) {
+func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	e := s.entry(ref)
 	if e == nil || e.d == nil {
 		return x, false
@@ -172,7 +174,8 @@ func (s *State) Explain(ref Ref) (x Explanation, ok bool) {
 		for p := e.prev; p != nil && x.Position < maxPosition; p = p.prev {
 			x.Position++
 		}
-		x.Position = min(x.Position*e.fn.queue.countOwners(), maxPosition) // owners take turns
+		x.Position = min(e.fn.queue.position(e.key, x.Position), maxPosition)
+		x.FunctionUse, x.KeyUse = e.fn.queue.uses(now, e.key)
 	}
 	if e.current != nil {
 		x.Session, x.Started, x.Unsent = e.current.session, e.current.started(), e.unsent()

@@ -45,6 +45,7 @@ func (s *State) afterLeave(now time.Time, ses *Session) {
 		s.assignWaiting(now, o.fn)
 		s.dropIfUnused(o.fn)
 	}
+	s.assignReopened(now)
 }
 
 // remove removes a session. Its tasks wait for its worker, or are lost.

@@ -198,6 +198,13 @@ func (w *network) step(n *node, what int) {
 		n.s.Cancel(w.now, ref, task.CancelClientGone)
 	case what < 91 && w.rng.IntN(4) == 0:
 		n.restart()
+	case what < 92:
+		l := randomLimits(w.rng)
+		if w.calm {
+			l.OnLimit = task.Wait
+		}
+		w.note("%s limits a: %+v", n.name, l)
+		n.s.LimitFunction(w.now, "a", l)
 	default:
 		w.now = w.now.Add(time.Duration(w.rng.IntN(10)) * time.Millisecond)
 		n.s.Tick(w.now)

@@ -14,7 +14,7 @@ func (n *node) submit() {
 	n.net.tasks++
 	t := &task.Task{
 		ID: fmt.Sprint("t", n.net.tasks), Function: []string{"a", "b"}[n.net.rng.IntN(2)], Payload: make([]byte, n.net.rng.IntN(100)),
-		Deadline: n.net.now.Add(time.Hour), MaxAttempts: 1 + n.net.rng.IntN(3),
+		Deadline: n.net.now.Add(time.Hour), MaxAttempts: 1 + n.net.rng.IntN(3), Key: randomKey(n.net.rng),
 	}
 	if n.net.rng.IntN(4) == 0 { // the same ID may exist at several nodes
 		t.ID, t.OwnID = fmt.Sprint("own", n.net.tasks%7), true

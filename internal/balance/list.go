@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"reparto/internal/task"
 )
 
 // Counts is the number of sessions and tasks in a State.
@@ -45,6 +47,9 @@ type FunctionInfo struct {
 	SubmittedPerSecond, FinishedPerSecond float64
 	Totals                                Totals
 	Paused                                bool
+	Limits                                task.FunctionLimits
+	// Keys counts the keys in use, and Limited the queued tasks that wait for a limit.
+	Keys, Limited int
 	// Over the last 30 to 60 seconds. The counts are 0 if nothing happened, or if the
 	// function has no Measure of its own.
 	Dispatch, Run Latency
@@ -64,6 +69,7 @@ func (s *State) Functions(now time.Time, after string, limit int) []FunctionInfo
 			SubmittedPerSecond: f.submitted.perSecond(now), FinishedPerSecond: f.finished.perSecond(now),
 		}
 		info.Paused = f.paused
+		info.Limits, info.Keys, info.Limited = s.FunctionLimits(name), f.queue.named, f.queue.limited()
 		if f.measure != &s.measures.others {
 			info.Dispatch, info.Run = f.measure.Dispatch.recent(now), f.measure.Run.recent(now)
 		}

@@ -15,7 +15,9 @@ type Measure struct {
 	// Present numbers of tasks.
 	Queued, Scheduled, Running int
 	OldestAge                  time.Duration // of the queued tasks; 0 in the common counts
-	Totals                     Totals
+	// As in FunctionInfo; 0 in the common counts.
+	Keys, Limited int
+	Totals        Totals
 	// Dispatch measures from when a task may run until it is assigned to a worker, and
 	// Run from then until the worker's answer. Nil if there is no measurement.
 	Dispatch, Run *Histogram
@@ -69,6 +71,7 @@ func (s *State) Measures(now time.Time) []Measure {
 		m := own.copied()
 		if f := s.functions[m.Function]; f != nil && f.measure == own {
 			m.Queued, m.Scheduled, m.Running = f.queue.len, f.waiting, f.running
+			m.Keys, m.Limited = f.queue.named, f.queue.limited()
 			m.Totals = m.Totals.plus(f.totals, 1)
 			if head := f.queue.oldest(); head != nil {
 				m.OldestAge = now.Sub(s.mayRunSince(now, head))
@@ -94,6 +97,7 @@ func (t Totals) plus(o Totals, times int64) Totals {
 		t.Submitted + times*o.Submitted, t.Succeeded + times*o.Succeeded, t.Failed + times*o.Failed,
 		t.Cancelled + times*o.Cancelled, t.Expired + times*o.Expired, t.Retried + times*o.Retried,
 		t.Lost + times*o.Lost, t.HandedOver + times*o.HandedOver, t.Returned + times*o.Returned, t.Foreign + times*o.Foreign,
+		t.Superseded + times*o.Superseded,
 	}
 }
 

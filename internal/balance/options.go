@@ -12,6 +12,8 @@ type Options struct {
 	// MaxFunctionQueuedBytes is how many bytes may wait for one function,
 	// counted by task.Bytes. Default 256 MiB.
 	MaxFunctionQueuedBytes int
+	// MaxKeys is how many keys of one function may be in use. Default 100,000.
+	MaxKeys int
 	// MaxBytes is how many bytes all tasks that wait or run may have in total. Default 1
 	// GiB.
 	MaxBytes int
@@ -80,6 +82,7 @@ func (o Options) withDefaults() Options {
 	def(&o.MaxFunctionQueuedTasks, 100_000)
 	def(&o.MaxFunctionQueuedBytes, 256<<20)
 	def(&o.MaxBytes, 1<<30)
+	def(&o.MaxKeys, 100_000)
 	def(&o.MaxLost, 3)
 	def(&o.MaxLostDurable, 10)
 	def(&o.MaxKeptBytes, 64<<20)

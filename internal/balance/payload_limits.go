@@ -184,8 +184,9 @@ func (s *State) joinRing(now time.Time, f *function, ses *Session) (pos int) {
 	}
 	if limit := ses.MaxPayload; limit > 0 && (f.ring.limit == 0 || limit < f.ring.limit) {
 		f.ring.lowerLimit(limit)
-		for h := f.queue.first; h != nil; h = h.next {
-			h.separateBig(limit)
+		for _, k := range f.queue.waiting {
+			k.separateBig(limit)
+			f.queue.refresh(k)
 		}
 		s.setBigTimers(f)
 	} else if f.ring.active == 1 {
@@ -209,8 +210,8 @@ func (s *State) leaveRing(now time.Time, o offer) {
 // setBigTimers updates the timers of the big tasks of f, after a change of what its
 // sessions accept.
 func (s *State) setBigTimers(f *function) {
-	for h := f.queue.first; h != nil; h = h.next {
-		for i, q := range h.each {
+	for _, k := range f.queue.waiting {
+		for i, q := range k.each {
 			for e := q.head; e != nil && bigQueues>>i&1 == 1; e = e.next {
 				s.setTimer(e)
 			}

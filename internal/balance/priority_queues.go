@@ -7,8 +7,8 @@ import (
 	"reparto/internal/task"
 )
 
-// priorityQueues holds the waiting tasks of one function and owner. Each priority has
-// separate queues for tasks that must not block others: durable tasks, which can't be
+// priorityQueues holds the waiting tasks of one function, owner and key. Each priority
+// has separate queues for tasks that must not block others: durable tasks, which can't be
 // assigned while the store fails; big tasks, which some sessions of the function don't
 // accept (entry.big); and suspects, which can't be given to a session that has one on
 // trial.
@@ -163,8 +163,11 @@ func (s *State) rankOf(t *task.Task, from time.Time) int64 {
 // next returns the next task of f in the given queues that may be assigned, or nil.
 // Unless limit is 0, its payload has at most limit bytes.
 func (s *State) next(f *function, of queueSet, limit int) *entry {
-	if f.queue.first == nil || f.paused {
+	if f.queue.first == nil || f.paused || f.queue.closed() {
 		return nil
+	}
+	if limit > 0 && limit <= f.ring.limit {
+		of &^= bigQueues // none of them is accepted: this saves a search through all keys
 	}
 	if s.storeDown {
 		of &^= durableQueues

@@ -36,6 +36,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 		e := s.named(r.TaskID, r.Token)
 		durable = e.isUnsettled()
 		s.answerLate(now, &ses.Registration, e, r)
+		s.assignReopened(now)
 		return durable
 	}
 	e := a.entry
@@ -50,6 +51,9 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 		r = &Result{TaskID: r.TaskID, Token: r.Token, Failure: &task.Failure{
 			Reason: task.ReasonAttemptTimeout, Message: fmt.Sprintf("attempt %d took too long at worker %s", attempt, worker), Retry: true,
 		}}
+	}
+	if a.key != nil {
+		a.measure(now)
 	}
 	s.release(a)
 	ses.done++
@@ -107,6 +111,7 @@ func (s *State) LateResult(now time.Time, worker *Registration, r *Result) (dura
 	e := s.byID[r.TaskID]
 	durable = e.isUnsettled()
 	s.answerLate(now, worker, e, r)
+	s.assignReopened(now)
 	return durable
 }
 
@@ -253,6 +258,9 @@ func (s *State) due(now time.Time, e *entry) {
 	s.leaveState(e)
 	e.due, e.rank = now, s.rankOf(&e.task, now)
 	s.enqueue(e)
+	if e.attempt == 0 {
+		s.supersede(now, e)
+	}
 	s.assignWaiting(now, e.fn)
 }
 

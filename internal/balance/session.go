@@ -287,9 +287,10 @@ func (s *State) claim(now time.Time, ses *Session) {
 		case past == nil || e.state.Terminal() || !ses.mayHaveRun(e, past):
 			s.sendCancel(a, task.CancelSuperseded)
 		case past.lost && !c.Unwanted && (e.state == task.Queued || e.state == task.Scheduled):
+			a.key = e.countEarlier()
 			s.resume(now, e, a, past)
 		default: // a later attempt waits or runs; this one may still finish first
-			a.entry = e
+			a.entry, a.key = e, e.countEarlier()
 			e.addLate(a)
 			s.sendCancel(a, task.CancelSuperseded)
 		}

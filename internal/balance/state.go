@@ -19,9 +19,9 @@
 // takes in time, and as owners of foreign tasks, which run here at once or not at all: see
 // handover.go and foreign.go.
 //
-// Each call about one task or session costs at most O(log n) in tasks and in sessions,
-// plus a step for each function that the session offers. Only Join allocates once the
-// tables have grown to size.
+// Each call about one task or session costs at most O(log n) in tasks, keys and sessions,
+// plus a step for each function that the session offers. Only Join and new keys allocate
+// once the tables have grown to size.
 //
 // Large because its rules (queues, turns, retries, lost workers, durable tasks) decide
 // about the same tables in one step: as packages they would share all state.
@@ -107,6 +107,9 @@ type State struct {
 	defaultOwnerLimits OwnerLimits
 	ownerLimits        map[string]OwnerLimits // of owners without the default ones
 
+	gateTimers gateTimers
+	reopened   []*function // functions for assignReopened
+
 	kept queue // finished entries that a client may repeat, oldest first
 
 	queued, scheduled, running int
@@ -186,7 +189,7 @@ type entry struct {
 	trialTime             time.Duration // how long a suspect runs apart from others
 
 	prev, next *entry      // in a queue, or in State.kept
-	ownerQueue *ownerQueue // while QUEUED
+	key        *keyQueue   // while QUEUED, or while an attempt is awaited
 	completion *completion // nil until the task is finished and stays in the tables
 }
 
@@ -305,6 +308,8 @@ type Totals struct {
 	// Foreign counts the tasks of other balancers that were assigned here. No other total
 	// includes them.
 	Foreign int64
+	// Superseded counts the cancelled tasks that a newer one of their key replaced.
+	Superseded int64
 }
 
 func (s *State) function(name string) *function {
@@ -318,10 +323,10 @@ func (s *State) function(name string) *function {
 	return f
 }
 
-// dropIfUnused drops a function that has no sessions and no tasks and is not paused, so
-// that names use memory only while they are needed.
+// dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
+// so that names use memory only while they are needed.
 func (s *State) dropIfUnused(f *function) {
-	if f.sessions == 0 && f.tasks == 0 && !f.paused && s.functions[f.name] == f {
+	if f.sessions == 0 && f.tasks == 0 && !f.paused && f.queue.limits == nil && s.functions[f.name] == f {
 		delete(s.functions, f.name)
 		if f.measure != &s.measures.others {
 			f.measure.Totals = f.measure.Totals.plus(f.totals, 1)
@@ -338,6 +343,9 @@ func (s *State) NextDeadline() (time.Time, bool) {
 	}
 	if h := &s.handovers; len(h.functions) > 0 && (wake.IsZero() || h.next.Before(wake)) {
 		wake = h.next
+	}
+	if g := s.gateTimers; len(g) > 0 && (wake.IsZero() || g[0].wake.Before(wake)) {
+		wake = g[0].wake
 	}
 	return wake, !wake.IsZero()
 }
@@ -360,6 +368,7 @@ func (s *State) Tick(now time.Time) {
 			s.dueWhileQueued(now, e)
 		}
 	}
+	s.wakeGates(now)
 	s.handOverDue(now)
 	s.assignDeferred(now)
 	for _, ses := range s.trialsEnded {

@@ -38,7 +38,7 @@ func TestMemory_AfterPeak_IsReleased(t *testing.T) {
 	const tasks = 50_000
 	for name, end := range ends {
 		s := New(Options{})
-		before := heap()
+		before := heapBytes()
 		refs := make([]Ref, tasks)
 		for i := range refs {
 			ref, err := s.Submit(start, &task.Task{ID: fmt.Sprint("t", i), Function: "f", Deadline: start.Add(time.Minute), MaxAttempts: 1})
@@ -54,7 +54,7 @@ func TestMemory_AfterPeak_IsReleased(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		// maxPooledEntries empty entries may stay.
-		if grown := heap() - before; grown > maxPooledEntries*1024 {
+		if grown := heapBytes() - before; grown > maxPooledEntries*1024 {
 			t.Errorf("%s: %d KiB are still held after %d tasks", name, grown>>10, tasks)
 		} else {
 			t.Logf("%s: %d KiB are still held", name, grown>>10)
@@ -63,7 +63,7 @@ func TestMemory_AfterPeak_IsReleased(t *testing.T) {
 	}
 }
 
-func heap() int {
+func heapBytes() int {
 	runtime.GC()
 	runtime.GC()
 	var m runtime.MemStats

@@ -6,8 +6,8 @@ import (
 	"reparto/internal/task"
 )
 
-// Submit accepts a task, or returns ErrDraining, ErrNoWorker, ErrIDConflict or a
-// *QueueFullError. The task must be valid, and its ID new unless the client chose it
+// Submit accepts a task, or returns ErrDraining, ErrNoWorker, ErrIDConflict, a *LimitError
+// or a *QueueFullError. The task must be valid, and its ID new unless the client chose it
 // (OwnID) or the task is durable. If a client repeats a task with the same ID and
 // content, Submit returns the Ref of the existing task; if that one has finished,
 // Finish follows at once. A submitted task with FreshID never joins an existing one,
@@ -27,11 +27,11 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		return Ref{}, ErrNoWorker
 	}
 	bytes, size := t.Bytes(), sizeOf(t)
-	free := s.freeSession(f, size)
+	free := s.freeSession(f, t, size)
 	if t.Foreign > 0 && free == nil {
 		return Ref{}, ErrNoFreeSlot
 	}
-	if err := s.checkLimits(t, f, bytes, free); err != nil {
+	if err := s.checkLimits(now, t, f, bytes, free); err != nil {
 		return Ref{}, err
 	}
 	if f == nil {
@@ -67,9 +67,11 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 	e.due = now
 	if free != nil {
 		s.assignUnqueued(now, e, free)
+		s.supersede(now, e)
 		return e.ref, nil
 	}
 	s.enqueue(e)
+	s.supersede(now, e)
 	s.assignWaiting(now, f)
 	return e.ref, nil
 }
@@ -77,13 +79,13 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 // Fits reports whether a task need not wait: a session has a free slot for it, or it
 // joins an existing task.
 func (s *State) Fits(t *task.Task) bool {
-	return t.OwnID && t.Foreign == 0 && s.Knows(t.ID) || s.freeSession(s.functions[t.Function], sizeOf(t)) != nil
+	return t.OwnID && t.Foreign == 0 && s.Knows(t.ID) || s.freeSession(s.functions[t.Function], t, sizeOf(t)) != nil
 }
 
 // freeSession returns a session that can take a new task of f at once, or nil.
-func (s *State) freeSession(f *function, size int32) *Session {
+func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
-	case f == nil || f.paused:
+	case f == nil || f.paused || f.queue.limits != nil && f.queue.holdsBack(t):
 		return nil
 	case f.ring.limit > 0:
 		return s.freeSessionFor(f, size)
@@ -125,8 +127,13 @@ func (s *State) joinExisting(e *entry, t *task.Task) (Ref, error) {
 
 // checkLimits returns an error if the task exceeds a limit. A task for which a session
 // is free does not count as waiting.
-func (s *State) checkLimits(t *task.Task, f *function, bytes int, free *Session) error {
+func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int, free *Session) error {
 	name := t.Function
+	if f != nil && (f.queue.limits != nil || t.Key != "") {
+		if err := s.admit(now, t, f, free); err != nil {
+			return err
+		}
+	}
 	if t.Owner != "" {
 		if err := s.checkOwnerLimits(t.Owner, bytes); err != nil {
 			return err
@@ -145,10 +152,14 @@ func (s *State) checkLimits(t *task.Task, f *function, bytes int, free *Session)
 		return nil
 	}
 	var all, own backlog
+	var key *keyQueue
 	if f != nil {
 		all = f.queue.backlog
 		if h := f.queue.find(t.Owner); h != nil {
 			own = h.backlog
+			if t.Key != "" {
+				key = h.byKey[t.Key]
+			}
 		}
 	}
 	if s.queued+s.scheduled-s.waitingDurables() >= s.opt.MaxQueuedTasks {
@@ -164,6 +175,10 @@ func (s *State) checkLimits(t *task.Task, f *function, bytes int, free *Session)
 		return s.queueFull("tasks, the last for principals with few, waiting for function ", name, tasks)
 	case exceedsFairShare(t.Owner, own.submittedBytes, all.submittedBytes+bytes, size):
 		return s.queueFull("bytes, the last for principals with few, waiting for function ", name, size)
+	case key != nil && exceedsKeyShare(t.Owner, key.submitted, own.submitted, tasks-all.submitted):
+		return s.queueFull("tasks, the last for keys with few, waiting for function ", name, tasks)
+	case key != nil && exceedsKeyShare(t.Owner, key.submittedBytes, own.submittedBytes, size-all.submittedBytes-bytes):
+		return s.queueFull("bytes, the last for keys with few, waiting for function ", name, size)
 	}
 	return nil
 }
@@ -204,6 +219,7 @@ func (s *State) Abandon(now time.Time, ref Ref, reason string) {
 func (s *State) Cancel(now time.Time, ref Ref, reason string) {
 	if e := s.entry(ref); e != nil && !e.state.Terminal() {
 		s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt)}, reason)
+		s.assignReopened(now)
 	}
 }
 
@@ -224,6 +240,7 @@ func (s *State) Shutdown(now time.Time) {
 			s.cancelForShutdown(now, e)
 		}
 	}
+	s.assignReopened(now)
 }
 
 func (s *State) cancelForShutdown(now time.Time, e *entry) {

@@ -310,10 +310,10 @@ func (p *transcript) printState() {
 		}
 		fmt.Fprintf(&p.out, "queue %s:", name)
 		for h := f.queue.first; h != nil; h = h.next {
-			if h.owner != "" {
-				fmt.Fprintf(&p.out, " [%s]", h.owner)
+			if h.name != "" {
+				fmt.Fprintf(&p.out, " [%s]", h.name)
 			}
-			for _, q := range h.each {
+			for _, q := range h.keyless.each {
 				for e := q.head; e != nil; e = e.next {
 					fmt.Fprintf(&p.out, " %s", e.task.ID)
 				}

@@ -73,7 +73,7 @@ var flagGroups = []flagGroup{
 		words("attempt-timeout expire-at backoff* max-backoff default-* max-timeout max-ttl max-retention max-lost* " +
 			"claim-window expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent"),
 	},
-	{"Limits", words("memory max-queued-tasks max-payload"), words("max-* principal-* address-* intake-limit stream-window window window-bytes")},
+	{"Limits", words("memory max-queued-tasks max-payload max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
 	{"Text protocol", words("legacy-clients legacy-workers legacy-function legacy-tls"), words("legacy-* text-peers-for")},
 	{"Output", words("output log log-level"), words("log-rate metrics-functions")},
 	{"Configuration", words("config print-config"), nil},
@@ -167,7 +167,7 @@ func groupOf(c *cobra.Command, flag string) (group int, common bool) {
 	dials := c.Flags().Lookup("balancer") != nil
 	for i := range flagGroups {
 		g := &flagGroups[i]
-		if g.title == "Security" && dials {
+		if dials && (g.title == "Security" || flag == "functions") { // a worker's --functions is no limit
 			continue
 		}
 		if common, is := g.names(flag); is {

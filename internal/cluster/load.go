@@ -118,6 +118,8 @@ func add(to, f *dispatch.FunctionInfo) {
 	to.Totals.Expired += f.Totals.Expired
 	to.Totals.Retried += f.Totals.Retried
 	to.Totals.Lost += f.Totals.Lost
+	to.Keys += f.Keys
+	to.Limited += f.Limited
 	to.Paused = to.Paused || f.Paused
 	to.Dispatch, to.Run = slower(to.Dispatch, f.Dispatch), slower(to.Run, f.Run)
 }

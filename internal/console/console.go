@@ -100,6 +100,7 @@ func (c *Console) addRoutes() {
 	c.page("/console/{$}", view{"overview", "Overview", true, (*page).overview})
 	c.page("/console/functions", view{"functions", "Functions", true, (*page).functions})
 	c.page("/console/function", view{"function", "Function", true, (*page).function})
+	c.page("/console/limits", view{"limits", "LimitsAndKeys", false, (*page).limits})
 	c.page("/console/workers", view{"workers", "Workers", true, (*page).workers})
 	c.page("/console/worker", view{"worker", "Worker", true, (*page).worker})
 	c.page("/console/tasks", view{"tasks", "Tasks", false, (*page).listTasks})
@@ -116,6 +117,7 @@ func (c *Console) addRoutes() {
 	c.action("/console/tasks/selected", (*page).changeSelected)
 	c.action("/console/bulk", (*page).changeAll)
 	c.action("/console/functions/pause", (*page).pause)
+	c.action("/console/limits", (*page).setLimits)
 	c.action("/console/workers/drain", (*page).drain)
 	c.action("/console/try", (*page).submit)
 }

@@ -139,10 +139,10 @@ type named struct{ Name, Value string }
 
 // functionData is the data of the template "function".
 type functionData struct {
-	Name, Tasks, Failures, Workers, Try string
-	Paused                              bool
-	Charts                              []chart
-	Numbers                             []named
+	Name, Tasks, Failures, Workers, Try, Limits string
+	Paused                                      bool
+	Charts                                      []chart
+	Numbers                                     []named
 }
 
 func (p *page) function() (any, error) {
@@ -157,7 +157,7 @@ func (p *page) function() (any, error) {
 	query := url.Values{"function": {f.Name}}.Encode()
 	return &functionData{
 		Name: f.Name, Paused: f.Paused, Tasks: "/console/tasks?" + query, Failures: "/console/failures?" + query, Try: "/console/try?" + query,
-		Workers: "/console/workers?" + query, Charts: p.charts(p.c.history.points(f.Name), p.T["TimesP99"]),
+		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(p.c.history.points(f.Name), p.T["TimesP99"]),
 		Numbers: []named{
 			{p.T["Queued"], p.number(f.Queued)}, {p.T["Running"], p.number(f.Running)}, {p.T["Scheduled"], p.number(f.Scheduled)},
 			{p.T["OldestWait"], p.span(f.OldestAge)}, {p.T["Workers"], p.number(int64(f.Workers))}, {p.T["FreeSlots"], p.number(int64(f.FreeSlots))},
@@ -165,7 +165,7 @@ func (p *page) function() (any, error) {
 			{p.T["WaitP99"], p.span(f.DispatchLatency.GetP99())}, {p.T["RunP50"], p.span(f.RunTime.GetP50())}, {p.T["RunP99"], p.span(f.RunTime.GetP99())},
 			{p.T["Submitted"], p.number(f.Submitted)}, {p.T["Succeeded"], p.number(f.Succeeded)}, {p.T["Failed"], p.number(f.Failed)},
 			{p.T["Cancelled"], p.number(f.Cancelled)}, {p.T["Expired"], p.number(f.Expired)}, {p.T["Retried"], p.number(f.Retried)},
-			{p.T["LostAttempts"], p.number(f.Lost)},
+			{p.T["LostAttempts"], p.number(f.Lost)}, {p.T["Keys"], p.number(f.Keys)}, {p.T["AtLimit"], p.number(f.Limited)},
 		},
 	}, nil
 }

@@ -85,6 +85,9 @@ func (p *page) facts(t *pb.Task) []fact {
 	if t.Owner != "" {
 		all = append(all, fact{p.T["Owner"], t.Owner, "/console/tasks?" + url.Values{"owner": {t.Owner}}.Encode()})
 	}
+	if t.Key != "" {
+		all = append(all, fact{Name: p.T["Key"], Value: clean(t.Key)})
+	}
 	all = append(all, fact{Name: p.T["Enqueued"], Value: moment(t.EnqueueTime)})
 	for _, when := range []struct {
 		word string

@@ -120,7 +120,7 @@ func (p *page) notice() string {
 			text += " " + p.T["MoreRemain"]
 		}
 		return text
-	case "HasPaused", "HasResumed", "HasDrained":
+	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits":
 		return p.T[key]
 	}
 	return ""

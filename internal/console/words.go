@@ -23,6 +23,27 @@ var words = map[string]text{
 	"All":           {"all", "todos"},
 	"Show":          {"Show", "Ver"},
 
+	// Limits of a function.
+	"LimitsAndKeys": {"Limits and keys", "Límites y claves"},
+	"LimitsHow":     {"An empty field sets no limit. Each balancer applies the limits to its own tasks.", "Un campo vacío no fija ningún límite. Cada balanceador aplica los límites a sus propias tareas."},
+	"LimitsInFile":  {"These limits come from the file of --functions. Change them there.", "Estos límites vienen del archivo de --functions. Cámbialos allí."},
+	"MaxRunning":    {"Tasks at a time", "Tareas a la vez"},
+	"Rate":          {"Rate, such as 50/s or 100/15m", "Ritmo, como 50/s o 100/15m"},
+	"Burst":         {"Burst (empty: the default)", "Ráfaga (vacío: la predeterminada)"},
+	"KeyMaxRunning": {"Tasks at a time per key", "Tareas a la vez por clave"},
+	"KeyRate":       {"Rate per key", "Ritmo por clave"},
+	"KeyBurst":      {"Burst per key (empty: the default)", "Ráfaga por clave (vacío: la predeterminada)"},
+	"KeyWeights":    {"Weights of keys, one per line, such as paid-*=5", "Pesos de las claves, uno por línea, como paid-*=5"},
+	"OnLimit":       {"New tasks at a limit", "Tareas nuevas al alcanzar un límite"},
+	"Admit":         {"Tasks to accept", "Tareas que se aceptan"},
+	"SetLimits":     {"Set limits", "Fijar límites"},
+	"HasSetLimits":  {"The limits are in force.", "Los límites están en vigor."},
+	"BusiestKeys":   {"Busiest keys (%d of %s)", "Claves más activas (%d de %s)"},
+	"Key":           {"Key", "Clave"},
+	"Keys":          {"Keys", "Claves"},
+	"Weight":        {"Weight", "Peso"},
+	"AtLimit":       {"At a limit", "En el límite"},
+
 	// Signing in.
 	"SignIn":          {"Sign in", "Iniciar sesión"},
 	"SignInHow":       {"Paste the token that you use for the balancer.", "Pega el token que usas para el balanceador."},

@@ -78,6 +78,7 @@ type Dispatcher struct {
 	nextGroup      *group        // the group for the next write; nil if there is none
 	extraChanges   []task.Change // changes to write in addition to those of the state
 	settingChanges int           // how many settings were changed here
+	limits         limitSources
 	foreign        foreignResults
 	follows        follows
 	storeErr       error                   // why the store can't be written to

@@ -25,7 +25,7 @@ func (e *StoreError) Unwrap() error { return e.Cause }
 
 // Enqueuing is one task of a batch for Enqueue. Enqueue sets Task.ID if it is empty. It
 // sets Existed, State and RunAt, or Err: ErrDraining, ErrIDConflict, a *QueueFullError, a
-// *StoreError or a *RefusedError.
+// *LimitError, a *StoreError or a *RefusedError.
 type Enqueuing struct {
 	Task    task.Task // Task.Durable must be set
 	Existed bool
@@ -59,6 +59,8 @@ type Explanation struct {
 	StoreDown error
 	// Position is approximately how many tasks are before it in its queue.
 	Position int
+	// FunctionUse and KeyUse are set while the task is queued.
+	FunctionUse, KeyUse Use
 	// WorkerID is the worker that runs the task. If Awaited, it is the one that ran it:
 	// its stream broke, or the balancer was restarted, and the task waits for it.
 	WorkerID string

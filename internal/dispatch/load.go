@@ -34,6 +34,7 @@ func (d *Dispatcher) load() error {
 	}
 	d.mu.Lock()
 	d.state.Restored()
+	d.applyStoredLimits(settings)
 	paused := 0
 	for _, s := range settings {
 		if s.Kind == task.PausedFunction {

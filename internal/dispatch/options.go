@@ -175,7 +175,7 @@ func (o Options) validate() (Options, error) {
 		return o, errors.New("a duration or a limit is negative")
 	case o.SendLimit < 0 || o.ReconnectAfter < 0 || o.Balance.Backoff < 0 || o.Balance.MaxBackoff < 0 || o.Balance.KeepFor < 0:
 		return o, errors.New("a duration is negative")
-	case o.MaxPayload < 0 || o.Balance.MaxQueuedTasks < 0 || o.Balance.MaxFunctionQueuedTasks < 0 ||
+	case o.MaxPayload < 0 || o.Balance.MaxQueuedTasks < 0 || o.Balance.MaxFunctionQueuedTasks < 0 || o.Balance.MaxKeys < 0 ||
 		o.Balance.MaxFunctionQueuedBytes < 0 || o.Balance.MaxBytes < 0 || o.Balance.MaxKeptBytes < 0:
 		return o, errors.New("a limit is negative")
 	case o.DefaultMaxAttempts < 1 || o.DefaultMaxAttempts > task.MaxMaxAttempts:

@@ -86,6 +86,7 @@ func (d *Dispatcher) applySettings(settings []task.Setting, before int) bool {
 	if d.settingChanges != before {
 		return false
 	}
+	d.applyStoredLimits(settings)
 	now := d.now()
 	for _, name := range d.state.Paused() {
 		if !paused[name] {

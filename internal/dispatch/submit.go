@@ -24,8 +24,8 @@ type Finished struct {
 }
 
 // Submission is one task of a batch. The waiter chooses Number. Submit sets Ticket, or
-// Err if it rejects the task: ErrDraining, ErrNoWorker, ErrNoFreeSlot, ErrIDConflict or a
-// *QueueFullError. Done is not called for a rejected task.
+// Err if it rejects the task: ErrDraining, ErrNoWorker, ErrNoFreeSlot, ErrIDConflict, a
+// *LimitError or a *QueueFullError. Done is not called for a rejected task.
 type Submission struct {
 	Number uint64
 	Task   task.Task

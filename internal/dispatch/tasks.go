@@ -166,7 +166,7 @@ func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, 
 	ref, ok := d.state.Find(id)
 	var core balance.Explanation
 	if ok {
-		core, ok = d.state.Explain(ref)
+		core, ok = d.state.Explain(now, ref)
 	}
 	storeErr, wall := d.storeErr, d.state.Wall(now)
 	d.mu.Unlock()
@@ -179,7 +179,7 @@ func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, 
 	}
 	x := &Explanation{
 		Record: core.Record, Workers: core.Workers, Slots: core.Slots, FreeSlots: core.FreeSlots, TooSmall: core.TooSmall, Paused: core.Paused,
-		Peers: core.Peers, PeerSlots: core.PeerSlots,
+		Peers: core.Peers, PeerSlots: core.PeerSlots, FunctionUse: core.FunctionUse, KeyUse: core.KeyUse,
 		StoreDown: storeErr, Position: core.Position, Awaited: core.Awaited, Suspect: core.Suspect, LastHeard: -1,
 	}
 	if n := len(core.Record.Attempts); n > 0 && core.Record.State == task.Running {

@@ -32,6 +32,10 @@ var (
 	waited    = describe("dispatch_latency_seconds", "From when a task could run to when a worker was given it.", "function")
 	ran       = describe("run_seconds", "From when a worker was given a task to its answer.", "function")
 
+	keys       = describe("keys", "Keys that are in use.", "function")
+	limited    = describe("limited_tasks", "Queued tasks that wait for a limit of their function or their key.", "function")
+	superseded = describe("tasks_superseded_total", "Queued tasks that a newer task of their key replaced.", "function")
+
 	tasksRefused = describe("tasks_refused_total", "Tasks refused one by one, on streams and in batches.", "reason")
 	callsRefused = describe("calls_refused_total", "Calls refused, those of Submit among them.", "code", "reason")
 
@@ -70,12 +74,15 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			name = others
 		} else {
 			gauge(oldest, f.OldestAge.Seconds(), name)
+			gauge(keys, float64(f.Keys), name)
+			gauge(limited, float64(f.Limited), name)
 		}
 		gauge(queued, float64(f.Queued), name)
 		gauge(scheduled, float64(f.Scheduled), name)
 		gauge(running, float64(f.Running), name)
 		counter(submitted, float64(f.Totals.Submitted), name)
 		counter(retried, float64(f.Totals.Retried), name)
+		counter(superseded, float64(f.Totals.Superseded), name)
 		counter(handed, float64(f.Totals.HandedOver), name)
 		counter(returned, float64(f.Totals.Returned), name)
 		counter(foreign, float64(f.Totals.Foreign), name)

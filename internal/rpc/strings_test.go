@@ -76,6 +76,7 @@ func newBorder(t *testing.T) *border {
 	b := &border{h: h, send: map[string]func(proto.Message) error{}, base: map[string]func() proto.Message{}}
 	b.addTasks()
 	b.addAdmin()
+	b.addLimits()
 	b.addPayloads()
 	b.send["Work"] = func(m proto.Message) error {
 		w := h.openWork()
@@ -138,6 +139,18 @@ func (b *border) addTasks() {
 		}
 		return stream.Recv()
 	}, func() *pb.WatchTasksRequest { return &pb.WatchTasksRequest{} })
+}
+
+func (b *border) addLimits() {
+	h := b.h
+	unary(b, "SetFunctionLimits", func(r *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
+		return h.admin.SetFunctionLimits(h.ctx, r)
+	}, func() *pb.SetFunctionLimitsRequest { return &pb.SetFunctionLimitsRequest{Function: "f"} })
+	unary(b, "GetFunctionLimits", func(r *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {
+		return h.admin.GetFunctionLimits(h.ctx, r)
+	}, func() *pb.GetFunctionLimitsRequest { return &pb.GetFunctionLimitsRequest{} })
+	unary(b, "ListKeys", func(r *pb.ListKeysRequest) (*pb.ListKeysResponse, error) { return h.admin.ListKeys(h.ctx, r) },
+		func() *pb.ListKeysRequest { return &pb.ListKeysRequest{Function: "f"} })
 }
 
 func (b *border) addPayloads() {

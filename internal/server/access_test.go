@@ -298,6 +298,18 @@ func (w *town) calls(theirs string) []row {
 			_, err := admin.ListFunctions(ctx, &pb.ListFunctionsRequest{})
 			return err
 		}},
+		{"AdminService.GetFunctionLimits", func(ctx context.Context) error {
+			_, err := admin.GetFunctionLimits(ctx, &pb.GetFunctionLimitsRequest{Function: "idle"})
+			return err
+		}},
+		{"AdminService.SetFunctionLimits", func(ctx context.Context) error {
+			_, err := admin.SetFunctionLimits(ctx, &pb.SetFunctionLimitsRequest{Function: "idle"})
+			return err
+		}},
+		{"AdminService.ListKeys", func(ctx context.Context) error {
+			_, err := admin.ListKeys(ctx, &pb.ListKeysRequest{Function: "idle"})
+			return err
+		}},
 		{"AdminService.PauseFunction", func(ctx context.Context) error {
 			_, err := admin.PauseFunction(ctx, &pb.PauseFunctionRequest{Function: "idle"})
 			return err

@@ -58,6 +58,9 @@ type Options struct {
 	// Auth is the path of the file with the principals and their rights; see
 	// internal/auth. Default: callers are not identified and may do everything.
 	Auth string
+	// Functions is the path of a file with limits of functions, which is read again when it
+	// changes; see limitform.ParseFile. Default: none.
+	Functions string
 	// LegacyPrincipal is the principal of the text ports. Default: "text".
 	LegacyPrincipal string
 	// HTTP configures the port for metrics and health. Default: no port.
@@ -95,6 +98,9 @@ type Server struct {
 	cluster  *cluster.Cluster // nil unless several balancers share the store
 	link     *exchange        // nil unless tasks are exchanged with other balancers
 	blobs    *blobs           // nil without a blob store
+
+	functions functionsFile // as it was at the start
+
 	// closeStore closes the store. Call it after closing the dispatcher.
 	closeStore func() error
 	border     atomic.Pointer[rpc.Server] // the same as rpc; set once OnStore may use it
@@ -127,7 +133,7 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{o: o}
-	err := s.openAuth()
+	err := cmp.Or(s.openAuth(), s.openFunctions(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -199,6 +205,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}
+	s.dispatch.SetFileLimits(s.functions.limits)
 	if err := s.openLink(); err != nil {
 		s.dispatch.Close()
 		return errors.Join(err, s.endStore(), s.endBlobs())
@@ -285,6 +292,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	if s.auth != nil {
 		serving.Go(func() { _ = s.auth.Run(outlive) }) // only returns an error when outlive ends
 	}
+	serving.Go(func() { s.watchFunctions(outlive) })
 	if s.cluster != nil {
 		serving.Go(func() {
 			if err := s.cluster.Run(outlive); err != nil {

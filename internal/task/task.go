@@ -133,9 +133,15 @@ func (t *Task) Content() Fingerprint {
 // entries in queue, table and timers, measured and rounded up.
 const overhead = 512
 
+// keyOverhead is the memory in bytes of a key's queue. Each task may have a key of its own.
+const keyOverhead = 640
+
 // Bytes returns the memory that the task takes in a queue, for limits in bytes.
 func (t *Task) Bytes() int {
-	n := overhead + len(t.Payload) + len(t.Key)
+	n := overhead + len(t.Payload)
+	if t.Key != "" {
+		n += keyOverhead + 2*len(t.Key)
+	}
 	for k, v := range t.Metadata {
 		n += len(k) + len(v)
 	}

@@ -23,6 +23,115 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// OnLimit is what happens to a new task that can't run at once.
+type OnLimit int32
+
+const (
+	// As ON_LIMIT_WAIT.
+	OnLimit_ON_LIMIT_UNSPECIFIED OnLimit = 0
+	// If a limit would make the task wait, it is refused with RESOURCE_EXHAUSTED ·
+	// RATE_LIMITED. Delayed tasks and further attempts wait.
+	OnLimit_ON_LIMIT_REFUSE OnLimit = 1
+	// The task waits, and older queued tasks of its key are CANCELLED with the reason
+	// SUPERSEDED. A submitted task does not replace enqueued ones.
+	OnLimit_ON_LIMIT_KEEP_LATEST OnLimit = 2
+	// The task waits. Responses have ON_LIMIT_UNSPECIFIED instead.
+	OnLimit_ON_LIMIT_WAIT OnLimit = 3
+)
+
+// Enum value maps for OnLimit.
+var (
+	OnLimit_name = map[int32]string{
+		0: "ON_LIMIT_UNSPECIFIED",
+		1: "ON_LIMIT_REFUSE",
+		2: "ON_LIMIT_KEEP_LATEST",
+		3: "ON_LIMIT_WAIT",
+	}
+	OnLimit_value = map[string]int32{
+		"ON_LIMIT_UNSPECIFIED": 0,
+		"ON_LIMIT_REFUSE":      1,
+		"ON_LIMIT_KEEP_LATEST": 2,
+		"ON_LIMIT_WAIT":        3,
+	}
+)
+
+func (x OnLimit) Enum() *OnLimit {
+	p := new(OnLimit)
+	*p = x
+	return p
+}
+
+func (x OnLimit) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OnLimit) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+}
+
+func (OnLimit) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[0]
+}
+
+func (x OnLimit) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OnLimit.Descriptor instead.
+func (OnLimit) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
+// Admit selects the new tasks that the balancer accepts.
+type Admit int32
+
+const (
+	// All, however long they will wait.
+	Admit_ADMIT_UNSPECIFIED Admit = 0
+	// A task that is predicted to wait for so long that it can't finish within its time limit is
+	// refused with RESOURCE_EXHAUSTED · WOULD_MISS_DEADLINE.
+	Admit_ADMIT_WOULD_MEET_DEADLINE Admit = 1
+)
+
+// Enum value maps for Admit.
+var (
+	Admit_name = map[int32]string{
+		0: "ADMIT_UNSPECIFIED",
+		1: "ADMIT_WOULD_MEET_DEADLINE",
+	}
+	Admit_value = map[string]int32{
+		"ADMIT_UNSPECIFIED":         0,
+		"ADMIT_WOULD_MEET_DEADLINE": 1,
+	}
+)
+
+func (x Admit) Enum() *Admit {
+	p := new(Admit)
+	*p = x
+	return p
+}
+
+func (x Admit) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Admit) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
+}
+
+func (Admit) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[1]
+}
+
+func (x Admit) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Admit.Descriptor instead.
+func (Admit) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+}
+
 // TextPeerKind is the role of a program that speaks the text protocol.
 type TextPeerKind int32
 
@@ -57,11 +166,11 @@ func (x TextPeerKind) String() string {
 }
 
 func (TextPeerKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
 }
 
 func (TextPeerKind) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[0]
+	return &file_reparto_v1_admin_proto_enumTypes[2]
 }
 
 func (x TextPeerKind) Number() protoreflect.EnumNumber {
@@ -70,7 +179,7 @@ func (x TextPeerKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TextPeerKind.Descriptor instead.
 func (TextPeerKind) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 type ListWorkersRequest struct {
@@ -603,7 +712,13 @@ type Function struct {
 	// absent if there were none.
 	RunTime *Latency `protobuf:"bytes,19,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
 	// Attempts whose worker was lost. Counts since the same time as `submitted`.
-	Lost          int64 `protobuf:"varint,20,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost int64 `protobuf:"varint,20,opt,name=lost,proto3" json:"lost,omitempty"`
+	// Absent if the function has none.
+	Limits *FunctionLimits `protobuf:"bytes,30,opt,name=limits,proto3" json:"limits,omitempty"`
+	// Keys in use; see Key.
+	Keys int64 `protobuf:"varint,31,opt,name=keys,proto3" json:"keys,omitempty"`
+	// Those of `queued` that wait for a limit of the function or of their key.
+	Limited       int64 `protobuf:"varint,32,opt,name=limited,proto3" json:"limited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -774,6 +889,27 @@ func (x *Function) GetRunTime() *Latency {
 func (x *Function) GetLost() int64 {
 	if x != nil {
 		return x.Lost
+	}
+	return 0
+}
+
+func (x *Function) GetLimits() *FunctionLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *Function) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *Function) GetLimited() int64 {
+	if x != nil {
+		return x.Limited
 	}
 	return 0
 }
@@ -1018,6 +1154,639 @@ func (x *ResumeFunctionResponse) GetWasPaused() bool {
 	return false
 }
 
+// FunctionLimits limit the tasks of one function, in total and for each key. A field that is
+// 0 or absent is no limit. Each balancer applies them to its own tasks, wherever these run.
+type FunctionLimits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many attempts may run at a time, at most 1,000,000. An attempt counts until its worker
+	// has answered or is lost, even if it was cancelled.
+	MaxRunning int32 `protobuf:"varint,1,opt,name=max_running,json=maxRunning,proto3" json:"max_running,omitempty"`
+	// How often an attempt may begin.
+	Rate *Rate `protobuf:"bytes,2,opt,name=rate,proto3" json:"rate,omitempty"`
+	// The same for each key of each principal. Tasks without a key count as one more key.
+	KeyMaxRunning int32 `protobuf:"varint,3,opt,name=key_max_running,json=keyMaxRunning,proto3" json:"key_max_running,omitempty"`
+	KeyRate       *Rate `protobuf:"bytes,4,opt,name=key_rate,json=keyRate,proto3" json:"key_rate,omitempty"`
+	// At most 100. Other keys have the weight 1.
+	KeyWeights    []*KeyWeight `protobuf:"bytes,5,rep,name=key_weights,json=keyWeights,proto3" json:"key_weights,omitempty"`
+	OnLimit       OnLimit      `protobuf:"varint,6,opt,name=on_limit,json=onLimit,proto3,enum=reparto.v1.OnLimit" json:"on_limit,omitempty"`
+	Admit         Admit        `protobuf:"varint,7,opt,name=admit,proto3,enum=reparto.v1.Admit" json:"admit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FunctionLimits) Reset() {
+	*x = FunctionLimits{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FunctionLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FunctionLimits) ProtoMessage() {}
+
+func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FunctionLimits.ProtoReflect.Descriptor instead.
+func (*FunctionLimits) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *FunctionLimits) GetMaxRunning() int32 {
+	if x != nil {
+		return x.MaxRunning
+	}
+	return 0
+}
+
+func (x *FunctionLimits) GetRate() *Rate {
+	if x != nil {
+		return x.Rate
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetKeyMaxRunning() int32 {
+	if x != nil {
+		return x.KeyMaxRunning
+	}
+	return 0
+}
+
+func (x *FunctionLimits) GetKeyRate() *Rate {
+	if x != nil {
+		return x.KeyRate
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetKeyWeights() []*KeyWeight {
+	if x != nil {
+		return x.KeyWeights
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetOnLimit() OnLimit {
+	if x != nil {
+		return x.OnLimit
+	}
+	return OnLimit_ON_LIMIT_UNSPECIFIED
+}
+
+func (x *FunctionLimits) GetAdmit() Admit {
+	if x != nil {
+		return x.Admit
+	}
+	return Admit_ADMIT_UNSPECIFIED
+}
+
+// Rate allows `count` attempts in each `per`, evenly spaced.
+type Rate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 1,000,000.
+	Count int32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// 1 ms to 24 h.
+	Per *durationpb.Duration `protobuf:"bytes,2,opt,name=per,proto3" json:"per,omitempty"`
+	// How many attempts may begin at once after a pause: at most 1,000,000, and at most those of
+	// a year. 0: one more than the rate allows in 100 ms.
+	Burst         int32 `protobuf:"varint,3,opt,name=burst,proto3" json:"burst,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rate) Reset() {
+	*x = Rate{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rate) ProtoMessage() {}
+
+func (x *Rate) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rate.ProtoReflect.Descriptor instead.
+func (*Rate) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Rate) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Rate) GetPer() *durationpb.Duration {
+	if x != nil {
+		return x.Per
+	}
+	return nil
+}
+
+func (x *Rate) GetBurst() int32 {
+	if x != nil {
+		return x.Burst
+	}
+	return 0
+}
+
+// KeyWeight gives keys more turns than the other keys of their principal.
+type KeyWeight struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A key, or the beginning of keys followed by *. A key's own entry counts, or else the
+	// longest pattern that matches.
+	Pattern string `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	// 1 to 1000.
+	Weight        int32 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyWeight) Reset() {
+	*x = KeyWeight{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyWeight) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyWeight) ProtoMessage() {}
+
+func (x *KeyWeight) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyWeight.ProtoReflect.Descriptor instead.
+func (*KeyWeight) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *KeyWeight) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *KeyWeight) GetWeight() int32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+type SetFunctionLimitsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// [A-Za-z0-9._/-]{1,128}. It need not have a worker or a task yet.
+	Function string `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	// Absent: remove all limits.
+	Limits        *FunctionLimits `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetFunctionLimitsRequest) Reset() {
+	*x = SetFunctionLimitsRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetFunctionLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetFunctionLimitsRequest) ProtoMessage() {}
+
+func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
+func (*SetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SetFunctionLimitsRequest) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *SetFunctionLimitsRequest) GetLimits() *FunctionLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+type SetFunctionLimitsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetFunctionLimitsResponse) Reset() {
+	*x = SetFunctionLimitsResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetFunctionLimitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetFunctionLimitsResponse) ProtoMessage() {}
+
+func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
+func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+}
+
+type GetFunctionLimitsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// [A-Za-z0-9._/-]{1,128}.
+	Function      string `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetFunctionLimitsRequest) Reset() {
+	*x = GetFunctionLimitsRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFunctionLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFunctionLimitsRequest) ProtoMessage() {}
+
+func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
+func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GetFunctionLimitsRequest) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+type GetFunctionLimitsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent if the function has none.
+	Limits *FunctionLimits `protobuf:"bytes,1,opt,name=limits,proto3" json:"limits,omitempty"`
+	// The balancer's file of --functions names the function, so SetFunctionLimits is refused.
+	InFile        bool `protobuf:"varint,2,opt,name=in_file,json=inFile,proto3" json:"in_file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetFunctionLimitsResponse) Reset() {
+	*x = GetFunctionLimitsResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFunctionLimitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFunctionLimitsResponse) ProtoMessage() {}
+
+func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
+func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *GetFunctionLimitsResponse) GetInFile() bool {
+	if x != nil {
+		return x.InFile
+	}
+	return false
+}
+
+type ListKeysRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// [A-Za-z0-9._/-]{1,128}.
+	Function string `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	// Only keys that begin with this; at most 128 bytes.
+	KeyPrefix string `protobuf:"bytes,2,opt,name=key_prefix,json=keyPrefix,proto3" json:"key_prefix,omitempty"`
+	// 1 to 1000. 0: 100.
+	PageSize      int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListKeysRequest) Reset() {
+	*x = ListKeysRequest{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListKeysRequest) ProtoMessage() {}
+
+func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
+func (*ListKeysRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ListKeysRequest) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *ListKeysRequest) GetKeyPrefix() string {
+	if x != nil {
+		return x.KeyPrefix
+	}
+	return ""
+}
+
+func (x *ListKeysRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+type ListKeysResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Keys  []*Key                 `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// How many keys match, including those beyond `page_size`.
+	Total         int64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListKeysResponse) Reset() {
+	*x = ListKeysResponse{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListKeysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListKeysResponse) ProtoMessage() {}
+
+func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
+func (*ListKeysResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ListKeysResponse) GetKeys() []*Key {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ListKeysResponse) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+// Key is a key that is in use: it has queued or running tasks, or its rate has not yet earned
+// the whole burst again.
+type Key struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for the tasks without a key.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The principal; empty if callers are not identified.
+	Owner  string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Queued int64  `protobuf:"varint,3,opt,name=queued,proto3" json:"queued,omitempty"`
+	// Attempts that count against `key_max_running`.
+	Running int64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	Weight  int32 `protobuf:"varint,5,opt,name=weight,proto3" json:"weight,omitempty"`
+	// A limit of the key allows no further attempt now.
+	Limited bool `protobuf:"varint,6,opt,name=limited,proto3" json:"limited,omitempty"`
+	// Time until `key_rate` allows another attempt; absent if it does now.
+	NextTokenIn *durationpb.Duration `protobuf:"bytes,7,opt,name=next_token_in,json=nextTokenIn,proto3" json:"next_token_in,omitempty"`
+	// As in Function.
+	OldestAge     *durationpb.Duration `protobuf:"bytes,8,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Key) Reset() {
+	*x = Key{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Key) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Key) ProtoMessage() {}
+
+func (x *Key) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Key.ProtoReflect.Descriptor instead.
+func (*Key) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Key) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Key) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Key) GetQueued() int64 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *Key) GetRunning() int64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *Key) GetWeight() int32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Key) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
+}
+
+func (x *Key) GetNextTokenIn() *durationpb.Duration {
+	if x != nil {
+		return x.NextTokenIn
+	}
+	return nil
+}
+
+func (x *Key) GetOldestAge() *durationpb.Duration {
+	if x != nil {
+		return x.OldestAge
+	}
+	return nil
+}
+
 type DrainWorkerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// [A-Za-z0-9._:@-]{1,128}.
@@ -1028,7 +1797,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1809,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1822,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -1071,7 +1840,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1852,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1865,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 type CreateCheckpointRequest struct {
@@ -1107,7 +1876,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1888,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1901,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 type CreateCheckpointResponse struct {
@@ -1145,7 +1914,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1926,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1939,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -1192,7 +1961,7 @@ type ListTextPeersRequest struct {
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1204,7 +1973,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1217,7 +1986,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -1245,7 +2014,7 @@ type ListTextPeersResponse struct {
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +2026,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +2039,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -1313,7 +2082,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +2094,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +2107,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -1413,7 +2182,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +2194,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +2207,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -1470,7 +2239,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +2251,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +2264,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 type GetServerInfoRequest struct {
@@ -1510,7 +2279,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +2291,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +2304,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -1582,7 +2351,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +2363,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +2376,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -1756,7 +2525,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +2537,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +2550,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -1876,7 +2645,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +2657,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +2670,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 type GetSettingsResponse struct {
@@ -1916,7 +2685,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +2697,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2710,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -1973,7 +2742,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2754,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2767,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Setting) GetName() string {
@@ -2043,7 +2812,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2824,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2837,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Principal) GetName() string {
@@ -2128,7 +2897,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2909,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2922,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 type ListNodesResponse struct {
@@ -2168,7 +2937,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2949,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2962,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -2238,7 +3007,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +3019,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +3032,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Node) GetName() string {
@@ -2356,7 +3125,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +3137,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +3150,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -2459,7 +3228,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +3240,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +3253,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -2554,7 +3323,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x15ListFunctionsResponse\x122\n" +
 	"\tfunctions\x18\x01 \x03(\v2\x14.reparto.v1.FunctionR\tfunctions\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
-	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\"\xa8\x05\n" +
+	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\"\x8a\x06\n" +
 	"\bFunction\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aworkers\x18\x02 \x01(\x05R\aworkers\x12\x1d\n" +
@@ -2578,7 +3347,10 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06paused\x18\x11 \x01(\bR\x06paused\x12>\n" +
 	"\x10dispatch_latency\x18\x12 \x01(\v2\x13.reparto.v1.LatencyR\x0fdispatchLatency\x12.\n" +
 	"\brun_time\x18\x13 \x01(\v2\x13.reparto.v1.LatencyR\arunTime\x12\x12\n" +
-	"\x04lost\x18\x14 \x01(\x03R\x04lost\"y\n" +
+	"\x04lost\x18\x14 \x01(\x03R\x04lost\x122\n" +
+	"\x06limits\x18\x1e \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\x12\x12\n" +
+	"\x04keys\x18\x1f \x01(\x03R\x04keys\x12\x18\n" +
+	"\alimited\x18  \x01(\x03R\alimited\"y\n" +
 	"\aLatency\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x12+\n" +
 	"\x03p50\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03p50\x12+\n" +
@@ -2592,7 +3364,51 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"7\n" +
 	"\x16ResumeFunctionResponse\x12\x1d\n" +
 	"\n" +
-	"was_paused\x18\x01 \x01(\bR\twasPaused\"1\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xbd\x02\n" +
+	"\x0eFunctionLimits\x12\x1f\n" +
+	"\vmax_running\x18\x01 \x01(\x05R\n" +
+	"maxRunning\x12$\n" +
+	"\x04rate\x18\x02 \x01(\v2\x10.reparto.v1.RateR\x04rate\x12&\n" +
+	"\x0fkey_max_running\x18\x03 \x01(\x05R\rkeyMaxRunning\x12+\n" +
+	"\bkey_rate\x18\x04 \x01(\v2\x10.reparto.v1.RateR\akeyRate\x126\n" +
+	"\vkey_weights\x18\x05 \x03(\v2\x15.reparto.v1.KeyWeightR\n" +
+	"keyWeights\x12.\n" +
+	"\bon_limit\x18\x06 \x01(\x0e2\x13.reparto.v1.OnLimitR\aonLimit\x12'\n" +
+	"\x05admit\x18\a \x01(\x0e2\x11.reparto.v1.AdmitR\x05admit\"_\n" +
+	"\x04Rate\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x05R\x05count\x12+\n" +
+	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03per\x12\x14\n" +
+	"\x05burst\x18\x03 \x01(\x05R\x05burst\"=\n" +
+	"\tKeyWeight\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12\x16\n" +
+	"\x06weight\x18\x02 \x01(\x05R\x06weight\"j\n" +
+	"\x18SetFunctionLimitsRequest\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x122\n" +
+	"\x06limits\x18\x02 \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\"\x1b\n" +
+	"\x19SetFunctionLimitsResponse\"6\n" +
+	"\x18GetFunctionLimitsRequest\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\"h\n" +
+	"\x19GetFunctionLimitsResponse\x122\n" +
+	"\x06limits\x18\x01 \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\x12\x17\n" +
+	"\ain_file\x18\x02 \x01(\bR\x06inFile\"i\n" +
+	"\x0fListKeysRequest\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1d\n" +
+	"\n" +
+	"key_prefix\x18\x02 \x01(\tR\tkeyPrefix\x12\x1b\n" +
+	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\"M\n" +
+	"\x10ListKeysResponse\x12#\n" +
+	"\x04keys\x18\x01 \x03(\v2\x0f.reparto.v1.KeyR\x04keys\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"\x8a\x02\n" +
+	"\x03Key\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06queued\x18\x03 \x01(\x03R\x06queued\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\x03R\arunning\x12\x16\n" +
+	"\x06weight\x18\x05 \x01(\x05R\x06weight\x12\x18\n" +
+	"\alimited\x18\x06 \x01(\bR\alimited\x12=\n" +
+	"\rnext_token_in\x18\a \x01(\v2\x19.google.protobuf.DurationR\vnextTokenIn\x128\n" +
+	"\n" +
+	"oldest_age\x18\b \x01(\v2\x19.google.protobuf.DurationR\toldestAge\"1\n" +
 	"\x12DrainWorkerRequest\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\"\x15\n" +
 	"\x13DrainWorkerResponse\"\x19\n" +
@@ -2715,17 +3531,28 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch*d\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch*e\n" +
+	"\aOnLimit\x12\x18\n" +
+	"\x14ON_LIMIT_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fON_LIMIT_REFUSE\x10\x01\x12\x18\n" +
+	"\x14ON_LIMIT_KEEP_LATEST\x10\x02\x12\x11\n" +
+	"\rON_LIMIT_WAIT\x10\x03*=\n" +
+	"\x05Admit\x12\x15\n" +
+	"\x11ADMIT_UNSPECIFIED\x10\x00\x12\x1d\n" +
+	"\x19ADMIT_WOULD_MEET_DEADLINE\x10\x01*d\n" +
 	"\fTextPeerKind\x12\x1e\n" +
 	"\x1aTEXT_PEER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15TEXT_PEER_KIND_CLIENT\x10\x01\x12\x19\n" +
-	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xd2\a\n" +
+	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xe7\t\n" +
 	"\fAdminService\x12S\n" +
 	"\vListWorkers\x12\x1e.reparto.v1.ListWorkersRequest\x1a\x1f.reparto.v1.ListWorkersResponse\"\x03\x90\x02\x01\x12Y\n" +
 	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x03\x90\x02\x01\x12Y\n" +
 	"\rGetServerInfo\x12 .reparto.v1.GetServerInfoRequest\x1a!.reparto.v1.GetServerInfoResponse\"\x03\x90\x02\x01\x12T\n" +
 	"\rPauseFunction\x12 .reparto.v1.PauseFunctionRequest\x1a!.reparto.v1.PauseFunctionResponse\x12W\n" +
-	"\x0eResumeFunction\x12!.reparto.v1.ResumeFunctionRequest\x1a\".reparto.v1.ResumeFunctionResponse\x12N\n" +
+	"\x0eResumeFunction\x12!.reparto.v1.ResumeFunctionRequest\x1a\".reparto.v1.ResumeFunctionResponse\x12`\n" +
+	"\x11SetFunctionLimits\x12$.reparto.v1.SetFunctionLimitsRequest\x1a%.reparto.v1.SetFunctionLimitsResponse\x12e\n" +
+	"\x11GetFunctionLimits\x12$.reparto.v1.GetFunctionLimitsRequest\x1a%.reparto.v1.GetFunctionLimitsResponse\"\x03\x90\x02\x01\x12J\n" +
+	"\bListKeys\x12\x1b.reparto.v1.ListKeysRequest\x1a\x1c.reparto.v1.ListKeysResponse\"\x03\x90\x02\x01\x12N\n" +
 	"\vDrainWorker\x12\x1e.reparto.v1.DrainWorkerRequest\x1a\x1f.reparto.v1.DrainWorkerResponse\x12]\n" +
 	"\x10CreateCheckpoint\x12#.reparto.v1.CreateCheckpointRequest\x1a$.reparto.v1.CreateCheckpointResponse\x12M\n" +
 	"\tListNodes\x12\x1c.reparto.v1.ListNodesRequest\x1a\x1d.reparto.v1.ListNodesResponse\"\x03\x90\x02\x01\x12S\n" +
@@ -2745,110 +3572,140 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_admin_proto_rawDescData
 }
 
-var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_reparto_v1_admin_proto_goTypes = []any{
-	(TextPeerKind)(0),                // 0: reparto.v1.TextPeerKind
-	(*ListWorkersRequest)(nil),       // 1: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),      // 2: reparto.v1.ListWorkersResponse
-	(*Worker)(nil),                   // 3: reparto.v1.Worker
-	(*Running)(nil),                  // 4: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),     // 5: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),    // 6: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                 // 7: reparto.v1.Function
-	(*Latency)(nil),                  // 8: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),     // 9: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),    // 10: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),    // 11: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),   // 12: reparto.v1.ResumeFunctionResponse
-	(*DrainWorkerRequest)(nil),       // 13: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),      // 14: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),  // 15: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil), // 16: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),     // 17: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),    // 18: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                 // 19: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),   // 20: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),  // 21: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),     // 22: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 23: reparto.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),             // 24: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),       // 25: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),      // 26: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                  // 27: reparto.v1.Setting
-	(*Principal)(nil),                // 28: reparto.v1.Principal
-	(*ListNodesRequest)(nil),         // 29: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 30: reparto.v1.ListNodesResponse
-	(*Node)(nil),                     // 31: reparto.v1.Node
-	(*NodeLink)(nil),                 // 32: reparto.v1.NodeLink
-	(*Journal)(nil),                  // 33: reparto.v1.Journal
-	nil,                              // 34: reparto.v1.Worker.LabelsEntry
-	nil,                              // 35: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),    // 37: google.protobuf.Timestamp
+	(OnLimit)(0),                      // 0: reparto.v1.OnLimit
+	(Admit)(0),                        // 1: reparto.v1.Admit
+	(TextPeerKind)(0),                 // 2: reparto.v1.TextPeerKind
+	(*ListWorkersRequest)(nil),        // 3: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),       // 4: reparto.v1.ListWorkersResponse
+	(*Worker)(nil),                    // 5: reparto.v1.Worker
+	(*Running)(nil),                   // 6: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),      // 7: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),     // 8: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                  // 9: reparto.v1.Function
+	(*Latency)(nil),                   // 10: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),      // 11: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),     // 12: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),     // 13: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),    // 14: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),            // 15: reparto.v1.FunctionLimits
+	(*Rate)(nil),                      // 16: reparto.v1.Rate
+	(*KeyWeight)(nil),                 // 17: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),  // 18: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil), // 19: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),  // 20: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil), // 21: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),           // 22: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),          // 23: reparto.v1.ListKeysResponse
+	(*Key)(nil),                       // 24: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),        // 25: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),       // 26: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),   // 27: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),  // 28: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),      // 29: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),     // 30: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                  // 31: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),    // 32: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),   // 33: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),      // 34: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),     // 35: reparto.v1.GetServerInfoResponse
+	(*ServerLimits)(nil),              // 36: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),        // 37: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),       // 38: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                   // 39: reparto.v1.Setting
+	(*Principal)(nil),                 // 40: reparto.v1.Principal
+	(*ListNodesRequest)(nil),          // 41: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),         // 42: reparto.v1.ListNodesResponse
+	(*Node)(nil),                      // 43: reparto.v1.Node
+	(*NodeLink)(nil),                  // 44: reparto.v1.NodeLink
+	(*Journal)(nil),                   // 45: reparto.v1.Journal
+	nil,                               // 46: reparto.v1.Worker.LabelsEntry
+	nil,                               // 47: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),       // 48: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),     // 49: google.protobuf.Timestamp
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
-	3,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
-	34, // 1: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	36, // 2: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	36, // 3: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	4,  // 4: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	36, // 5: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	7,  // 6: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	36, // 7: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	8,  // 8: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	8,  // 9: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	36, // 10: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	36, // 11: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	19, // 12: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	0,  // 13: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	36, // 14: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	36, // 15: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	19, // 16: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	36, // 17: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	24, // 18: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	37, // 19: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	28, // 20: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	36, // 21: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	36, // 22: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	36, // 23: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	36, // 24: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	27, // 25: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	28, // 26: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	31, // 27: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	36, // 28: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	33, // 29: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	32, // 30: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	35, // 31: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	36, // 32: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	36, // 33: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	1,  // 34: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	5,  // 35: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	22, // 36: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	9,  // 37: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	11, // 38: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	13, // 39: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	15, // 40: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	29, // 41: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	25, // 42: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	17, // 43: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	20, // 44: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	2,  // 45: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	6,  // 46: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	23, // 47: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	10, // 48: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	12, // 49: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	14, // 50: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	16, // 51: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	30, // 52: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	26, // 53: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	18, // 54: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	21, // 55: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	45, // [45:56] is the sub-list for method output_type
-	34, // [34:45] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	5,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
+	46, // 1: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	48, // 2: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	48, // 3: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	6,  // 4: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	48, // 5: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	9,  // 6: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	48, // 7: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	10, // 8: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	10, // 9: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	15, // 10: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	48, // 11: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	48, // 12: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	16, // 13: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	16, // 14: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	17, // 15: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	0,  // 16: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	1,  // 17: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	48, // 18: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	15, // 19: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	15, // 20: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	24, // 21: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	48, // 22: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	48, // 23: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	31, // 24: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	2,  // 25: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	48, // 26: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	48, // 27: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	31, // 28: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	48, // 29: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	36, // 30: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	49, // 31: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	40, // 32: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	48, // 33: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	48, // 34: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	48, // 35: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	48, // 36: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	39, // 37: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	40, // 38: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	43, // 39: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	48, // 40: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	45, // 41: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	44, // 42: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	47, // 43: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	48, // 44: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	48, // 45: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	3,  // 46: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	7,  // 47: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	34, // 48: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	11, // 49: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	13, // 50: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	18, // 51: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	20, // 52: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	22, // 53: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	25, // 54: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	27, // 55: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	41, // 56: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	37, // 57: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	29, // 58: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	32, // 59: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	4,  // 60: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	8,  // 61: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	35, // 62: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	12, // 63: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	14, // 64: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	19, // 65: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	21, // 66: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	23, // 67: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	26, // 68: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	28, // 69: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	42, // 70: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	38, // 71: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	30, // 72: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	33, // 73: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	60, // [60:74] is the sub-list for method output_type
+	46, // [46:60] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -2861,8 +3718,8 @@ func file_reparto_v1_admin_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   35,
+			NumEnums:      3,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

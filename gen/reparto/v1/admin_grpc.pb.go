@@ -19,17 +19,20 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AdminService_ListWorkers_FullMethodName      = "/reparto.v1.AdminService/ListWorkers"
-	AdminService_ListFunctions_FullMethodName    = "/reparto.v1.AdminService/ListFunctions"
-	AdminService_GetServerInfo_FullMethodName    = "/reparto.v1.AdminService/GetServerInfo"
-	AdminService_PauseFunction_FullMethodName    = "/reparto.v1.AdminService/PauseFunction"
-	AdminService_ResumeFunction_FullMethodName   = "/reparto.v1.AdminService/ResumeFunction"
-	AdminService_DrainWorker_FullMethodName      = "/reparto.v1.AdminService/DrainWorker"
-	AdminService_CreateCheckpoint_FullMethodName = "/reparto.v1.AdminService/CreateCheckpoint"
-	AdminService_ListNodes_FullMethodName        = "/reparto.v1.AdminService/ListNodes"
-	AdminService_GetSettings_FullMethodName      = "/reparto.v1.AdminService/GetSettings"
-	AdminService_ListTextPeers_FullMethodName    = "/reparto.v1.AdminService/ListTextPeers"
-	AdminService_ReportTextPeers_FullMethodName  = "/reparto.v1.AdminService/ReportTextPeers"
+	AdminService_ListWorkers_FullMethodName       = "/reparto.v1.AdminService/ListWorkers"
+	AdminService_ListFunctions_FullMethodName     = "/reparto.v1.AdminService/ListFunctions"
+	AdminService_GetServerInfo_FullMethodName     = "/reparto.v1.AdminService/GetServerInfo"
+	AdminService_PauseFunction_FullMethodName     = "/reparto.v1.AdminService/PauseFunction"
+	AdminService_ResumeFunction_FullMethodName    = "/reparto.v1.AdminService/ResumeFunction"
+	AdminService_SetFunctionLimits_FullMethodName = "/reparto.v1.AdminService/SetFunctionLimits"
+	AdminService_GetFunctionLimits_FullMethodName = "/reparto.v1.AdminService/GetFunctionLimits"
+	AdminService_ListKeys_FullMethodName          = "/reparto.v1.AdminService/ListKeys"
+	AdminService_DrainWorker_FullMethodName       = "/reparto.v1.AdminService/DrainWorker"
+	AdminService_CreateCheckpoint_FullMethodName  = "/reparto.v1.AdminService/CreateCheckpoint"
+	AdminService_ListNodes_FullMethodName         = "/reparto.v1.AdminService/ListNodes"
+	AdminService_GetSettings_FullMethodName       = "/reparto.v1.AdminService/GetSettings"
+	AdminService_ListTextPeers_FullMethodName     = "/reparto.v1.AdminService/ListTextPeers"
+	AdminService_ReportTextPeers_FullMethodName   = "/reparto.v1.AdminService/ReportTextPeers"
 )
 
 // AdminServiceClient is the client API for AdminService service.
@@ -43,8 +46,8 @@ const (
 type AdminServiceClient interface {
 	// ListWorkers lists the connected workers, ordered by worker_id.
 	ListWorkers(ctx context.Context, in *ListWorkersRequest, opts ...grpc.CallOption) (*ListWorkersResponse, error)
-	// ListFunctions lists the functions that have a worker or a task, ordered by name, with
-	// their queues, rates and latencies.
+	// ListFunctions lists the functions that have a worker, a task or limits, ordered by name,
+	// with their queues, rates and latencies.
 	ListFunctions(ctx context.Context, in *ListFunctionsRequest, opts ...grpc.CallOption) (*ListFunctionsResponse, error)
 	// GetServerInfo returns the balancer's version, load and limits.
 	GetServerInfo(ctx context.Context, in *GetServerInfoRequest, opts ...grpc.CallOption) (*GetServerInfoResponse, error)
@@ -54,6 +57,17 @@ type AdminServiceClient interface {
 	PauseFunction(ctx context.Context, in *PauseFunctionRequest, opts ...grpc.CallOption) (*PauseFunctionResponse, error)
 	// ResumeFunction ends a pause. It does nothing if the function is not paused.
 	ResumeFunction(ctx context.Context, in *ResumeFunctionRequest, opts ...grpc.CallOption) (*ResumeFunctionResponse, error)
+	// SetFunctionLimits replaces all limits of a function. They apply to queued tasks too;
+	// running tasks continue. They are stored, and reach all balancers that share the store.
+	// FAILED_PRECONDITION · LIMITS_IN_FILE if the balancer's file of --functions names the
+	// function.
+	SetFunctionLimits(ctx context.Context, in *SetFunctionLimitsRequest, opts ...grpc.CallOption) (*SetFunctionLimitsResponse, error)
+	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
+	GetFunctionLimits(ctx context.Context, in *GetFunctionLimitsRequest, opts ...grpc.CallOption) (*GetFunctionLimitsResponse, error)
+	// ListKeys lists the keys of a function that are in use at this balancer, those with the
+	// most queued and running tasks first. That order changes all the time, so there is only
+	// one page; find other keys by `key_prefix`.
+	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
 	// DrainWorker assigns no more tasks to a worker, and asks it to leave when it has
 	// finished those that it holds. NOT_FOUND · WORKER_NOT_FOUND if no such worker is
 	// connected.
@@ -137,6 +151,36 @@ func (c *adminServiceClient) ResumeFunction(ctx context.Context, in *ResumeFunct
 	return out, nil
 }
 
+func (c *adminServiceClient) SetFunctionLimits(ctx context.Context, in *SetFunctionLimitsRequest, opts ...grpc.CallOption) (*SetFunctionLimitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetFunctionLimitsResponse)
+	err := c.cc.Invoke(ctx, AdminService_SetFunctionLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) GetFunctionLimits(ctx context.Context, in *GetFunctionLimitsRequest, opts ...grpc.CallOption) (*GetFunctionLimitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetFunctionLimitsResponse)
+	err := c.cc.Invoke(ctx, AdminService_GetFunctionLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListKeysResponse)
+	err := c.cc.Invoke(ctx, AdminService_ListKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) DrainWorker(ctx context.Context, in *DrainWorkerRequest, opts ...grpc.CallOption) (*DrainWorkerResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DrainWorkerResponse)
@@ -208,8 +252,8 @@ func (c *adminServiceClient) ReportTextPeers(ctx context.Context, in *ReportText
 type AdminServiceServer interface {
 	// ListWorkers lists the connected workers, ordered by worker_id.
 	ListWorkers(context.Context, *ListWorkersRequest) (*ListWorkersResponse, error)
-	// ListFunctions lists the functions that have a worker or a task, ordered by name, with
-	// their queues, rates and latencies.
+	// ListFunctions lists the functions that have a worker, a task or limits, ordered by name,
+	// with their queues, rates and latencies.
 	ListFunctions(context.Context, *ListFunctionsRequest) (*ListFunctionsResponse, error)
 	// GetServerInfo returns the balancer's version, load and limits.
 	GetServerInfo(context.Context, *GetServerInfoRequest) (*GetServerInfoResponse, error)
@@ -219,6 +263,17 @@ type AdminServiceServer interface {
 	PauseFunction(context.Context, *PauseFunctionRequest) (*PauseFunctionResponse, error)
 	// ResumeFunction ends a pause. It does nothing if the function is not paused.
 	ResumeFunction(context.Context, *ResumeFunctionRequest) (*ResumeFunctionResponse, error)
+	// SetFunctionLimits replaces all limits of a function. They apply to queued tasks too;
+	// running tasks continue. They are stored, and reach all balancers that share the store.
+	// FAILED_PRECONDITION · LIMITS_IN_FILE if the balancer's file of --functions names the
+	// function.
+	SetFunctionLimits(context.Context, *SetFunctionLimitsRequest) (*SetFunctionLimitsResponse, error)
+	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
+	GetFunctionLimits(context.Context, *GetFunctionLimitsRequest) (*GetFunctionLimitsResponse, error)
+	// ListKeys lists the keys of a function that are in use at this balancer, those with the
+	// most queued and running tasks first. That order changes all the time, so there is only
+	// one page; find other keys by `key_prefix`.
+	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
 	// DrainWorker assigns no more tasks to a worker, and asks it to leave when it has
 	// finished those that it holds. NOT_FOUND · WORKER_NOT_FOUND if no such worker is
 	// connected.
@@ -266,6 +321,15 @@ func (UnimplementedAdminServiceServer) PauseFunction(context.Context, *PauseFunc
 }
 func (UnimplementedAdminServiceServer) ResumeFunction(context.Context, *ResumeFunctionRequest) (*ResumeFunctionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResumeFunction not implemented")
+}
+func (UnimplementedAdminServiceServer) SetFunctionLimits(context.Context, *SetFunctionLimitsRequest) (*SetFunctionLimitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetFunctionLimits not implemented")
+}
+func (UnimplementedAdminServiceServer) GetFunctionLimits(context.Context, *GetFunctionLimitsRequest) (*GetFunctionLimitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetFunctionLimits not implemented")
+}
+func (UnimplementedAdminServiceServer) ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListKeys not implemented")
 }
 func (UnimplementedAdminServiceServer) DrainWorker(context.Context, *DrainWorkerRequest) (*DrainWorkerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DrainWorker not implemented")
@@ -392,6 +456,60 @@ func _AdminService_ResumeFunction_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).ResumeFunction(ctx, req.(*ResumeFunctionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_SetFunctionLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetFunctionLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).SetFunctionLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_SetFunctionLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).SetFunctionLimits(ctx, req.(*SetFunctionLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_GetFunctionLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetFunctionLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).GetFunctionLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_GetFunctionLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).GetFunctionLimits(ctx, req.(*GetFunctionLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_ListKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).ListKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_ListKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).ListKeys(ctx, req.(*ListKeysRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -530,6 +648,18 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ResumeFunction",
 			Handler:    _AdminService_ResumeFunction_Handler,
+		},
+		{
+			MethodName: "SetFunctionLimits",
+			Handler:    _AdminService_SetFunctionLimits_Handler,
+		},
+		{
+			MethodName: "GetFunctionLimits",
+			Handler:    _AdminService_GetFunctionLimits_Handler,
+		},
+		{
+			MethodName: "ListKeys",
+			Handler:    _AdminService_ListKeys_Handler,
 		},
 		{
 			MethodName: "DrainWorker",

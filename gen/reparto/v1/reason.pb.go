@@ -105,6 +105,8 @@ const (
 	Reason_TEXT_ADAPTER_REPLACED Reason = 34
 	// RESOURCE_EXHAUSTED: too many adapters report.
 	Reason_TEXT_ADAPTER_LIMIT Reason = 35
+	// FAILED_PRECONDITION: the limits of the function come from the balancer's file.
+	Reason_LIMITS_IN_FILE Reason = 264
 	// The call has neither a token nor a client certificate.
 	Reason_NO_CREDENTIALS  Reason = 40
 	Reason_BAD_TOKEN       Reason = 41
@@ -141,6 +143,13 @@ const (
 	Reason_BYTE_LIMIT Reason = 64
 	// Bytes in the blob store.
 	Reason_BLOB_LIMIT Reason = 65
+	// The function or the task's key is at its rate or its limit of running tasks, and the
+	// function has ON_LIMIT_REFUSE.
+	Reason_RATE_LIMITED Reason = 261
+	// The task has a new key, and too many keys of the function are in use.
+	Reason_TOO_MANY_KEYS Reason = 262
+	// The task would probably not finish within its time limit; see ADMIT_WOULD_MEET_DEADLINE.
+	Reason_WOULD_MISS_DEADLINE Reason = 263
 	// Too many workers were lost while they ran the task.
 	Reason_WORKER_LOST Reason = 80
 	// The attempts took longer than `attempt_timeout`. In CancelTask: this one did.
@@ -180,7 +189,8 @@ const (
 	Reason_CLIENT_GONE Reason = 100
 	// The task's time limit passed.
 	Reason_DEADLINE Reason = 101
-	// Another attempt brought the outcome, or the balancer does not know the task.
+	// Another attempt brought the outcome, or the balancer does not know the task. As an error
+	// (CANCELLED) or a failure: a newer task of the key replaced it; see ON_LIMIT_KEEP_LATEST.
 	Reason_SUPERSEDED Reason = 102
 	// The balancer is stopping.
 	Reason_SHUTDOWN Reason = 103
@@ -225,6 +235,8 @@ const (
 	Reason_REF                Reason = 168
 	// A condition of a TaskFilter is invalid, or the filter is empty.
 	Reason_FILTER                    Reason = 200
+	Reason_LIMITS                    Reason = 265
+	Reason_KEY_PREFIX                Reason = 266
 	Reason_REGISTER                  Reason = 170
 	Reason_WORKER_ID                 Reason = 171
 	Reason_FUNCTIONS                 Reason = 172
@@ -303,6 +315,7 @@ var (
 		33:  "TEXT_ADAPTER_TAKEN",
 		34:  "TEXT_ADAPTER_REPLACED",
 		35:  "TEXT_ADAPTER_LIMIT",
+		264: "LIMITS_IN_FILE",
 		40:  "NO_CREDENTIALS",
 		41:  "BAD_TOKEN",
 		42:  "TOKEN_EXPIRED",
@@ -322,6 +335,9 @@ var (
 		63:  "TASK_LIMIT",
 		64:  "BYTE_LIMIT",
 		65:  "BLOB_LIMIT",
+		261: "RATE_LIMITED",
+		262: "TOO_MANY_KEYS",
+		263: "WOULD_MISS_DEADLINE",
 		80:  "WORKER_LOST",
 		81:  "ATTEMPT_TIMEOUT",
 		82:  "RESULT_TOO_LARGE",
@@ -376,6 +392,8 @@ var (
 		166: "SERVICE",
 		168: "REF",
 		200: "FILTER",
+		265: "LIMITS",
+		266: "KEY_PREFIX",
 		170: "REGISTER",
 		171: "WORKER_ID",
 		172: "FUNCTIONS",
@@ -440,6 +458,7 @@ var (
 		"TEXT_ADAPTER_TAKEN":           33,
 		"TEXT_ADAPTER_REPLACED":        34,
 		"TEXT_ADAPTER_LIMIT":           35,
+		"LIMITS_IN_FILE":               264,
 		"NO_CREDENTIALS":               40,
 		"BAD_TOKEN":                    41,
 		"TOKEN_EXPIRED":                42,
@@ -459,6 +478,9 @@ var (
 		"TASK_LIMIT":                   63,
 		"BYTE_LIMIT":                   64,
 		"BLOB_LIMIT":                   65,
+		"RATE_LIMITED":                 261,
+		"TOO_MANY_KEYS":                262,
+		"WOULD_MISS_DEADLINE":          263,
 		"WORKER_LOST":                  80,
 		"ATTEMPT_TIMEOUT":              81,
 		"RESULT_TOO_LARGE":             82,
@@ -513,6 +535,8 @@ var (
 		"SERVICE":                      166,
 		"REF":                          168,
 		"FILTER":                       200,
+		"LIMITS":                       265,
+		"KEY_PREFIX":                   266,
 		"REGISTER":                     170,
 		"WORKER_ID":                    171,
 		"FUNCTIONS":                    172,
@@ -582,7 +606,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xce\x13\n" +
+	"reparto.v1*\xc2\x14\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -613,7 +637,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x11CHECKPOINT_FAILED\x10 \x12\x16\n" +
 	"\x12TEXT_ADAPTER_TAKEN\x10!\x12\x19\n" +
 	"\x15TEXT_ADAPTER_REPLACED\x10\"\x12\x16\n" +
-	"\x12TEXT_ADAPTER_LIMIT\x10#\x12\x12\n" +
+	"\x12TEXT_ADAPTER_LIMIT\x10#\x12\x13\n" +
+	"\x0eLIMITS_IN_FILE\x10\x88\x02\x12\x12\n" +
 	"\x0eNO_CREDENTIALS\x10(\x12\r\n" +
 	"\tBAD_TOKEN\x10)\x12\x11\n" +
 	"\rTOKEN_EXPIRED\x10*\x12\x13\n" +
@@ -636,7 +661,10 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"BYTE_LIMIT\x10@\x12\x0e\n" +
 	"\n" +
-	"BLOB_LIMIT\x10A\x12\x0f\n" +
+	"BLOB_LIMIT\x10A\x12\x11\n" +
+	"\fRATE_LIMITED\x10\x85\x02\x12\x12\n" +
+	"\rTOO_MANY_KEYS\x10\x86\x02\x12\x18\n" +
+	"\x13WOULD_MISS_DEADLINE\x10\x87\x02\x12\x0f\n" +
 	"\vWORKER_LOST\x10P\x12\x13\n" +
 	"\x0fATTEMPT_TIMEOUT\x10Q\x12\x14\n" +
 	"\x10RESULT_TOO_LARGE\x10R\x12 \n" +
@@ -696,7 +724,10 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"PAGE_TOKEN\x10\xa5\x01\x12\f\n" +
 	"\aSERVICE\x10\xa6\x01\x12\b\n" +
 	"\x03REF\x10\xa8\x01\x12\v\n" +
-	"\x06FILTER\x10\xc8\x01\x12\r\n" +
+	"\x06FILTER\x10\xc8\x01\x12\v\n" +
+	"\x06LIMITS\x10\x89\x02\x12\x0f\n" +
+	"\n" +
+	"KEY_PREFIX\x10\x8a\x02\x12\r\n" +
 	"\bREGISTER\x10\xaa\x01\x12\x0e\n" +
 	"\tWORKER_ID\x10\xab\x01\x12\x0e\n" +
 	"\tFUNCTIONS\x10\xac\x01\x12\n" +

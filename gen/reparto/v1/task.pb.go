@@ -3240,8 +3240,11 @@ type ExplainTaskResponse struct {
 	WorkerId   string               `protobuf:"bytes,10,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	RunningFor *durationpb.Duration `protobuf:"bytes,11,opt,name=running_for,json=runningFor,proto3" json:"running_for,omitempty"`
 	// Time since the worker's last message; absent if it is not connected.
-	LastHeardAgo  *durationpb.Duration `protobuf:"bytes,12,opt,name=last_heard_ago,json=lastHeardAgo,proto3" json:"last_heard_ago,omitempty"`
-	Attempt       int32                `protobuf:"varint,13,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	LastHeardAgo *durationpb.Duration `protobuf:"bytes,12,opt,name=last_heard_ago,json=lastHeardAgo,proto3" json:"last_heard_ago,omitempty"`
+	Attempt      int32                `protobuf:"varint,13,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// The task waits for a limit of its function or its key; see
+	// AdminService.SetFunctionLimits.
+	Limited       bool `protobuf:"varint,30,opt,name=limited,proto3" json:"limited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3365,6 +3368,13 @@ func (x *ExplainTaskResponse) GetAttempt() int32 {
 		return x.Attempt
 	}
 	return 0
+}
+
+func (x *ExplainTaskResponse) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
 }
 
 type RunTaskRequest struct {
@@ -3879,7 +3889,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"lastTaskId\x12!\n" +
 	"\flast_message\x18\x06 \x01(\tR\vlastMessage\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xe7\x03\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x81\x04\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -3896,7 +3906,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\vrunning_for\x18\v \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"runningFor\x12?\n" +
 	"\x0elast_heard_ago\x18\f \x01(\v2\x19.google.protobuf.DurationR\flastHeardAgo\x12\x18\n" +
-	"\aattempt\x18\r \x01(\x05R\aattempt\"l\n" +
+	"\aattempt\x18\r \x01(\x05R\aattempt\x12\x18\n" +
+	"\alimited\x18\x1e \x01(\bR\alimited\"l\n" +
 	"\x0eRunTaskRequest\x12+\n" +
 	"\x04task\x18\x01 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12-\n" +
 	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"e\n" +

@@ -214,11 +214,12 @@ class ExplainTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ...) -> None: ...
 
 class ExplainTaskResponse(_message.Message):
-    __slots__ = ["attempt", "explanation", "free_slots", "last_heard_ago", "paused", "position", "run_at", "running_for", "slots", "state", "task_id", "worker_id", "workers"]
+    __slots__ = ["attempt", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "slots", "state", "task_id", "worker_id", "workers"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
     FREE_SLOTS_FIELD_NUMBER: _ClassVar[int]
     LAST_HEARD_AGO_FIELD_NUMBER: _ClassVar[int]
+    LIMITED_FIELD_NUMBER: _ClassVar[int]
     PAUSED_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FOR_FIELD_NUMBER: _ClassVar[int]
@@ -232,6 +233,7 @@ class ExplainTaskResponse(_message.Message):
     explanation: str
     free_slots: int
     last_heard_ago: _duration_pb2.Duration
+    limited: bool
     paused: bool
     position: int
     run_at: _timestamp_pb2.Timestamp
@@ -241,7 +243,7 @@ class ExplainTaskResponse(_message.Message):
     task_id: str
     worker_id: str
     workers: int
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ...) -> None: ...
 
 class Failure(_message.Message):
     __slots__ = ["message", "reason", "retry", "retry_after_ms", "status"]

@@ -1,0 +1,181 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// FunctionLimits limit the tasks of one function, in total and for each key (see
+// client.Task.Key). The zero value of a field is no limit. Each balancer applies them to its
+// own tasks.
+type FunctionLimits struct {
+	// MaxRunning is how many attempts may run at a time, at most 1,000,000. Rate is how often
+	// one may begin.
+	MaxRunning int  `json:"max_running"`
+	Rate       Rate `json:"rate"`
+	// KeyMaxRunning and KeyRate are the same for each key of each principal. Tasks without a
+	// key count as one more key.
+	KeyMaxRunning int  `json:"key_max_running"`
+	KeyRate       Rate `json:"key_rate"`
+	// KeyWeights has at most 100 entries. Other keys have the weight 1.
+	KeyWeights []KeyWeight `json:"key_weights"`
+	OnLimit    OnLimit     `json:"on_limit"`
+	Admit      Admit       `json:"admit"`
+}
+
+// Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
+type Rate struct {
+	Count int           `json:"count"`
+	Per   time.Duration `json:"per"`
+	// Burst is how many attempts may begin at once after a pause, at most 1,000,000. 0: one
+	// more than the rate allows in 100 ms.
+	Burst int `json:"burst"`
+}
+
+// KeyWeight gives keys Weight turns (1 to 1000) for each turn of a key with the weight 1.
+type KeyWeight struct {
+	// Pattern is a key, or the beginning of keys followed by *. A key's own entry counts, or
+	// else the longest pattern that matches.
+	Pattern string `json:"pattern"`
+	Weight  int    `json:"weight"`
+}
+
+// OnLimit is what happens to a new task that can't run at once.
+type OnLimit int32
+
+const (
+	// Wait queues the task.
+	Wait OnLimit = iota
+	// Refuse rejects the task with the reason RATE_LIMITED if a limit would make it wait.
+	Refuse
+	// KeepLatest queues the task, and cancels the older queued tasks of its key with the
+	// reason SUPERSEDED.
+	KeepLatest
+)
+
+// MarshalText returns the API's name of the value, such as KEEP_LATEST.
+func (o OnLimit) MarshalText() ([]byte, error) {
+	return []byte(strings.TrimPrefix(pb.OnLimit(o).String(), "ON_LIMIT_")), nil
+}
+
+// UnmarshalText is the reverse of MarshalText.
+func (o *OnLimit) UnmarshalText(text []byte) error {
+	return parseEnum(o, pb.OnLimit_value, "ON_LIMIT_"+string(text))
+}
+
+// Admit selects the new tasks that the balancer accepts.
+type Admit int32
+
+const (
+	// AdmitAll accepts tasks however long they will wait.
+	AdmitAll Admit = iota
+	// WouldMeetDeadline rejects a task with the reason WOULD_MISS_DEADLINE if it is predicted
+	// to wait for so long that it can't finish within its time limit.
+	WouldMeetDeadline
+)
+
+// MarshalText returns the API's name of the value, such as WOULD_MEET_DEADLINE.
+func (a Admit) MarshalText() ([]byte, error) {
+	return []byte(strings.TrimPrefix(pb.Admit(a).String(), "ADMIT_")), nil
+}
+
+// UnmarshalText is the reverse of MarshalText.
+func (a *Admit) UnmarshalText(text []byte) error {
+	return parseEnum(a, pb.Admit_value, "ADMIT_"+string(text))
+}
+
+func parseEnum[T ~int32](to *T, values map[string]int32, name string) error {
+	v, known := values[name]
+	if !known {
+		return fmt.Errorf("the API has no value %q", name)
+	}
+	*to = T(v)
+	return nil
+}
+
+// FunctionLimits returns the limits of a function; they are zero if it has none. inFile
+// reports that they come from the balancer's file of --functions.
+func (a *Admin) FunctionLimits(ctx context.Context, function string) (l FunctionLimits, inFile bool, err error) {
+	resp := &pb.GetFunctionLimitsResponse{}
+	err = a.client.Invoke(ctx, pb.AdminService_GetFunctionLimits_FullMethodName, &pb.GetFunctionLimitsRequest{Function: function}, resp)
+	return functionLimitsOf(resp.GetLimits()), resp.GetInFile(), err
+}
+
+// SetFunctionLimits replaces all limits of a function; zero limits remove them. They apply to
+// queued tasks too, and running tasks continue. They survive a restart, and reach all
+// balancers that share the store. The error has reason LIMITS if a value is out of range, and
+// LIMITS_IN_FILE if the balancer's file of --functions names the function.
+func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l FunctionLimits) error {
+	to := &pb.FunctionLimits{
+		MaxRunning: clamp(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: clamp(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
+		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit),
+	}
+	for _, w := range l.KeyWeights {
+		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: clamp(w.Weight)})
+	}
+	req := &pb.SetFunctionLimitsRequest{Function: function, Limits: to}
+	return a.client.Invoke(ctx, pb.AdminService_SetFunctionLimits_FullMethodName, req, &pb.SetFunctionLimitsResponse{})
+}
+
+// Key is a key that is in use: it has queued or running tasks, or its rate has not yet earned
+// the whole burst again.
+type Key struct {
+	// Key is empty for the tasks without a key.
+	Key string `json:"key"`
+	// Owner is the principal; empty if callers are not identified.
+	Owner  string `json:"owner"`
+	Queued int64  `json:"queued"`
+	// Running counts the attempts that count against FunctionLimits.KeyMaxRunning.
+	Running int64 `json:"running"`
+	Weight  int   `json:"weight"`
+	// Limited is true if a limit of the key allows no further attempt now.
+	Limited bool `json:"limited"`
+	// NextToken is how long it takes until the key's rate allows another attempt.
+	NextToken time.Duration `json:"next_token_in"`
+	// OldestAge is how long the oldest queued task has waited; 0 if none is queued.
+	OldestAge time.Duration `json:"oldest_age"`
+}
+
+// Keys returns the keys of a function that begin with prefix, which may be empty: the n keys
+// with the most queued and running tasks, in that order. n is 1 to 1000; 0: 100. total is how
+// many such keys are in use at the balancer that answers.
+func (a *Admin) Keys(ctx context.Context, function string, n int, prefix string) (keys []Key, total int64, err error) {
+	req, resp := &pb.ListKeysRequest{Function: function, KeyPrefix: prefix, PageSize: clamp(n)}, &pb.ListKeysResponse{}
+	err = a.client.Invoke(ctx, pb.AdminService_ListKeys_FullMethodName, req, resp)
+	for _, k := range resp.GetKeys() {
+		keys = append(keys, Key{
+			Key: k.GetKey(), Owner: k.GetOwner(), Queued: k.GetQueued(), Running: k.GetRunning(), Weight: int(k.GetWeight()),
+			Limited: k.GetLimited(), NextToken: k.GetNextTokenIn().AsDuration(), OldestAge: k.GetOldestAge().AsDuration(),
+		})
+	}
+	return keys, resp.GetTotal(), err
+}
+
+// clamp converts n so that a value out of range stays out of range.
+func clamp(n int) int32 { return int32(min(max(n, math.MinInt32), math.MaxInt32)) }
+
+func (r Rate) wire() *pb.Rate {
+	return &pb.Rate{Count: clamp(r.Count), Per: durationpb.New(r.Per), Burst: clamp(r.Burst)}
+}
+
+func rateOf(r *pb.Rate) Rate {
+	return Rate{Count: int(r.GetCount()), Per: r.GetPer().AsDuration(), Burst: int(r.GetBurst())}
+}
+
+func functionLimitsOf(l *pb.FunctionLimits) FunctionLimits {
+	to := FunctionLimits{
+		MaxRunning: int(l.GetMaxRunning()), Rate: rateOf(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateOf(l.GetKeyRate()),
+		OnLimit: OnLimit(l.GetOnLimit()), Admit: Admit(l.GetAdmit()),
+	}
+	for _, w := range l.GetKeyWeights() {
+		to.KeyWeights = append(to.KeyWeights, KeyWeight{Pattern: w.GetPattern(), Weight: int(w.GetWeight())})
+	}
+	return to
+}

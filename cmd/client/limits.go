@@ -1,0 +1,192 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"reparto/client/admin"
+	"reparto/internal/cli"
+	"reparto/internal/limitform"
+	"reparto/internal/task"
+)
+
+const limitsLong = `limits changes the limits of a function that the flags name, and prints all its
+limits. The value 0 removes a limit; --key-weight '' removes the weights.
+
+Limits apply to queued tasks too; running tasks continue. They survive a restart
+and reach all balancers that share the store. Each balancer applies them to its
+own tasks. See docs/limits.md.`
+
+const limitsExamples = `  client functions limits sum --key-max-running 3 --key-rate 50/s
+  client functions limits sum --key-weight 'paid-*=5' --on-limit refuse
+  client functions limits sum
+  client functions limits sum --clear`
+
+// limitsFlags are the command's flags.
+type limitsFlags struct {
+	caller
+	clear bool
+	given map[string]string // by the name of the field
+}
+
+func newLimits() *cobra.Command {
+	f := &limitsFlags{given: map[string]string{}}
+	cmd := &cobra.Command{
+		Use: "limits [flags] FUNCTION", Short: "Show or change the limits of a function and of its keys", Long: limitsLong, Example: limitsExamples,
+		Args: cobra.ExactArgs(1), DisableFlagsInUseLine: true, ValidArgsFunction: firstOnly(complete(&f.balancer, functionNames)),
+	}
+	f.addFlags(cmd.Flags())
+	for _, part := range limitform.Fields {
+		cmd.Flags().Func(part.Name, part.Usage, func(text string) error {
+			if part.Name == limitform.Weights {
+				text = f.given[part.Name] + "\n" + text
+			}
+			f.given[part.Name] = text
+			return nil
+		})
+		_ = cmd.RegisterFlagCompletionFunc(part.Name, cobra.FixedCompletions(part.Choices, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	}
+	cmd.Flags().BoolVar(&f.clear, "clear", false, "remove all limits that the other flags don't name")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := f.apply(&task.FunctionLimits{}); err != nil {
+			return cli.Exit(cli.Usage, err)
+		}
+		return f.with(cmd, func(ctx context.Context) error { return f.run(ctx, args[0]) })
+	}
+	return cmd
+}
+
+// apply changes l as the flags say.
+func (f *limitsFlags) apply(l *task.FunctionLimits) error {
+	if f.clear {
+		*l = task.FunctionLimits{}
+	}
+	for _, part := range limitform.Fields {
+		if text, given := f.given[part.Name]; given {
+			if err := part.Set(l, text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (f *limitsFlags) run(ctx context.Context, function string) error {
+	was, inFile, err := f.admin.FunctionLimits(ctx, function)
+	if err != nil {
+		return err
+	}
+	l := limitsFromSDK(&was)
+	if f.clear || len(f.given) > 0 {
+		if err := cmp.Or(f.apply(&l), l.Check()); err != nil {
+			return cli.Exit(cli.Usage, err)
+		}
+		if err := f.admin.SetFunctionLimits(ctx, function, limitsToSDK(&l)); err != nil {
+			return err
+		}
+	}
+	if f.asJSON() {
+		return f.json(struct {
+			Limits admin.FunctionLimits `json:"limits"`
+			InFile bool                 `json:"in_file"`
+		}{limitsToSDK(&l), inFile})
+	}
+	if l.IsZero() {
+		f.printf("%s has no limits\n", clean(function))
+	}
+	l.Rate.Burst, l.KeyRate.Burst = l.Rate.EffectiveBurst(), l.KeyRate.EffectiveBurst()
+	for _, part := range limitform.Fields {
+		for line := range strings.Lines(part.Get(&l)) {
+			f.printf("%-16s %s\n", part.Name, clean(strings.TrimSuffix(line, "\n")))
+		}
+	}
+	if inFile {
+		f.notef("These limits come from the balancer's file of --functions.")
+	}
+	return nil
+}
+
+func limitsFromSDK(l *admin.FunctionLimits) task.FunctionLimits {
+	to := task.FunctionLimits{
+		MaxRunning: l.MaxRunning, Rate: task.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: task.Rate(l.KeyRate),
+		OnLimit: task.OnLimit(l.OnLimit), Admit: task.Admit(l.Admit),
+	}
+	for _, w := range l.KeyWeights {
+		to.Weights = append(to.Weights, task.KeyWeight(w))
+	}
+	return to
+}
+
+func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
+	to := admin.FunctionLimits{
+		MaxRunning: l.MaxRunning, Rate: admin.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: admin.Rate(l.KeyRate),
+		OnLimit: admin.OnLimit(l.OnLimit), Admit: admin.Admit(l.Admit),
+	}
+	for _, w := range l.Weights {
+		to.KeyWeights = append(to.KeyWeights, admin.KeyWeight(w))
+	}
+	return to
+}
+
+const keysLong = `keys lists the keys of a function that are in use at this balancer, those with
+the most queued and running tasks first. The key - stands for tasks without one.
+TOKEN is how long it takes until the key's rate allows another task, and OLDEST
+how long its oldest queued task has waited.`
+
+func newKeys() *cobra.Command {
+	c := &caller{}
+	cmd := &cobra.Command{
+		Use: "keys [flags] FUNCTION", Short: "List the busiest keys of a function", Long: keysLong,
+		Args: cobra.ExactArgs(1), DisableFlagsInUseLine: true, ValidArgsFunction: firstOnly(complete(&c.balancer, functionNames)),
+	}
+	c.addFlags(cmd.Flags())
+	c.addWatchFlags(cmd.Flags())
+	prefix := cmd.Flags().String("key-prefix", "", "only keys that begin with this")
+	n := cmd.Flags().Int("top", 100, "how many keys to list, 1 to 1000")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *n < 1 || *n > 1000 {
+			return cli.Usagef("--top is %d; give 1 to 1000", *n)
+		}
+		return c.withView(cmd, func(ctx context.Context) error {
+			keys, total, err := c.admin.Keys(ctx, args[0], *n, *prefix)
+			if err != nil {
+				return err
+			}
+			if int64(len(keys)) < total {
+				c.notef("These are the %d busiest of %d keys.", len(keys), total)
+			}
+			return c.printKeys(keys)
+		})
+	}
+	return cmd
+}
+
+func (c *caller) printKeys(keys []admin.Key) error {
+	if c.asJSON() {
+		for _, k := range keys {
+			if err := c.json(k); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	var rows [][]string
+	for _, k := range keys {
+		state := "open"
+		if k.Limited {
+			state = "limited"
+		}
+		rows = append(rows, []string{
+			cmp.Or(clean(k.Key), "-"), cmp.Or(clean(k.Owner), "-"), state, strconv.FormatInt(k.Queued, 10), strconv.FormatInt(k.Running, 10),
+			strconv.Itoa(k.Weight), oldest(k.NextToken), oldest(k.OldestAge),
+		})
+	}
+	return c.table([]column{
+		{head: "KEY", least: 16}, {head: "OWNER", least: 8, rank: 2}, {head: "STATE"}, {head: "QUEUED", numeric: true}, {head: "RUNNING", numeric: true},
+		{head: "WEIGHT", numeric: true, rank: 3}, {head: "TOKEN", numeric: true}, {head: "OLDEST", numeric: true, rank: 1},
+	}, rows)
+}

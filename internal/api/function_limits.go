@@ -1,0 +1,89 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/dispatch"
+	"reparto/internal/limitform"
+	"reparto/internal/task"
+)
+
+func (s *Services) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {
+	if err := task.CheckFunctionName(req.GetFunction()); err != nil {
+		return nil, Refuse(err)
+	}
+	l, inFile := s.backend.FunctionLimits(req.GetFunction())
+	return &pb.GetFunctionLimitsResponse{Limits: limitform.ToWire(&l), InFile: inFile}, nil
+}
+
+func (s *Services) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
+	l := limitform.FromWire(req.GetLimits())
+	if err := cmp.Or(task.CheckFunction(req.GetFunction()), l.Check()); err != nil {
+		return nil, Refuse(err)
+	}
+	if err := s.backend.SetFunctionLimits(ctx, req.GetFunction(), l); err != nil {
+		return nil, failed(ctx, s.log.log, err)
+	}
+	return &pb.SetFunctionLimitsResponse{}, nil
+}
+
+func (s *Services) ListKeys(_ context.Context, req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
+	if err := cmp.Or(task.CheckFunctionName(req.GetFunction()), task.CheckText("key_prefix", req.GetKeyPrefix(), task.MaxKeyLen)); err != nil {
+		return nil, Refuse(err)
+	}
+	limit, _, err := page(req.GetPageSize(), "")
+	if err != nil {
+		return nil, err
+	}
+	keys, total := s.backend.Keys(req.GetFunction(), req.GetKeyPrefix(), limit)
+	resp := &pb.ListKeysResponse{Total: int64(total)}
+	for _, k := range keys {
+		to := &pb.Key{Key: k.Key, Owner: k.Owner, Queued: int64(k.Queued), Running: int64(k.Running), Weight: int32(k.Weight), Limited: k.Limited()}
+		if k.Queued > 0 {
+			to.OldestAge = durationpb.New(k.OldestAge)
+		}
+		if k.NextToken > 0 {
+			to.NextTokenIn = durationpb.New(k.NextToken)
+		}
+		resp.Keys = append(resp.Keys, to)
+	}
+	return resp, nil
+}
+
+// overLimit converts the refusal of a task. It rounds the delay up, because frames have
+// whole milliseconds, and a retry that is early by less than one is refused again.
+func overLimit(e *dispatch.LimitError) *refusal {
+	after := min(cmp.Or(e.RetryAfter, retryHint), task.MaxRatePeriod) + time.Millisecond - 1
+	return &refusal{code: codes.ResourceExhausted, reason: e.Reason, message: e.Message, retryAfter: after.Truncate(time.Millisecond)}
+}
+
+// limited reports whether a queued task waits for a limit.
+func limited(x *dispatch.Explanation) bool { return x.KeyUse.Limited() || x.FunctionUse.Limited() }
+
+// explainLimits names the limits that a task waits for.
+func explainLimits(x *dispatch.Explanation) string {
+	var says []string
+	add := func(u dispatch.Use, of string) {
+		if u.Full() {
+			says = append(says, fmt.Sprintf("%d of %d tasks %s run", u.Running, u.MaxRunning, of))
+		}
+		if u.NextToken > 0 {
+			says = append(says, fmt.Sprintf("the next token for tasks %s comes in %s", of, about(u.NextToken)))
+		}
+	}
+	if key := x.Record.Key; key != "" {
+		add(x.KeyUse, fmt.Sprintf("of key %q", key))
+	} else {
+		add(x.KeyUse, "without a key")
+	}
+	add(x.FunctionUse, "of function "+x.Record.Function)
+	return strings.Join(says, ", and ")
+}

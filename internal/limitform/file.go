@@ -1,0 +1,98 @@
+package limitform
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"reparto/internal/task"
+)
+
+// ParseFile returns the valid limits in a YAML file, by function:
+//
+//	functions:
+//	  sum:
+//	    key-rate: 50/s
+//	    key-weight: {"paid-*": 5}
+//
+// An empty file is an error, because it may be about to be written. Errors begin with path.
+func ParseFile(path string, text []byte) (map[string]task.FunctionLimits, error) {
+	var top map[string]yaml.Node
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	if err := decoder.Decode(&top); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	list := top["functions"]
+	if len(top) != 1 || list.Kind != yaml.MappingNode || !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF) {
+		return nil, fmt.Errorf("%s: want only the key functions, with an entry for each function below it; write functions: {} for none", path)
+	}
+	var entries map[string]yaml.Node
+	if err := list.Decode(&entries); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	all := map[string]task.FunctionLimits{}
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		l, line, err := parseEntry(new(entries[name]))
+		if err == nil {
+			err = task.CheckFunction(name)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: %.128s: %w", path, line, name, err)
+		}
+		all[name] = l
+	}
+	return all, nil
+}
+
+// parseEntry returns the limits of one function, and the line that an error refers to.
+func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
+	var values map[string]yaml.Node
+	if err := entry.Decode(&values); err != nil {
+		return l, entry.Line, fmt.Errorf("want lines of KEY: VALUE: %w", err)
+	}
+	var names []string
+	for _, f := range Fields {
+		names = append(names, f.Name)
+		value, given := values[f.Name]
+		if !given {
+			continue
+		}
+		delete(values, f.Name)
+		text, err := textOf(f.Name, &value)
+		if err == nil {
+			err = f.Set(&l, text)
+		}
+		if err != nil {
+			return l, value.Line, err
+		}
+	}
+	if unknown := slices.Sorted(maps.Keys(values)); len(unknown) > 0 {
+		return l, values[unknown[0]].Line, fmt.Errorf("there is no key %.64q; the keys are %s", unknown[0], strings.Join(names, ", "))
+	}
+	return l, entry.Line, l.Check()
+}
+
+// textOf returns a value in the form that Field.Set reads.
+func textOf(name string, value *yaml.Node) (text string, err error) {
+	if name != Weights {
+		if value.Decode(&text) != nil || text == "" {
+			return "", fmt.Errorf("%s wants one value", name)
+		}
+		return text, nil
+	}
+	var weights map[string]string
+	if value.Decode(&weights) != nil {
+		return "", fmt.Errorf("%s wants lines of PATTERN: WEIGHT below it, each pattern once", name)
+	}
+	var lines []string
+	for _, pattern := range slices.Sorted(maps.Keys(weights)) {
+		lines = append(lines, pattern+"="+weights[pattern])
+	}
+	return strings.Join(lines, "\n"), nil
+}

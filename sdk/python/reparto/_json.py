@@ -26,6 +26,8 @@ _FROM_TEXT: dict[object, Callable[[str], object]] = {
 def _simplify(value: Any) -> object:
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True)
+    if hasattr(value, "parse_raw"):  # Pydantic 1
+        return json.loads(value.json(by_alias=True))
     if dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if isinstance(value, enum.Enum):
@@ -70,8 +72,10 @@ def _converter(annotation: Any, records: dict[type, Converter]) -> Converter:
         return functools.partial(_choice, {member.value: member for member in annotation})
     if hasattr(kind, "__supertype__"):  # NewType
         return _converter(kind.__supertype__, records)
-    if hasattr(kind, "model_validate_json"):  # Pydantic
+    if hasattr(kind, "model_validate_json"):  # Pydantic 2
         return lambda value, path: annotation.model_validate_json(encode(value))
+    if hasattr(kind, "parse_raw"):  # Pydantic 1
+        return lambda value, path: annotation.parse_raw(encode(value))
     if dataclasses.is_dataclass(kind) or typing.is_typeddict(kind):
         return records.get(kind) or _record(kind, records)
 

@@ -6,7 +6,7 @@ from reparto import Client, Fail, TaskFailed, Worker, testing
 
 
 def test_pydantic_model_is_validated():
-    pydantic = pytest.importorskip("pydantic", minversion="2")
+    pydantic = pytest.importorskip("pydantic")
 
     class Order(pydantic.BaseModel):
         count: pydantic.PositiveInt

@@ -1,4 +1,4 @@
-"""Compares the SDK with a bare grpcio stream and with Celery, in about a minute.
+"""Compares the SDK with a bare grpcio stream and with Celery, in about two minutes.
 
 Python clients are served by the Go worker, and Python workers are fed by the Go client. Against
 Celery both sides are Python; that needs the packages celery and redis, and redis-server.
@@ -28,6 +28,8 @@ ROWS = [
     ("submit, 1,024 coroutines", "sdk_client", "bare_client", 1024),
     ("worker, 64 slots", "sdk_worker", "bare_worker", 64),
     ("worker, 1,024 slots", "sdk_worker", "bare_worker", 1024),
+    ("suspending handler, 64", "sdk_suspending_worker", "bare_worker", 64),
+    ("suspending handler, 1,024", "sdk_suspending_worker", "bare_worker", 1024),
     ("both, async def, 64", "sdk_client+sdk_worker", "celery_client+celery_worker", 64),
     ("both, plain def, 64", "sdk_client+sdk_thread_worker", "celery_client+celery_worker", 64),
 ]

@@ -89,6 +89,19 @@ async def sdk_worker(address, in_flight):
     await worker.serve()
 
 
+async def sdk_suspending_worker(address, in_flight):
+    worker = reparto.Worker(address, slots=in_flight)
+
+    @worker.task("echo")
+    async def echo(ctx: reparto.Context, payload: bytes) -> bytes:
+        global done
+        await asyncio.sleep(0)
+        done += 1
+        return payload
+
+    await worker.serve()
+
+
 async def sdk_thread_worker(address, in_flight):
     worker = reparto.Worker(address, slots=in_flight)
 

@@ -2,6 +2,7 @@
 
 from typing import Callable, Iterable, Iterator
 
+from ._wire import result_frame
 from .v1 import worker_pb2 as pb
 from .v1.task_pb2 import Failure
 
@@ -16,6 +17,13 @@ def encode(task: pb.AssignTask | pb.TaskResult, failure: Failure | None, ref: st
         result_ref=ref,
     )
     return bytes(pb.WorkRequest(task_results=[answer]).SerializeToString())
+
+
+def success(task: pb.AssignTask, result: bytes | str) -> bytes:
+    """Encode a frame with a result, or with the reference to its upload."""
+    if isinstance(result, str):
+        return encode(task, None, ref=result)
+    return result_frame(task.task_id, task.attempt, task.token, result)
 
 
 def too_large(size: int, most: int) -> str:

@@ -23,7 +23,15 @@ def current_context() -> Context | None:
 class Context:
     """One attempt at a task. A handler gets it as its first argument; any thread may use it."""
 
-    __slots__ = ("_assignment", "_received", "_report", "_reason", "_interruptible", "_wakeup")
+    __slots__ = (
+        "_assignment",
+        "_received",
+        "_report",
+        "_reason",
+        "_task",
+        "_interruptible",
+        "_wakeup",
+    )
 
     def __init__(
         self, assignment: pb.AssignTask, received: float, report: Callable[[pb.Progress], None]
@@ -33,6 +41,7 @@ class Context:
         self._received = received
         self._report = report
         self._reason: str | None = None
+        self._task: asyncio.Task[None] | None = None
         self._interruptible = False  # its asyncio task has begun, and no thread runs its handler
         self._wakeup: threading.Event | None = None
 

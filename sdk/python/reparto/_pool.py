@@ -4,20 +4,27 @@ import asyncio
 import contextvars
 import time
 from collections import OrderedDict
-from typing import Iterator, Mapping, Sequence
+from typing import Iterable, Iterator, Mapping, Sequence
 
 from . import _answers
 from ._context import Context, current
 from ._errors import Fail
 from ._executor import Executor
 from ._handler import STOPPING, Handler, cancellation, failure_of
+from ._isolation import reuse_check
 from ._settings import Settings
+from ._threads import resolve
 from ._wire import result_frame
 from .v1 import worker_pb2 as pb
 
 
 class Pool:
-    """Runs each assignment as an asyncio task, `slots` at a time. It outlives sessions."""
+    """Runs assignments, `slots` at a time. It outlives sessions.
+
+    An asyncio task costs more than all other work for an assignment. So those that get a slot in
+    the same turn of the loop form a batch, and one asyncio task calls their handlers in order.
+    Once a handler suspends or changes that task, the rest of the batch get one each.
+    """
 
     def __init__(self, settings: Settings, handlers: Mapping[str, Handler]) -> None:
         self.handlers = handlers
@@ -28,7 +35,9 @@ class Pool:
         # Each handler begins with a copy of these, not with those of the handler before it.
         self._variables = contextvars.copy_context()
         self._waiting: OrderedDict[int, Context] = OrderedDict()
-        self._running: dict[int, tuple[Context, asyncio.Task[None]]] = {}
+        self._running: dict[int, Context] = {}  # those with a slot
+        self._batch: list[Context] = []  # those of them that begin in the next turn of the loop
+        self._idle: asyncio.Future[None] | None = None  # for `close`
         self._progress: dict[int, pb.Progress] = {}  # written by the threads of handlers too
         self._giving_back = False
 
@@ -46,23 +55,21 @@ class Pool:
         # After a break, the balancer may not know all the tasks that are here.
         if self.unfinished + len(tasks) > 2 * self._settings.capacity:
             raise ValueError("it assigned far more tasks than this worker accepts")
-        self._variables.run(self._admit, tasks)
+        self._admit(tasks)
         if self._giving_back:
             self.give_back()
 
     def cancel(self, token: int, reason: str) -> None:
         if waiting := self._waiting.pop(token, None):
             self.answers.add(token, _answers.encode(waiting._assignment, cancellation(reason)))
-        elif token in self._running:
-            ctx, task = self._running[token]
-            if not ctx.cancelled:  # only once, so that the handler can clean up
-                ctx._cancel(reason)
-                if ctx._interruptible:
-                    task.cancel(reason)
+        elif (ctx := self._running.get(token)) and not ctx.cancelled:
+            ctx._cancel(reason)  # only once, so that the handler can clean up
+            if ctx._task and ctx._interruptible:
+                ctx._task.cancel(reason)
 
     def cancel_overdue(self) -> None:
         """Cancel handlers whose time is up. A periodic scan is cheaper than a timer for each."""
-        for token, (ctx, _) in self._running.items():
+        for token, ctx in self._running.items():
             if not ctx.time_remaining:
                 self.cancel(token, ctx._timeout_reason())
 
@@ -77,13 +84,14 @@ class Pool:
         self.give_back()
         try:
             if self._running:
-                await asyncio.wait([task for _, task in self._running.values()], timeout=timeout)
+                self._idle = self._loop.create_future()
+                await asyncio.wait([self._idle], timeout=timeout)
         finally:
             self._executor.close()
 
     def claims(self) -> Iterator[pb.RunningTask]:
         """Yield the unfinished assignments."""
-        for ctx in [*(ctx for ctx, _ in self._running.values()), *self._waiting.values()]:
+        for ctx in [*self._running.values(), *self._waiting.values()]:
             task = ctx._assignment
             yield pb.RunningTask(task_id=task.task_id, attempt=task.attempt, token=task.token)
 
@@ -94,8 +102,8 @@ class Pool:
     def describe_current(self) -> str:
         """Name the code that the loop runs at this moment. Any thread may call it."""
         active = asyncio.current_task(self._loop)
-        for ctx, task in self._running.copy().values():
-            if task is active and (handler := self.handlers.get(ctx.function)):
+        for ctx in self._running.copy().values():
+            if active and ctx._task is active and (handler := self.handlers.get(ctx.function)):
                 return f"the handler {handler.name} of {ctx.function} (task {ctx.task_id})"
         return "the code below"
 
@@ -104,51 +112,84 @@ class Pool:
 
     def _admit(self, tasks: Sequence[pb.AssignTask]) -> None:
         now, report, slots = time.monotonic(), self._report, self._settings.slots
-        running, waiting, loop = self._running, self._waiting, self._loop
+        running, waiting, batch = self._running, self._waiting, self._batch
         for task in tasks[:]:
-            token, ctx = task.token, Context(task, now, report)
+            token = task.token
             if token in running or token in waiting:
                 raise ValueError(f"it assigned the token {token} twice")
+            ctx = Context(task, now, report)
             if len(running) < slots:
-                # Not create_task: an eager task factory would run it before it is listed.
-                running[token] = ctx, asyncio.Task(self._run(token, ctx), loop=loop)
+                if not batch:
+                    self._schedule_batch()
+                running[token] = ctx
+                batch.append(ctx)
             else:
                 waiting[token] = ctx
 
-    def _start_next(self) -> None:
+    def _admit_next(self) -> None:
         token, ctx = self._waiting.popitem(last=False)
         if not ctx.time_remaining:
             ctx._cancel(ctx._timeout_reason())
-        self._running[token] = ctx, asyncio.Task(self._run(token, ctx), loop=self._loop)
+        if not self._batch:
+            self._schedule_batch()
+        self._running[token] = ctx
+        self._batch.append(ctx)
 
-    async def _run(self, token: int, ctx: Context) -> None:
-        task, answers = ctx._assignment, self.answers
-        current.set(ctx)
-        ctx._interruptible = True
-        try:
-            ctx.raise_if_cancelled()
-            handler = self.handlers.get(task.function)
-            if handler is None:
-                raise Fail(f"the worker does not offer {task.function}", reason="UNKNOWN_FUNCTION")
-            result: bytes | str
-            if handler.is_async and not self._settings.tracing and (payload := task.payload):
-                # The usual case of Executor.run, without the cost of the others.
-                content = handler.encode(await handler.call(ctx, handler.decode(payload)))
-                if isinstance(content, bytes) and not 0 < answers.min_blob <= len(content):
-                    result = content
+    def _schedule_batch(self) -> None:
+        """Queue three steps for the next turn of the loop. The iterator sees later additions."""
+        batch = iter(self._batch)
+        self._loop.call_soon(self._close_batch)
+        # Not create_task: an eager task factory would run it before the batch is filled.
+        self._variables.run(lambda: asyncio.Task(self._run(batch), loop=self._loop))
+        self._loop.call_soon(self._split, batch, context=self._variables)
+
+    def _close_batch(self) -> None:
+        self._batch = []
+
+    def _split(self, rest: Iterable[Context]) -> None:
+        for ctx in rest:
+            ctx._task = asyncio.Task(self._run((ctx,), ctx), loop=self._loop)
+
+    async def _run(self, batch: Iterable[Context], only: Context | None = None) -> None:
+        """Call handlers in order. `only` is set if this asyncio task was made for that one."""
+        answers, traced = self.answers, self._settings.tracing
+        this = only._task if only else asyncio.current_task(self._loop)
+        reusable = None if only else reuse_check(this)
+        for ctx in batch:
+            task = ctx._assignment
+            token = task.token
+            current.set(ctx)
+            ctx._task, ctx._interruptible = this, True
+            try:
+                if ctx._reason:
+                    ctx.raise_if_cancelled()
+                handler = self.handlers.get(task.function)
+                if handler is None:
+                    message = f"the worker does not offer {task.function}"
+                    raise Fail(message, reason="UNKNOWN_FUNCTION")
+                if handler.is_async and not traced and (payload := task.payload):
+                    # The usual case of Executor.run, without the cost of the others.
+                    value = payload if handler.takes is bytes else handler.decode(payload)
+                    result = await handler.call(ctx, value)
+                    if type(result) is not bytes or handler.returns is not bytes:
+                        result = handler.encode(result)
+                    if type(result) is bytes and not 0 < answers.min_blob <= len(result):
+                        frame = result_frame(task.task_id, task.attempt, token, result)
+                    else:
+                        frame = _answers.success(task, await self._executor.store(result, ctx))
                 else:
-                    result = await self._executor.store(content, ctx)
-            else:
-                result = await self._executor.run(handler, ctx)
-            if isinstance(result, bytes):
-                answers.add(token, result_frame(task.task_id, task.attempt, token, result))
-            else:
-                answers.add(token, _answers.encode(task, None, ref=result))
-        except BaseException as error:
-            answers.add(token, _answers.encode(task, failure_of(error, ctx)))
-            if isinstance(error, KeyboardInterrupt) or self._loop.is_closed():
-                raise
-        finally:
-            del self._running[token]
-            if self._waiting:
-                self._variables.run(self._start_next)
+                    frame = _answers.success(task, await self._executor.run(handler, ctx))
+                answers.add(token, frame)
+            except BaseException as error:
+                answers.add(token, _answers.encode(task, failure_of(error, ctx)))
+                if isinstance(error, KeyboardInterrupt) or self._loop.is_closed():
+                    raise
+            finally:
+                ctx._task = None
+                del self._running[token]
+                if self._waiting:
+                    self._admit_next()
+                elif self._idle and not self._running:
+                    resolve(self._idle, None)
+            if not reusable or not reusable():
+                break

@@ -88,7 +88,7 @@ class Session:
 
     def _receive(self, encoded: bytes) -> None:
         frame = pb.WorkResponse.FromString(encoded)
-        self._pool.answers.acknowledge(frame.acked_tokens)
+        self._pool.answers.acknowledge(frame.acked_tokens[:])
         if not self.ack:
             if not frame.HasField("ack"):
                 raise ValueError("the first frame has no ack")

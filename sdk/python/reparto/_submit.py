@@ -27,16 +27,17 @@ _SLOWEST_LINK = 16 << 10  # bytes a second
 class Call:
     """A submitted task. `fields` is its encoded StreamTask, without number and payload."""
 
+    task_id = ""
+    idempotent = False
+    waiting_since = 0.0
+
     def __init__(
         self, result: asyncio.Future[bytes], fields: bytes, payload: bytes, timeout: float
     ) -> None:
         self.result = result
         self.fields = fields
         self.payload = payload
-        self.task_id = ""
-        self.idempotent = False
         self.deadline = time.monotonic() + timeout if timeout else math.inf
-        self.waiting_since = 0.0
         self.number = 0  # on its current stream
         self.frame = b""
 
@@ -228,7 +229,16 @@ class Session:
                 owner.cancel(call)
 
     def _receive(self, encoded: bytes) -> None:
-        frame = pb.SubmitStreamResponse.FromString(encoded)
+        if self.capacity and (results := _wire.results(encoded)):
+            self.useful, calls = True, self.calls
+            for number, result in results:
+                if (call := calls.pop(number, None)) and not call.result.done():
+                    call.result.set_result(result)
+        else:
+            self._receive_any(pb.SubmitStreamResponse.FromString(encoded))
+        self._owner.flush()
+
+    def _receive_any(self, frame: pb.SubmitStreamResponse) -> None:
         if not self.capacity:
             if not frame.HasField("limits"):
                 raise ValueError("the first frame has no limits")
@@ -246,7 +256,6 @@ class Session:
                 call.result.set_exception(failure_in(outcome))
             else:
                 call.result.set_result(result)
-        self._owner.flush()
 
     def _begin(self, limits: pb.ClientLimits) -> None:
         # At its limit the balancer stops reading, and would not see cancellations.

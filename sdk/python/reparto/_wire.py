@@ -1,4 +1,4 @@
-"""Encodes the two messages that are sent once for each task.
+"""Encodes and decodes the messages that travel once for each task.
 
 Protobuf merges messages that are concatenated. So each task and each result is encoded as a frame
 of its own, and a stream joins those that are ready. Building them with the generated classes
@@ -8,6 +8,8 @@ takes several times as long; the tests compare both ways.
 import itertools
 import struct
 from typing import Iterator
+
+from ._outcomes_pb2 import Outcomes
 
 
 class _Varints(dict[int, bytes]):
@@ -25,11 +27,27 @@ _fixed64 = struct.Struct("<Q").pack
 
 
 def numbers() -> Iterator[tuple[int, bytes]]:
-    """Yield distinct values of StreamTask.number, each with its encoded field."""
+    """Return distinct values of StreamTask.number, each with its encoded field."""
     heads = [bytes([0x08, low | 0x80]) for low in range(0x80)]
-    for high in itertools.count(1):
+
+    def block(high: int) -> Iterator[tuple[int, bytes]]:
         tail = _VARINT[high]
-        yield from enumerate([head + tail for head in heads], high << 7)
+        return enumerate([head + tail for head in heads], high << 7)
+
+    return itertools.chain.from_iterable(map(block, itertools.count(1)))
+
+
+def results(frame: bytes) -> Iterator[tuple[int, bytes]] | None:
+    """Return the numbers and results of a SubmitStreamResponse, if all its tasks have succeeded.
+
+    None means that the frame needs the generated class.
+    """
+    columns = Outcomes.FromString(frame).columns
+    if columns.HasField("failure") or columns.HasField("error"):
+        return None
+    keys = columns.numbers[:]  # a slice is faster to iterate
+    values = columns.results[:] or [b""] * len(keys)
+    return zip(keys, values) if 0 < len(keys) == len(values) else None
 
 
 def task_frame(number: bytes, fields: bytes, payload: bytes) -> bytes:

@@ -144,3 +144,15 @@ def test_frames_equal_those_of_protobuf(size):
     frame = _wire.result_frame("t" * 128, size, 2**64 - 1, data)
     result = worker_pb2.TaskResult(task_id="t" * 128, attempt=size, token=2**64 - 1, result=data)
     assert list(worker_pb2.WorkRequest.FromString(frame).task_results) == [result]
+
+
+def test_results_are_read_by_columns_only_if_they_align():
+    kinds = [{"result": b"a"}, {"result": b"b"}, {}, {"failure": {}}, {"error": {}}]
+    for row in itertools.product(kinds, repeat=3):
+        outcomes = [{"number": n, "task_id": "t", **kind} for n, kind in enumerate(row, 127)]
+        frame = task_pb2.SubmitStreamResponse(outcomes=outcomes)
+        results = _wire.results(frame.SerializeToString())
+        if all("result" in kind for kind in row) or not any(row):
+            assert list(results) == [(outcome.number, outcome.result) for outcome in frame.outcomes]
+        else:
+            assert results is None

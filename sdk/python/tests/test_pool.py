@@ -1,0 +1,88 @@
+"""Handlers of one frame may share an asyncio task. None of them may affect another."""
+
+import asyncio
+import contextvars
+import weakref
+
+import pytest
+from conftest import until
+
+from reparto import Worker
+from reparto._handler import Handler
+from reparto._pool import Pool
+from reparto.v1 import worker_pb2 as pb
+
+inherited = contextvars.ContextVar("inherited")
+unset = contextvars.ContextVar("unset")
+
+
+async def run_frame(*handlers, cancel=(), **options):
+    """Assign a task to each handler in one frame, and return the results or failure reasons."""
+    pool = Pool(Worker(**options)._settings, {str(n): Handler(h) for n, h in enumerate(handlers)})
+    frames = []
+    pool.answers.attach(frames.append, pb.Ack())
+    common = {"payload": b"x", "time_remaining_ms": 3_600_000}
+    pool.add([pb.AssignTask(token=int(name), function=name, **common) for name in pool.handlers])
+    for token in cancel:
+        pool.cancel(token, "CLIENT_GONE")
+    await until(lambda: not pool.unfinished)
+    await pool.close(0)
+    answers = sorted(
+        pb.WorkRequest.FromString(b"".join(frames)).task_results, key=lambda a: a.token
+    )
+    return [answer.failure.reason or answer.result.decode() for answer in answers]
+
+
+async def task_name():
+    return asyncio.current_task().get_name()
+
+
+async def test_handlers_share_a_task_and_only_one_is_cancelled():
+    first, second, third = await run_frame(task_name, task_name, task_name, cancel=[1])
+    assert first == third != second == "CANCELLED"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda: unset.set(1),
+        lambda: inherited.set([]),  # equal to the old value
+        lambda: asyncio.current_task(),
+        lambda: asyncio.current_task().cancel(),
+        lambda: asyncio.current_task().add_done_callback(id),
+        lambda: weakref.WeakKeyDictionary({asyncio.current_task(): 1}),
+    ],
+)
+async def test_changed_task_is_not_reused(change):
+    inherited.set(kept := [])
+
+    async def first():
+        kept.append(change())
+        return await task_name()
+
+    async def second():
+        await asyncio.sleep(0)
+        assert inherited.get() is kept and unset.get(None) is None
+        return await task_name()
+
+    names = await run_frame(first, second)
+    assert names[0] != names[1] and all(name.startswith("Task-") for name in names)
+
+
+async def test_suspended_handler_does_not_delay_the_next():
+    event = asyncio.Event()
+
+    async def release():
+        event.set()
+
+    assert await run_frame(event.wait, event.wait, release) == ["true", "true", ""]
+
+
+async def test_loop_runs_between_prefetched_tasks():
+    turns = []
+
+    async def count():
+        asyncio.get_running_loop().call_soon(turns.append, 1)
+        return len(turns)
+
+    assert await run_frame(count, count, count, slots=1, prefetch=2) == ["0", "1", "2"]

@@ -102,7 +102,7 @@ class Client:
                 position, a protobuf message in its encoding, and anything else as JSON.
             returns: The type of the result, as in a handler's annotation, or a `Codec`. With
                 `BinaryIO`, the result may have any size, and is a file that you must close.
-            **options: timeout, idempotent, fail_fast, id, metadata, priority, max_attempts,
+            **options: timeout, idempotent, fail_fast, id, metadata, key, priority, max_attempts,
                 attempt_timeout; see `SubmitOptions`.
 
         Raises:
@@ -141,7 +141,7 @@ class Client:
 
         Args:
             function, payload: As in `submit`.
-            **options: id, delay, run_at, time_to_live, retention, backoff, metadata, priority,
+            **options: id, delay, run_at, time_to_live, retention, backoff, metadata, key, priority,
                 max_attempts, attempt_timeout; see `EnqueueOptions`.
 
         Raises:

@@ -53,6 +53,7 @@ class TaskInfo:
     id: str
     function: str
     state: State
+    key: str
     priority: int
     metadata: dict[str, str]
     enqueued_at: datetime | None
@@ -72,6 +73,7 @@ def info_of(task: pb.Task) -> TaskInfo:
         id=task.task_id,
         function=task.function,
         state=State(task.state),
+        key=task.key,
         priority=task.priority,
         metadata=dict(task.metadata),
         enqueued_at=_time(task.enqueue_time),

@@ -45,6 +45,12 @@ class TaskOptions(TypedDict, total=False):
     """
     metadata: Mapping[str, str] | None
     """Passed to the handler; at most 64 entries and 16 KiB."""
+    key: str | None
+    """The tenant, user or account that the task is for. Default: none.
+
+    Keys take turns, and a function may have limits per key. At most 128 bytes, without control
+    characters.
+    """
     priority: int | None
     """1 (urgent) to 5 (idle). Default: 3."""
     max_attempts: int | None
@@ -115,7 +121,7 @@ def new_id() -> str:
 
 
 #: The options that many tasks have in common, and that `shared_fields` accepts.
-SHARED = {"timeout", "attempt_timeout", "priority", "max_attempts", "fail_fast"}
+SHARED = {"timeout", "attempt_timeout", "key", "priority", "max_attempts", "fail_fast"}
 
 
 @functools.lru_cache(maxsize=1024)
@@ -146,6 +152,7 @@ def submit_request(task: pb.StreamTask) -> pb.SubmitRequest:
         function=task.function,
         task_id=task.task_id or new_id(),
         metadata=dict(task.metadata),
+        key=task.key,
         priority=task.priority,
         max_attempts=task.max_attempts,
         fail_fast=task.fail_fast,
@@ -176,6 +183,10 @@ def _common(options: TaskOptions) -> dict[str, Any]:
     fields: dict[str, Any] = {}
     if task_id := options.get("id"):
         fields["task_id"] = task_id
+    if (key := options.get("key")) is not None:
+        if not isinstance(key, str):
+            raise TypeError(f"invalid key {key!r}: give a string")
+        fields["key"] = key
     if priority := options.get("priority"):
         fields["priority"] = priority
     if max_attempts := options.get("max_attempts"):

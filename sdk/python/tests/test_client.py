@@ -3,6 +3,7 @@ import gc
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from typing import BinaryIO
 
 import pytest
 from conftest import PATIENCE, until
@@ -43,6 +44,16 @@ async def test_enqueued_task_can_be_cancelled_and_retried(client, worker):
     await client.retry("a")
     async with worker:
         assert await client.wait("a") == b"x"
+
+
+async def test_key_reaches_the_balancer(client):
+    assert (await client.get(await client.enqueue("f", key="k" * 128))).key == "k" * 128
+    for options in {}, {"id": "a"}, {"returns": BinaryIO}:
+        with pytest.raises(NoVerdict) as refusal:
+            await client.submit("f", key="k" * 129, fail_fast=True, **options)
+        assert refusal.value.reason == "KEY"
+    with pytest.raises(TypeError, match="invalid key 0"):
+        await client.submit("f", key=0)
 
 
 async def test_task_fails_after_its_attempts(client, worker):

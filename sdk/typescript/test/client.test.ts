@@ -34,6 +34,14 @@ describe.each(["grpc", "http"] as const)("the client for %s", (port) => {
     await expect(c[method]("second", "", { maxAttempts: 1 })).rejects.toMatchObject({ retry: true });
   });
 
+  test("the key reaches the balancer", async () => {
+    const { c } = await start({ echo });
+    const key = "k".repeat(128);
+    await c.enqueue("echo", "", { id: "a", key });
+    expect(await c.get("a")).toMatchObject({ key });
+    await expect(c.submit("echo", "", { key: "a\nb" })).rejects.toMatchObject({ reason: "KEY" });
+  });
+
   test("refusals have the balancer's code and reason", async () => {
     const { c } = await start({ echo }, "--max-payload=1000");
     await expect(c.submit("none", "", { failFast: true })).rejects.toMatchObject({

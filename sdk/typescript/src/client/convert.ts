@@ -40,6 +40,7 @@ export function streamTask(fn: AnyFunction, payload: Uint8Array, options: Submit
         : BigInt(milliseconds("attemptTimeout", options.attemptTimeout)),
     maxAttempts: 0,
     failFast: !!options.failFast,
+    key: "",
     priority: 0,
     lingerMs: 0n,
   };
@@ -82,9 +83,9 @@ export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTa
 }
 
 /** Returns an upper bound of a task's bytes in a message. */
-export function sizeOf({ function: name, taskId, payload, metadata }: StreamTask | EnqueueTask): number {
-  let characters = name.length + taskId.length;
-  for (const key in metadata) characters += key.length + metadata[key]!.length + 4;
+export function sizeOf({ function: name, taskId, key, payload, metadata }: StreamTask | EnqueueTask): number {
+  let characters = name.length + taskId.length + key.length;
+  for (const entry in metadata) characters += entry.length + metadata[entry]!.length + 4;
   return 160 + 3 * characters + payload.length;
 }
 
@@ -93,10 +94,11 @@ function withCommonFields<T extends StreamTask | SubmitRequest | EnqueueTask>(
   fn: AnyFunction,
   options: TaskOptions,
 ): T {
-  const { id, metadata, priority, maxAttempts } = options;
+  const { id, metadata, key, priority, maxAttempts } = options;
   task.function = string("function", typeof fn === "string" ? fn : fn?.name);
   if (id) task.taskId = string("id", id);
   if (metadata) task.metadata = strings("metadata", metadata);
+  if (key !== undefined) task.key = string("key", key);
   if (priority !== undefined) task.priority = integer("priority", priority, 1, 5);
   if (maxAttempts !== undefined) task.maxAttempts = integer("maxAttempts", maxAttempts, 1, 100);
   return task;

@@ -31,6 +31,8 @@ export interface TaskInfo {
   id: string;
   function: string;
   state: TaskState;
+  /** Empty if the task has none. */
+  key: string;
   priority: number;
   /** Attempts that count against `maxAttempts`. */
   failedAttempts: number;
@@ -52,6 +54,7 @@ export function infoOf(task: Task): TaskInfo {
     id: taskId,
     function: task.function,
     state: String(State[task.state] ?? task.state).toLowerCase() as TaskState,
+    key: task.key,
     priority: task.priority,
     failedAttempts: task.failedAttempts,
     metadata: task.metadata,

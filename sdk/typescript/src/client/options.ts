@@ -39,6 +39,11 @@ export interface TaskOptions extends CallOptions {
   id?: string;
   /** Passed to the worker. At most 64 entries and 16 KiB. */
   metadata?: Record<string, string>;
+  /**
+   * The tenant, user or account that the task is for. Keys take turns, and a function may have limits
+   * per key. At most 128 bytes, without control characters. Default: none.
+   */
+  key?: string;
   /** 1 (urgent) to 5 (idle). Default: 3. */
   priority?: number;
   /** How many attempts may time out or ask for a retry, 1 to 100. Default: the balancer's (3). */

@@ -34,6 +34,7 @@ from ._errors import (
 )
 from ._info import Attempt, State, TaskInfo
 from ._options import Backoff, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from ._services import Services
 from ._sync import SyncClient
 from ._time import Duration
 from ._worker import Worker
@@ -54,6 +55,7 @@ __all__ = [
     "NoVerdict",
     "RepartoError",
     "Retry",
+    "Services",
     "State",
     "SubmitOptions",
     "SyncClient",

@@ -1,29 +1,31 @@
 """Keeps a worker's answers until the balancer has acknowledged them."""
 
-from typing import Callable, Iterable, Iterator
+from typing import Any, Callable, Iterable, Iterator
 
+from ._context import Context
 from ._wire import result_frame
 from .v1 import worker_pb2 as pb
 from .v1.task_pb2 import Failure
 
 
-def encode(task: pb.AssignTask | pb.TaskResult, failure: Failure | None, ref: str = "") -> bytes:
-    """Encode a frame with a failure, or with the reference to an uploaded result."""
+def encode(task: pb.AssignTask | pb.TaskResult, failure: Failure | None, **fields: Any) -> bytes:
+    """Encode a frame with any answer. `fields` are further fields of TaskResult."""
     answer = pb.TaskResult(
-        task_id=task.task_id,
-        attempt=task.attempt,
-        token=task.token,
-        failure=failure,
-        result_ref=ref,
+        task_id=task.task_id, attempt=task.attempt, token=task.token, failure=failure, **fields
     )
     return bytes(pb.WorkRequest(task_results=[answer]).SerializeToString())
 
 
-def success(task: pb.AssignTask, result: bytes | str) -> bytes:
-    """Encode a frame with a result, or with the reference to its upload."""
-    if isinstance(result, str):
-        return encode(task, None, ref=result)
-    return result_frame(task.task_id, task.attempt, task.token, result)
+def frame_for(ctx: Context, outcome: bytes | str | Failure) -> bytes:
+    """Encode a frame with a handler's result, the reference to its upload, or its failure."""
+    task, metadata = ctx._assignment, ctx._result_metadata
+    if isinstance(outcome, str):
+        return encode(task, None, result_ref=outcome, result_metadata=metadata)
+    if not isinstance(outcome, bytes):
+        return encode(task, outcome, result_metadata=metadata)
+    if metadata:
+        return encode(task, None, result=outcome, result_metadata=metadata)
+    return result_frame(task.task_id, task.attempt, task.token, outcome)
 
 
 def too_large(size: int, most: int) -> str:

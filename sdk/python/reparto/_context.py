@@ -31,6 +31,8 @@ class Context:
         "_task",
         "_interruptible",
         "_wakeup",
+        "_on_cancel",
+        "_result_metadata",
     )
 
     def __init__(
@@ -44,6 +46,9 @@ class Context:
         self._task: asyncio.Task[None] | None = None
         self._interruptible = False  # its asyncio task has begun, and no thread runs its handler
         self._wakeup: threading.Event | None = None
+        # For gRPC methods.
+        self._on_cancel: Callable[[], None] | None = None
+        self._result_metadata: dict[str, str] | None = None
 
     def __repr__(self) -> str:
         return f"<Context of {self.function} task {self.task_id}, attempt {self.attempt}>"
@@ -121,6 +126,8 @@ class Context:
         self._reason = reason
         if self._wakeup:
             self._wakeup.set()
+        if self._on_cancel:
+            self._on_cancel()
 
     def _timeout_reason(self) -> str:
         task = self._assignment

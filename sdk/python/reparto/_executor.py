@@ -1,7 +1,8 @@
 """Runs one task: fetches its payload, calls its handler, and stores its result."""
 
 import contextlib
-from typing import Any, Mapping
+import functools
+from typing import Any, Callable, Mapping
 
 from ._answers import Answers, too_large
 from ._blobs import Blobs
@@ -9,6 +10,7 @@ from ._codecs import Content
 from ._context import Context
 from ._errors import Code, Fail, NoVerdict, Retry
 from ._handler import Handler
+from ._method import Method
 from ._settings import Settings
 from ._threads import Threads
 from ._unary import Unary
@@ -26,7 +28,7 @@ class Executor:
         self._unary = Unary(settings.endpoint, connect_timeout=60)
         self._blobs = Blobs(self._unary)
         self._pools = {
-            handler: Threads(name, handler.threads or settings.slots)
+            handler.pool_owner: Threads(name, handler.threads or settings.slots)
             for name, handler in handlers.items()
             if not handler.is_async
         }
@@ -48,11 +50,13 @@ class Executor:
                 payload = handler.decode(ctx._assignment.payload)
             if handler.takes_file:
                 cleanup.enter_context(payload)
-            if handler.is_async:
+            if isinstance(handler, Method):
+                in_thread = functools.partial(self._in_thread, handler, ctx)
+                result = await handler.serve(ctx, payload, in_thread)
+            elif handler.is_async:
                 result = await handler.call(ctx, payload)
             else:
-                result = await self._pools[handler].run(_call_in_thread, handler, ctx, payload)
-                ctx._interruptible = True
+                result = await self._in_thread(handler, ctx, handler.call, ctx, payload)
             stored = await self.store(handler.encode(result), ctx)
         return stored
 
@@ -80,6 +84,13 @@ class Executor:
             if not isinstance(result, bytes):
                 result.close()
 
+    async def _in_thread(
+        self, handler: Handler, ctx: Context, function: Callable[..., Any], *args: object
+    ) -> Any:
+        result = await self._pools[handler.pool_owner].run(_call_in_thread, ctx, function, *args)
+        ctx._interruptible = True
+        return result
+
     async def _download(self, handler: Handler, ctx: Context) -> Any:
         blob, most = ctx._assignment.payload_download, self._settings.max_in_memory
         try:
@@ -93,12 +104,12 @@ class Executor:
             raise _transfer_failed("payload", error) from error
 
 
-def _call_in_thread(handler: Handler, ctx: Context, payload: object) -> object:
+def _call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:
     # Pool.cancel does these two steps in the opposite order. So either the handler does not begin,
     # or its slot stays occupied until it returns.
     ctx._interruptible = False
     ctx.raise_if_cancelled()
-    return handler.call(ctx, payload)
+    return function(*args)
 
 
 def _transfer_failed(what: str, error: NoVerdict) -> Retry:

@@ -20,6 +20,14 @@ log = logging.getLogger("reparto")
 STOPPING = "WORKER_STOPPING"
 
 
+class StatusFailure(Fail):
+    """A gRPC method has ended with `status`, an encoded google.rpc.Status."""
+
+    def __init__(self, message: str, status: bytes) -> None:
+        super().__init__(message, reason="RPC_STATUS")
+        self.status = status
+
+
 class Handler:
     """Inspects a function once, so that calls are cheap. Raises TypeError for an unfit one."""
 
@@ -31,8 +39,9 @@ class Handler:
     ) -> None:
         self.name: str = getattr(function, "__qualname__", repr(function))
         self.threads = threads
+        self.pool_owner: object = self  # handlers with the same owner share their threads
         body = _body(function)
-        self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(body)
+        self.is_async = is_async(function)
         if inspect.isgeneratorfunction(body) or inspect.isasyncgenfunction(body):
             raise TypeError(f"the handler {self.name} is a generator: return one result")
         if threads is not None and self.is_async:
@@ -91,6 +100,10 @@ class Handler:
             ) from None
 
 
+def is_async(function: object) -> bool:
+    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(_body(function))
+
+
 def _body(function: Any) -> Any:
     """Return the function behind decorators, partial functions and callable objects."""
     function = inspect.unwrap(function)
@@ -115,6 +128,8 @@ def failure_of(error: BaseException, ctx: Context) -> Failure:
         failure = Failure(reason=reason, message=_text(error))
         if isinstance(error, Retry):
             failure.retry, failure.retry_after_ms = True, milliseconds(error.after)
+        elif isinstance(error, StatusFailure):
+            failure.status = error.status
         return failure
     log.error("task %s of %s failed", ctx.task_id, ctx.function, exc_info=error)
     # A program that ends abruptly interrupts all its asyncio tasks, through no fault of theirs.

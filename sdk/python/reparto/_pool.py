@@ -176,12 +176,12 @@ class Pool:
                     if type(result) is bytes and not 0 < answers.min_blob <= len(result):
                         frame = result_frame(task.task_id, task.attempt, token, result)
                     else:
-                        frame = _answers.success(task, await self._executor.store(result, ctx))
+                        frame = _answers.frame_for(ctx, await self._executor.store(result, ctx))
                 else:
-                    frame = _answers.success(task, await self._executor.run(handler, ctx))
+                    frame = _answers.frame_for(ctx, await self._executor.run(handler, ctx))
                 answers.add(token, frame)
             except BaseException as error:
-                answers.add(token, _answers.encode(task, failure_of(error, ctx)))
+                answers.add(token, _answers.frame_for(ctx, failure_of(error, ctx)))
                 if isinstance(error, KeyboardInterrupt) or self._loop.is_closed():
                     raise
             finally:

@@ -5,6 +5,7 @@ import logging
 import time
 from typing import Callable
 
+from ._method import describe
 from ._pool import Pool
 from ._settings import Settings
 from ._stream import Stream
@@ -57,6 +58,7 @@ class Session:
             blobs=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )
+        describe(register.functions, register)
         room = pool.answers.max_message - register.ByteSize() - 8
         for claim in itertools.chain(pool.answers.claims(), running):
             room -= claim.ByteSize() + 3

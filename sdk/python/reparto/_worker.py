@@ -116,20 +116,12 @@ class Worker:
         """
         if not isinstance(function, str):
             raise TypeError('task needs the name of the function: write @worker.task("name")')
-        if not re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", function):
-            raise ValueError(
-                f"invalid function {function!r}: give 1 to 128 letters, digits and ._/- "
-                "that don't begin with _"
-            )
+        check_function(function)
         if threads is not None:
             check_range("threads", threads, 1, MAX_SLOTS)
 
         def add(handler: F) -> F:
-            if self._running():
-                raise RuntimeError("the worker is running: add all handlers before it starts")
-            if function in self._handlers:
-                raise ValueError(f"the function {function!r} has a handler already")
-            self._handlers[function] = Handler(handler, codec, threads)
+            self._add(function, Handler(handler, codec, threads))
             return handler
 
         return add
@@ -216,6 +208,13 @@ class Worker:
             self._stop_early = False
             post(runner.loop, runner.stop)
 
+    def _add(self, function: str, handler: Handler) -> None:
+        if self._running():
+            raise RuntimeError("the worker is running: add all handlers before it starts")
+        if function in self._handlers:
+            raise ValueError(f"the function {function!r} has a handler already")
+        self._handlers[function] = handler
+
     def _running(self) -> bool:
         return bool(self._runner and not self._runner.task.done())
 
@@ -223,6 +222,14 @@ class Worker:
         if not self._runner:
             raise RuntimeError("the worker has not started: use `async with worker:`")
         return self._runner
+
+
+def check_function(function: str) -> None:
+    if not re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", function):
+        raise ValueError(
+            f"invalid function {function!r}: give 1 to 128 letters, digits and ._/- "
+            "that don't begin with _"
+        )
 
 
 @contextlib.contextmanager

@@ -114,7 +114,16 @@ export class Pool {
     const { taskId, attempt, token } = job.assigned;
     job.assigned.payload = EMPTY;
     // A literal is much faster than `create`.
-    job.finish({ $typeName: "reparto.v1.TaskResult", taskId, attempt, token, result, resultRef, failure });
+    job.finish({
+      $typeName: "reparto.v1.TaskResult",
+      taskId,
+      attempt,
+      token,
+      result,
+      resultRef,
+      resultMetadata: {},
+      failure,
+    });
     this.#unfinished--;
     this.#progress.delete(job);
     this.#finished.push(job);

@@ -59,13 +59,13 @@ type DurableTask struct {
 // balancer has a default.
 type Backoff struct {
 	// Initial is the wait after the first failed attempt; 100 ms by default.
-	Initial time.Duration
+	Initial time.Duration `json:"initial"`
 	// Multiplier is the factor by which each further wait grows, 1 to 100; 2 by default.
-	Multiplier float64
+	Multiplier float64 `json:"multiplier"`
 	// Maximum is the longest wait; 10 s by default.
-	Maximum time.Duration
+	Maximum time.Duration `json:"maximum"`
 	// Jitter is the part of the wait that is random, 0 to 1.
-	Jitter float64
+	Jitter float64 `json:"jitter"`
 }
 
 // Enqueued is the result for one task of EnqueueAll.

@@ -116,6 +116,10 @@ type Explanation struct {
 	// LastHeard is the time since the worker's last message; 0 if it is not connected.
 	LastHeard time.Duration `json:"last_heard_ago"`
 	Attempt   int           `json:"attempt"`
+	// ScheduleID is the schedule that enqueued the task, and ScheduledTime the time of its tick
+	// or trigger. They are also set if the task has an outcome.
+	ScheduleID    string    `json:"schedule_id"`
+	ScheduledTime time.Time `json:"scheduled_time"`
 }
 
 func outcomeOf(t *pb.Task) (Outcome, error) {
@@ -206,6 +210,6 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 		ID: x.GetTaskId(), State: stateOf(x.GetState()), Text: x.GetExplanation(), Workers: int(x.GetWorkers()), Slots: int(x.GetSlots()),
 		FreeSlots: int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: timeOf(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
-		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(),
+		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: timeOf(x.GetScheduledTime()),
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -59,7 +60,12 @@ func Start(t TB) *Balancer {
 	s := rpc.NewServer(d, rpc.Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(listener) }()
+	ctx, stop := context.WithCancel(context.Background())
+	var scheduling sync.WaitGroup
+	scheduling.Go(func() { s.Services().Scheduler().Run(ctx) })
 	t.Cleanup(func() {
+		stop()
+		scheduling.Wait()
 		d.Close()
 		s.Close()
 		if err := <-served; err != nil {

@@ -256,6 +256,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.StringVar(&o.Store, "store", "file:reparto-data", "where durable tasks are kept: file:DIRECTORY, postgres://HOST/DATABASE for several balancers, or memory: for as long as the balancer runs")
 	o.addClusterFlags(f)
 	o.addBlobFlags(f)
+	o.addScheduleFlags(f, config)
 	f.Int64Var(&o.Disk.MinFree, "store-min-free", file.DefaultMinFree, "free bytes on the disk below which new durable tasks are refused; existing ones continue")
 	f.Int64Var(&o.Disk.StopFree, "store-stop-free", 0, "free bytes on the disk below which nothing is written; 0 is a quarter of --store-min-free")
 	f.DurationVar(&d.StoreLimit, "store-limit", 5*time.Second, "how long one write to the store may take before the store counts as failing, and how long a stop waits for it")

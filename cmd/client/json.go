@@ -57,12 +57,12 @@ func appendJSON(to *bytes.Buffer, v reflect.Value) error {
 
 func appendObject(to *bytes.Buffer, v reflect.Value) error {
 	separator := "{"
-	for i := range v.NumField() {
-		f := v.Field(i)
-		if f.IsZero() || f.Kind() == reflect.Slice && f.Len() == 0 {
+	for _, field := range reflect.VisibleFields(v.Type()) {
+		f := v.FieldByIndex(field.Index)
+		if field.Anonymous || f.IsZero() || f.Kind() == reflect.Slice && f.Len() == 0 {
 			continue
 		}
-		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		fmt.Fprintf(to, "%s%q:", separator, name)
 		separator = ","
 		if err, failed := f.Interface().(error); failed && name == "failure" {

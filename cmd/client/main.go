@@ -28,7 +28,7 @@ func newCommand() *cobra.Command {
   client wait $(client enqueue sum 1,2,3,4,5)
   client submit --help`,
 	}
-	c.AddCommand(newSubmit(), newRun(), newEnqueue(), newWait(), newWatch(), newGet(), newList(), newCancel(), newRetry(), newExplain(),
+	c.AddCommand(newSubmit(), newRun(), newEnqueue(), newWait(), newWatch(), newGet(), newList(), newCancel(), newRetry(), newExplain(), newSchedule(),
 		newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain(), newLegacy(), newDoctor(), newToken(), newStore(), newBlobs())
 	return c
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const storeLong = `store backs up and restores the durable tasks of a balancer: their payloads,
-outcomes and attempts, and which functions are paused.
+outcomes and attempts, the schedules, and which functions are paused.
 
 checkpoint makes a running balancer copy its store to its own disk. export
 writes such a copy, or the directory of a stopped balancer, to one file. import

@@ -22,6 +22,7 @@ import (
 	"reparto/internal/auth"
 	"reparto/internal/dispatch"
 	"reparto/internal/payloads"
+	"reparto/internal/scheduler"
 	"reparto/internal/textpeers"
 )
 
@@ -59,6 +60,8 @@ type Options struct {
 	ClusterLoad func(ctx context.Context, after string, limit int) dispatch.ClusterLoad
 	// Payloads gives access to payloads and results in a blob store. Default: there is none.
 	Payloads *payloads.Payloads
+	// Scheduler configures the schedules. Its field Log is overwritten.
+	Scheduler scheduler.Options
 	// Settings returns the configuration in force. Default: none is reported.
 	Settings func() []Setting
 	// NoMethods refuses calls to the gRPC methods of workers.
@@ -79,6 +82,7 @@ type Services struct {
 	pb.UnimplementedTaskServiceServer
 	pb.UnimplementedAdminServiceServer
 	pb.UnimplementedPayloadServiceServer
+	pb.UnimplementedScheduleServiceServer
 	// Refusals counts refused calls and tasks.
 	Refusals Refusals
 	// Polls holds the calls that may wait for minutes, such as WaitTask.
@@ -88,6 +92,7 @@ type Services struct {
 	opt       Options
 	limits    limits
 	admission *admission.Admission
+	scheduler *scheduler.Scheduler
 	log       *taskLog
 	text      *textpeers.Inventory
 	enqueues  enqueues
@@ -108,6 +113,8 @@ func New(b Backend, o Options) *Services {
 			Directory: o.Directory, Principal: usual(o.PrincipalLimits, b.Limits()), Address: o.AddressLimits,
 		}),
 	}
+	o.Scheduler.Log = o.Log
+	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.Refusals.log, s.Refusals.local = o.Log, o.LocalPrincipal
 	s.limitOwners()
 	return s

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"reparto/internal/dispatch"
+	"reparto/internal/scheduler"
 	"reparto/internal/task"
 )
 
@@ -15,6 +16,7 @@ type Backend interface {
 	DurableTasks
 	Operator
 	Limiter
+	scheduler.Backend
 
 	// Submit accepts a batch of valid tasks and reports their outcomes to w.
 	Submit(w dispatch.Waiter, batch []dispatch.Submission)

@@ -51,6 +51,16 @@ var rightTo = map[string]admission.Right{
 	pb.PayloadService_CompleteUpload_FullMethodName:  admission.Anybody,
 	pb.PayloadService_PrepareDownload_FullMethodName: admission.Read,
 
+	pb.ScheduleService_PutSchedule_FullMethodName:      admission.Schedule,
+	pb.ScheduleService_DeleteSchedule_FullMethodName:   admission.Schedule,
+	pb.ScheduleService_PauseSchedule_FullMethodName:    admission.Schedule,
+	pb.ScheduleService_ResumeSchedule_FullMethodName:   admission.Schedule,
+	pb.ScheduleService_TriggerSchedule_FullMethodName:  admission.Schedule,
+	pb.ScheduleService_BackfillSchedule_FullMethodName: admission.Schedule,
+	pb.ScheduleService_GetSchedule_FullMethodName:      admission.ReadSchedules,
+	pb.ScheduleService_ListSchedules_FullMethodName:    admission.ReadSchedules,
+	pb.ScheduleService_PreviewSchedule_FullMethodName:  admission.ReadSchedules,
+
 	"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo":      admission.Anybody,
 	"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": admission.Anybody,
 }

@@ -19,6 +19,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/admission"
 	"reparto/internal/dispatch"
+	"reparto/internal/scheduler"
 	"reparto/internal/task"
 	"reparto/internal/textpeers"
 )
@@ -196,6 +197,11 @@ var refusalOf = []struct {
 	{errIsBlob, codes.FailedPrecondition, "RESULT_IS_BLOB", 0},
 	{ErrSlowConsumer, codes.ResourceExhausted, "SLOW_CONSUMER", retryHint},
 	{ErrSlowWatcher, codes.ResourceExhausted, "SLOW_CONSUMER", retryHint},
+	{scheduler.ErrNotFound, codes.NotFound, "SCHEDULE_NOT_FOUND", 0},
+	{scheduler.ErrReadOnly, codes.FailedPrecondition, "SCHEDULE_READ_ONLY", 0},
+	{scheduler.ErrVersion, codes.Aborted, "SCHEDULE_CHANGED", 0},
+	{scheduler.ErrTooMany, codes.ResourceExhausted, "SCHEDULE_LIMIT", 0},
+	{scheduler.ErrUnreadable, codes.FailedPrecondition, "SCHEDULE_UNREADABLE", 0},
 	{textpeers.ErrTaken, codes.PermissionDenied, "TEXT_ADAPTER_TAKEN", 0},
 	{textpeers.ErrReplaced, codes.Aborted, "TEXT_ADAPTER_REPLACED", 0},
 	{textpeers.ErrTooMany, codes.ResourceExhausted, "TEXT_ADAPTER_LIMIT", time.Minute},

@@ -25,6 +25,7 @@ func (s *Services) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) 
 		return nil, failed(ctx, s.log.log, err)
 	}
 	resp := explanationToWire(x)
+	explainSchedule(resp)
 	if x.Record.Blob != nil && s.opt.Payloads == nil && !x.Record.State.Terminal() {
 		resp.Explanation += " Its payload is in a blob store, and this balancer was started without one: start it with --blobs."
 	}

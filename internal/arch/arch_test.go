@@ -51,6 +51,12 @@ var rules = []rule{
 		"the core is a value: no clock, lock, log or I/O, so that every schedule can be replayed"},
 	{"internal/cron", nil, append(effects, grpcAndGen...),
 		"the time and the zone are arguments"},
+	{"internal/schedule", []string{"internal/cron", "internal/task"}, append(effects, grpcAndGen...),
+		"the decisions about schedules are a value, like the core"},
+	{"internal/scheduler", []string{"internal/dispatch", "internal/schedule", "internal/task"}, append([]string{"net/...", "os/...", "github.com/..."}, grpcAndGen...),
+		"it stores the decisions about schedules, and knows neither a store's technology nor a border"},
+	{"internal/schedulefile", []string{"gen/reparto/v1", "internal/cli"}, []string{"net/...", "os/..."},
+		"it converts YAML to messages, and leaves their meaning to the API"},
 	{"internal/table", nil, append(effects, grpcAndGen...),
 		"a container knows nothing of what it holds"},
 	{"internal/dispatch", []string{"internal/method", "internal/task", "internal/balance"}, append([]string{"net/...", "os"}, grpcAndGen...),
@@ -95,9 +101,9 @@ var rules = []rule{
 		"it converts limits between their forms, and applies none"},
 	{"internal/textpeers", nil, append([]string{"net/http", "os/..."}, grpcAndGen...),
 		"an inventory knows nothing of how it is reported or listed"},
-	{"internal/api", []string{"internal/method", "internal/limitform", "gen/reparto/v1", "internal/admission", "internal/auth", "internal/blob", "internal/dispatch", "internal/payloads", "internal/task", "internal/textpeers"}, []string{"os", "net/http"},
+	{"internal/api", []string{"internal/method", "internal/limitform", "gen/reparto/v1", "internal/admission", "internal/auth", "internal/blob", "internal/dispatch", "internal/payloads", "internal/task", "internal/textpeers", "internal/schedule", "internal/scheduler"}, []string{"os", "net/http"},
 		"the unary calls serve every border, so they know none, nor the core"},
-	{"internal/rpc", []string{"internal/method", "internal/descriptors", "gen/reparto/v1", "internal/admission", "internal/api", "internal/auth", "internal/dispatch", "internal/intake", "internal/payloads", "internal/socket", "internal/table", "internal/task", "internal/wire"}, []string{"os", "net/http"},
+	{"internal/rpc", []string{"internal/method", "internal/descriptors", "gen/reparto/v1", "internal/admission", "internal/api", "internal/auth", "internal/dispatch", "internal/intake", "internal/payloads", "internal/socket", "internal/table", "internal/task", "internal/wire", "internal/scheduler"}, []string{"os", "net/http"},
 		"the gRPC border decides nothing, so it does not know the core"},
 	{"internal/console", []string{"gen/reparto/v1", "internal/limitform"}, []string{"os", "github.com/..."},
 		"it is a client like any other, so it can do nothing that its user may not"},
@@ -127,11 +133,11 @@ var rules = []rule{
 		"it reports text peers by the SDK's connection, for adapters and the command line"},
 	{"internal/local", []string{"client", "worker", "gen/reparto/v1", "internal/api", "internal/dispatch", "internal/legacy", "internal/legacy/report", "internal/task"}, []string{"os", "net/..."},
 		"it brings the text border to the calls that every border serves, and decides nothing"},
-	{"internal/server", []string{"internal/limitform", "internal/smallfile", "internal/admission", "internal/api", "internal/auth", "internal/blob", "internal/blob/stores", "internal/payloads", "internal/cluster", "internal/console", "internal/dispatch", "internal/link", "internal/link/rabbit", "internal/rpc", "internal/legacy", "internal/listen", "internal/local", "internal/metrics", "internal/secure", "internal/store/file", "internal/store/memory", "internal/store/postgres", "internal/task", "internal/web", "internal/wire"}, []string{"reparto/gen/...", "os"},
+	{"internal/server", []string{"internal/limitform", "internal/smallfile", "internal/admission", "internal/api", "internal/auth", "internal/blob", "internal/blob/stores", "internal/payloads", "internal/cluster", "internal/console", "internal/dispatch", "internal/link", "internal/link/rabbit", "internal/rpc", "internal/legacy", "internal/listen", "internal/local", "internal/metrics", "internal/secure", "internal/store/file", "internal/store/memory", "internal/store/postgres", "internal/task", "internal/web", "internal/wire", "internal/schedulefile"}, []string{"reparto/gen/...", "os"},
 		"it only puts a balancer together"},
 	{"internal/auth", []string{"internal/smallfile"}, grpcAndGen,
 		"who is allowed what, known by file alone"},
-	{"internal/metrics", []string{"internal/api", "internal/dispatch", "internal/payloads", "internal/task", "internal/textpeers"}, []string{"reparto/gen/...", "os"},
+	{"internal/metrics", []string{"internal/api", "internal/dispatch", "internal/payloads", "internal/task", "internal/textpeers", "internal/schedule", "internal/scheduler"}, []string{"reparto/gen/...", "os"},
 		"it shows what others have counted, and decides nothing"},
 	{"internal/functions", []string{"worker"}, grpcAndGen,
 		"built-in functions are handlers such as anybody writes"},
@@ -189,12 +195,14 @@ var rules = []rule{
 		"programs outside import it: it must not need the inside, nor show any of it"},
 	{"client/admin", []string{"client", "gen/reparto/v1", "internal/paging"}, []string{"os", "google.golang.org/grpc/..."},
 		"programs outside import it; it makes its calls by package client alone"},
+	{"client/schedules", []string{"client", "gen/reparto/v1", "internal/paging"}, []string{"os", "google.golang.org/grpc/..."},
+		"programs outside import it; it makes its calls by package client alone"},
 	{"worker", []string{"internal/method", "gen/reparto/v1", "internal/dialing", "internal/spans", "internal/table", "internal/transfer", "internal/wire"}, []string{"go.opentelemetry.io/otel/sdk/..."},
 		"programs outside import it: it must not need the inside, nor show any of it"},
 	{"repartotest", []string{"client", "worker", "internal/dispatch", "internal/rpc", "internal/store/memory"}, []string{"os", module + "/gen/..."},
 		"a balancer for the tests of programs outside: it must not need what only the server does"},
 	{"gen/...", nil, []string{"reparto/internal/..."}, "only buf generate writes it"},
-	{"cmd/client", []string{"client", "client/admin", "internal/auth", "internal/classic", "internal/cli", "internal/doctor", "internal/legacy/report", "internal/limitform", "internal/task", "internal/store/archive", "internal/store/file", "internal/store/postgres"}, []string{module + "/gen/..."},
+	{"cmd/client", []string{"client", "client/admin", "internal/auth", "internal/classic", "internal/cli", "internal/doctor", "internal/legacy/report", "internal/limitform", "internal/task", "internal/store/archive", "internal/store/file", "internal/store/postgres", "client/schedules", "internal/schedule", "internal/smallfile"}, []string{module + "/gen/..."},
 		"the command line is a program like its users': what it needs, the SDK must have"},
 	{"cmd/...", []string{"..."}, []string{"reparto/internal/store/storetest", "reparto/internal/secure/securetest", "reparto/internal/testkit"}, "commands wire everything, and decide nothing"},
 }
@@ -233,7 +241,7 @@ func TestImports_EachPackage_KeepsItsRule(t *testing.T) {
 func TestCore_Clock_IsNotUsed(t *testing.T) {
 	clocks := []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick"}
 	for file := range sources(t) {
-		if dir := path.Dir(file); dir != "internal/task" && dir != "internal/balance" {
+		if dir := path.Dir(file); dir != "internal/task" && dir != "internal/balance" && dir != "internal/cron" && dir != "internal/schedule" {
 			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), filepath.Join("..", "..", filepath.FromSlash(file)), nil, 0)

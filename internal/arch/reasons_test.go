@@ -19,7 +19,7 @@ import (
 
 // silent are the packages that never send their words in capitals to a peer.
 var silent = []string{
-	"cmd/...", "gen/...", "internal/arch", "internal/cli/...", "internal/classic", "internal/conformance/...", "internal/doctor", "internal/memory",
+	"cmd/...", "client/schedules", "gen/...", "internal/arch", "internal/cli/...", "internal/classic", "internal/conformance/...", "internal/doctor", "internal/memory",
 	"internal/metrics", "internal/release", "internal/secure/...", "internal/services", "internal/store/...", "internal/testkit", "internal/trace",
 }
 

@@ -13,6 +13,7 @@ type Principal struct {
 	PerSubject Limits
 
 	submit, work []pattern
+	schedule     []pattern
 	administer   bool
 	monitor      bool
 	observe      bool

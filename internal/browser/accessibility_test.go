@@ -24,6 +24,8 @@ func (b *balancer) fill() {
 	b.client("enqueue", "--id", "runs-1", "sleep", "10m")
 	b.client("enqueue", "--id", "later-1", "--delay", "1h", "sum", "1")
 	b.client("enqueue", "--id", "waits-1", "images.scale", "holiday.jpg")
+	b.client("schedule", "put", "nightly", "--cron", "30 2 * * *", "--zone", "America/New_York", "--start", "2090-01-01", "--function", "echo")
+	b.client("wait", strings.TrimSpace(b.client("schedule", "trigger", "nightly")))
 	b.client("wait", "done-1", "json-1", "nasty-1")
 }
 
@@ -31,6 +33,7 @@ func (b *balancer) fill() {
 var pages = []string{
 	"", "functions", "function?name=sum", "limits?name=sum", "workers", "worker?id=worker-1", "tasks", "tasks?state=FAILED&owner=nobody", "tasks/done-1", "tasks/nasty-1", "tasks/runs-1",
 	"bulk?do=retry&state=FAILED", "failures", "try?task=done-1", "moving", "cluster", "settings", "tasks/missing", "signin",
+	"schedules", "schedule?id=nightly",
 }
 
 // TestPages_EachLanguageAndColourScheme_AreAccessible checks each page against the rules of

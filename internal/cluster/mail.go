@@ -63,6 +63,9 @@ func (c *Cluster) runMail(ctx context.Context) error {
 			in.Settings = true // they may have changed meanwhile
 			pause(ctx, retryPause)
 		}
+		if in.Settings && c.opt.OnSettings != nil {
+			c.opt.OnSettings()
+		}
 		if in.Settings {
 			if err := c.refreshSettings(ctx); err != nil && c.local.Info().StoreError == nil { // else the dispatcher has logged it
 				c.log.Warn("pauses of functions at other balancers can't be read", "error", err)

@@ -107,6 +107,8 @@ func (c *Console) addRoutes() {
 	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
 	c.page("/console/bulk", view{"bulk", "ChangeTasks", false, (*page).dryRun})
 	c.page("/console/failures", view{"failures", "FailedTasks", false, (*page).failures})
+	c.page("/console/schedules", view{"schedules", "Schedules", false, (*page).listSchedules})
+	c.page("/console/schedule", view{"schedule", "Schedule", false, (*page).schedule})
 	c.page("/console/moving", view{"table", "Moving", false, (*page).moving})
 	c.page("/console/cluster", view{"table", "Cluster", false, (*page).cluster})
 	c.page("/console/settings", view{"table", "Settings", false, (*page).settings})
@@ -119,6 +121,7 @@ func (c *Console) addRoutes() {
 	c.action("/console/functions/pause", (*page).pause)
 	c.action("/console/limits", (*page).setLimits)
 	c.action("/console/workers/drain", (*page).drain)
+	c.action("/console/schedule/{do}", (*page).changeSchedule)
 	c.action("/console/try", (*page).submit)
 }
 

@@ -82,5 +82,8 @@ func (p *page) otherRights(who *pb.Principal) string {
 			all = append(all, p.T[right.word])
 		}
 	}
+	if len(who.Schedule) > 0 {
+		all = append(all, strings.ToLower(p.T["Schedules"])+" "+strings.Join(who.Schedule, " "))
+	}
 	return strings.Join(all, ", ")
 }

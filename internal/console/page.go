@@ -38,11 +38,12 @@ type page struct {
 	Data   any
 	cells
 
-	c     *Console
-	r     *http.Request
-	tasks pb.TaskServiceClient
-	admin pb.AdminServiceClient
-	info  *pb.GetServerInfoResponse
+	c         *Console
+	r         *http.Request
+	tasks     pb.TaskServiceClient
+	admin     pb.AdminServiceClient
+	schedules pb.ScheduleServiceClient
+	info      *pb.GetServerInfoResponse
 	// update means that only the cells of the page are needed.
 	update bool
 }
@@ -58,7 +59,7 @@ type rights struct{ Administer, Observe, Submit bool }
 // open returns the page for a request, without its data.
 func (c *Console) open(r *http.Request) (*page, error) {
 	conn := c.o.Connect(r, c.sessions.token(r))
-	p := &page{c: c, r: r, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn)}
+	p := &page{c: c, r: r, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn), schedules: pb.NewScheduleServiceClient(conn)}
 	p.Lang = language(r)
 	p.T = translations[p.Lang]
 	p.Path = r.URL.RequestURI()
@@ -128,6 +129,7 @@ func (p *page) navigation() (all []link) {
 		{"Workers", "/console/workers", p.May.Observe},
 		{"Tasks", "/console/tasks", p.May.Observe || p.May.Submit},
 		{"FailedTasks", "/console/failures", p.May.Observe || p.May.Submit},
+		{"Schedules", "/console/schedules", p.May.Observe || len(p.Caller.GetSchedule()) > 0},
 		{"TryIt", "/console/try", p.May.Submit},
 		{"Moving", "/console/moving", p.May.Observe},
 		{"Cluster", "/console/cluster", p.May.Observe},

@@ -114,13 +114,13 @@ func withNotice(path, notice string, n int64) string {
 func (p *page) notice() string {
 	n, _ := strconv.ParseInt(p.r.FormValue("n"), 10, 64) // 0 if there is none
 	switch key := p.r.FormValue("notice"); key {
-	case "HasRetried", "HasCancelled", "HasDeleted":
+	case "HasRetried", "HasCancelled", "HasDeleted", "RunsAdded":
 		text := fmt.Sprintf(p.T[key], p.number(n))
 		if p.r.FormValue("more") != "" {
 			text += " " + p.T["MoreRemain"]
 		}
 		return text
-	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits":
+	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits", "SchedulePaused", "ScheduleResumed", "RunSkipped":
 		return p.T[key]
 	}
 	return ""

@@ -57,6 +57,8 @@ func (e Expression) firstLocal(from, end int64) (local int64, found bool) {
 		t := time.Unix(local, 0).UTC()
 		h, m, s := t.Clock()
 		switch {
+		case !e.months.has(int(t.Month())):
+			local = time.Date(t.Year(), t.Month()+1, 1, 0, 0, 0, 0, time.UTC).Unix()
 		case !e.matchesDay(t):
 			local += int64(day - h*hour - m*minute - s)
 		case !e.hours.has(h):
@@ -71,7 +73,6 @@ func (e Expression) firstLocal(from, end int64) (local int64, found bool) {
 }
 
 func (e Expression) matchesDay(t time.Time) bool {
-	_, month, date := t.Date()
-	ofMonth, ofWeek := e.days.has(date), e.weekdays.has(int(t.Weekday()))
-	return e.months.has(int(month)) && (ofMonth && ofWeek || e.eitherDay && (ofMonth || ofWeek))
+	ofMonth, ofWeek := e.days.has(t.Day()), e.weekdays.has(int(t.Weekday()))
+	return ofMonth && ofWeek || e.eitherDay && (ofMonth || ofWeek)
 }

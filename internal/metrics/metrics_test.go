@@ -15,6 +15,7 @@ import (
 	"reparto/internal/balance"
 	"reparto/internal/dispatch"
 	"reparto/internal/payloads"
+	"reparto/internal/scheduler"
 	"reparto/internal/store/memory"
 	"reparto/internal/task"
 	"reparto/internal/textpeers"
@@ -43,6 +44,7 @@ func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	m := New(Build{})
 	m.Watch(all{}, all{})
 	m.WatchLink(func() Link { return Link{} })
+	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} })
 	m.WatchBlobs(func() payloads.Counts { return payloads.Counts{} })
 	m.HTTPRequest("GET /v1/tasks", 200, time.Second)
 	m.WatchCluster(Cluster{

@@ -13,6 +13,7 @@ import (
 	"reparto/internal/auth"
 	"reparto/internal/dispatch"
 	"reparto/internal/payloads"
+	"reparto/internal/scheduler"
 )
 
 // Envelope is an upper bound for the size of a message without its payload, in bytes. It
@@ -86,6 +87,8 @@ type Options struct {
 	ClusterLoad func(ctx context.Context, after string, limit int) dispatch.ClusterLoad
 	// Payloads gives access to payloads and results in a blob store. Default: there is none.
 	Payloads *payloads.Payloads
+	// Scheduler configures the schedules; see api.Services.Scheduler.
+	Scheduler scheduler.Options
 	// Settings returns the configuration in force, for GetSettings. Default: none is reported.
 	Settings func() []api.Setting
 	// Channelz serves grpc.channelz.v1.Channelz, which shows connections and sockets to
@@ -113,7 +116,7 @@ type Options struct {
 func (o *Options) services() api.Options {
 	return api.Options{
 		NoMethods: o.NoMethods, RememberMethods: o.RememberMethods,
-		MaxMessage: o.MaxMessage, MaxEnqueueBytes: o.MaxEnqueueBytes, TextPeersFor: o.TextPeersFor,
+		MaxMessage: o.MaxMessage, MaxEnqueueBytes: o.MaxEnqueueBytes, TextPeersFor: o.TextPeersFor, Scheduler: o.Scheduler,
 		Directory: o.Auth, LocalPrincipal: o.LocalPrincipal, PrincipalLimits: o.PrincipalLimits, AddressLimits: o.AddressLimits,
 		Checkpoint: o.Checkpoint, Nodes: o.Nodes, LinkError: o.LinkError, ClusterLoad: o.ClusterLoad, Settings: o.Settings, Payloads: o.Payloads, Version: o.Version, Log: o.Log,
 	}

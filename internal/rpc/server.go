@@ -103,6 +103,7 @@ func NewServer(b api.Backend, o Options) *Server {
 	pb.RegisterWorkerServiceServer(s.grpc, &workService{services: s.services, backend: b, opt: o, events: &s.events, ack: ack, described: described})
 	pb.RegisterAdminServiceServer(s.grpc, s.services)
 	pb.RegisterPayloadServiceServer(s.grpc, s.services)
+	pb.RegisterScheduleServiceServer(s.grpc, s.services)
 	healthpb.RegisterHealthServer(s.grpc, healthService{s.health, s.services, b, s.events.draining})
 	for name := range s.grpc.GetServiceInfo() {
 		s.health.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)

@@ -78,6 +78,7 @@ func newBorder(t *testing.T) *border {
 	b.addAdmin()
 	b.addLimits()
 	b.addPayloads()
+	b.addSchedules()
 	b.send["Work"] = func(m proto.Message) error {
 		w := h.openWork()
 		w.send(m.(*pb.WorkRequest))
@@ -247,8 +248,9 @@ func TestStrings_OverlongInAnyRequest_AreRefused(t *testing.T) {
 	b := newBorder(t)
 	ignored := []string{"ReportTextPeers text_peers.adapter_id"}
 	elsewhere := []string{"Work task_results", "Work progress"} // covered by the next test
+	elsewhere = append(elsewhere, notKeptOfSchedules...)
 	seen := 0
-	for _, file := range []protoreflect.FileDescriptor{pb.File_reparto_v1_task_proto, pb.File_reparto_v1_worker_proto, pb.File_reparto_v1_admin_proto, pb.File_reparto_v1_payload_proto} {
+	for _, file := range []protoreflect.FileDescriptor{pb.File_reparto_v1_task_proto, pb.File_reparto_v1_worker_proto, pb.File_reparto_v1_admin_proto, pb.File_reparto_v1_payload_proto, pb.File_reparto_v1_schedule_proto} {
 		for i := range file.Services().Len() {
 			methods := file.Services().Get(i).Methods()
 			for j := range methods.Len() {

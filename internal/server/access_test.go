@@ -41,6 +41,7 @@ var kinds = []struct{ name, is string }{
 	{"client", "may submit for `sum`"},
 	{"other", "may submit for `images.*` alone"},
 	{"worker", "may work for `sum`"},
+	{"planner", "may submit for `sum`, and use the schedules `shop.*`"},
 	{"monitor", "may read metrics, and nothing else"},
 	{"observer", "may observe, and nothing else"},
 	{"auditor", "may observe and see payloads"},
@@ -79,7 +80,8 @@ func newTown(t *testing.T, text string) *town {
 	add("admin", `administer: true`)
 	add("rival", `work: [sum]`)
 	add("elsewhere", `work: ["images.*"]`)
-	add("bird", `submit: ["*"]`)
+	add("bird", `submit: ["*"], schedule: ["*"]`)
+	add("planner", `submit: [sum], schedule: ["shop.*"]`)
 	token, hash := auth.NewToken()
 	w.tokens["expired"] = token
 	fmt.Fprintf(&yaml, "  - {name: late, tokens: [{hash: %q, expires: 2020-01-01T00:00:00Z}], submit: [sum]}\n", hash)
@@ -436,14 +438,14 @@ func TestAccess_EachCall_MatchesDocumentation(t *testing.T) {
 	table.WriteString("\n|---|" + strings.Repeat("---|", len(kinds)) + "\n")
 	about := map[string][]row{}
 	for _, k := range kinds {
-		about[k.name] = w.calls(w.theirs())
+		about[k.name] = append(w.calls(w.theirs()), w.scheduleCalls()...)
 	}
 	named := map[string]bool{}
 	for _, r := range about["nobody"] {
 		call, _, _ := strings.Cut(r.name, ",") // details follow
 		named[call] = true
 	}
-	for _, d := range []grpc.ServiceDesc{pb.TaskService_ServiceDesc, pb.WorkerService_ServiceDesc, pb.AdminService_ServiceDesc, pb.PayloadService_ServiceDesc} {
+	for _, d := range []grpc.ServiceDesc{pb.TaskService_ServiceDesc, pb.WorkerService_ServiceDesc, pb.AdminService_ServiceDesc, pb.PayloadService_ServiceDesc, pb.ScheduleService_ServiceDesc} {
 		service := strings.TrimPrefix(d.ServiceName, "reparto.v1.") + "."
 		for _, m := range d.Methods {
 			if !named[service+m.MethodName] {

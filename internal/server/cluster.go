@@ -49,12 +49,14 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	closeStore = func() error { return p.Close(cmp.Or(o.StoreLimit, 10*time.Second)) }
-	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, Log: s.o.Log}); err != nil {
+	refresh := func() { s.rpc.Services().Scheduler().Refresh() }
+	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, Log: s.o.Log}); err != nil {
 		_ = closeStore()
 		return nil, err
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
 	s.o.RPC.ClusterLoad = s.cluster.Load
+	s.o.RPC.Scheduler.Delay = s.tickDelay
 	if s.metrics != nil {
 		s.metrics.WatchCluster(metrics.Cluster{Sharing: s.cluster.Sharing, Connections: p.Connections})
 	}

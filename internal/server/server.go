@@ -61,6 +61,8 @@ type Options struct {
 	// Functions is the path of a file with limits of functions, which is read again when it
 	// changes; see limitform.ParseFile. Default: none.
 	Functions string
+	// Schedules is the path of a file with schedules; see internal/schedulefile. Default: none.
+	Schedules string
 	// LegacyPrincipal is the principal of the text ports. Default: "text".
 	LegacyPrincipal string
 	// HTTP configures the port for metrics and health. Default: no port.
@@ -101,6 +103,8 @@ type Server struct {
 
 	functions functionsFile // as it was at the start
 
+	// scheduleFile is the content of Options.Schedules at the start.
+	scheduleFile []byte
 	// closeStore closes the store. Call it after closing the dispatcher.
 	closeStore func() error
 	border     atomic.Pointer[rpc.Server] // the same as rpc; set once OnStore may use it
@@ -153,6 +157,9 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.closePorts())
+	}
+	if err := s.openSchedules(ctx); err != nil {
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
@@ -306,6 +313,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	endLink := s.runLink(outlive, failed)
 	ctx, stop := context.WithCancel(ctx)
 	legacyDone := s.runLegacy(ctx, failed)
+	serving.Go(func() { s.runSchedules(ctx) })
 	select {
 	case <-ctx.Done():
 	case err = <-failed:

@@ -15,7 +15,7 @@ import (
 )
 
 // services are the services of clients and operators. Workers need gRPC.
-var services = []*grpc.ServiceDesc{&pb.TaskService_ServiceDesc, &pb.PayloadService_ServiceDesc, &pb.AdminService_ServiceDesc}
+var services = []*grpc.ServiceDesc{&pb.TaskService_ServiceDesc, &pb.PayloadService_ServiceDesc, &pb.AdminService_ServiceDesc, &pb.ScheduleService_ServiceDesc}
 
 // compressFrom is the size from which responses are compressed, in bytes. Compression of
 // smaller ones costs more than it saves.

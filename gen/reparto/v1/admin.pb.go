@@ -2805,7 +2805,9 @@ type Principal struct {
 	// It may see all tasks and the state of the balancer.
 	Observe bool `protobuf:"varint,6,opt,name=observe,proto3" json:"observe,omitempty"`
 	// With `observe`: it may also see payloads and results.
-	Payloads      bool `protobuf:"varint,7,opt,name=payloads,proto3" json:"payloads,omitempty"`
+	Payloads bool `protobuf:"varint,7,opt,name=payloads,proto3" json:"payloads,omitempty"`
+	// The ids of the schedules that it may manage; * stands for any characters.
+	Schedule      []string `protobuf:"bytes,43,rep,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2887,6 +2889,13 @@ func (x *Principal) GetPayloads() bool {
 		return x.Payloads
 	}
 	return false
+}
+
+func (x *Principal) GetSchedule() []string {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
 }
 
 type ListNodesRequest struct {
@@ -3487,7 +3496,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xbb\x01\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xd7\x01\n" +
 	"\tPrincipal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06submit\x18\x02 \x03(\tR\x06submit\x12\x12\n" +
@@ -3497,7 +3506,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"administer\x12\x18\n" +
 	"\amonitor\x18\x05 \x01(\bR\amonitor\x12\x18\n" +
 	"\aobserve\x18\x06 \x01(\bR\aobserve\x12\x1a\n" +
-	"\bpayloads\x18\a \x01(\bR\bpayloads\"\x12\n" +
+	"\bpayloads\x18\a \x01(\bR\bpayloads\x12\x1a\n" +
+	"\bschedule\x18+ \x03(\tR\bschedule\"\x12\n" +
 	"\x10ListNodesRequest\"Z\n" +
 	"\x11ListNodesResponse\x12&\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x10.reparto.v1.NodeR\x05nodes\x12\x1d\n" +

@@ -272,6 +272,39 @@ const (
 	// INVALID_ARGUMENT, about these fields of Register.
 	Reason_DESCRIPTORS          Reason = 284
 	Reason_REPEATABLE_FUNCTIONS Reason = 285
+	Reason_SCHEDULE_ID          Reason = 240
+	Reason_CRON                 Reason = 241
+	Reason_EVERY                Reason = 242
+	Reason_OFFSET               Reason = 243
+	Reason_TIME_ZONE            Reason = 244
+	Reason_START_TIME           Reason = 245
+	Reason_END_TIME             Reason = 246
+	Reason_JITTER               Reason = 247
+	Reason_SCHEDULE_TASK        Reason = 248
+	Reason_OVERLAP              Reason = 249
+	Reason_CATCH_UP             Reason = 250
+	Reason_CATCH_UP_WINDOW      Reason = 251
+	Reason_NOTE                 Reason = 252
+	Reason_PAUSE_AFTER_FAILURES Reason = 253
+	Reason_RUNS_LEFT            Reason = 254
+	Reason_IF_VERSION           Reason = 255
+	Reason_REQUEST_ID           Reason = 256
+	Reason_FROM_TIME            Reason = 257
+	Reason_TO_TIME              Reason = 258
+	Reason_COUNT                Reason = 259
+	// NOT_FOUND: no schedule has this id.
+	Reason_SCHEDULE_NOT_FOUND Reason = 230
+	// FAILED_PRECONDITION: the schedule is from the balancer's file. Change it there.
+	Reason_SCHEDULE_READ_ONLY Reason = 231
+	// ABORTED: the schedule does not have the version of `if_version`.
+	Reason_SCHEDULE_CHANGED Reason = 232
+	// RESOURCE_EXHAUSTED: the balancer has as many schedules as it allows.
+	Reason_SCHEDULE_LIMIT Reason = 233
+	// FAILED_PRECONDITION: a newer balancer has stored the schedule, or this one lacks its
+	// time zone. It can still be replaced or deleted.
+	Reason_SCHEDULE_UNREADABLE Reason = 234
+	// PERMISSION_DENIED: the principal may not use this schedule, or any.
+	Reason_MAY_NOT_SCHEDULE Reason = 235
 	// INVALID_ARGUMENT: a header is invalid.
 	Reason_HEADER Reason = 220
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -423,6 +456,32 @@ var (
 		283: "RPC_STATUS",
 		284: "DESCRIPTORS",
 		285: "REPEATABLE_FUNCTIONS",
+		240: "SCHEDULE_ID",
+		241: "CRON",
+		242: "EVERY",
+		243: "OFFSET",
+		244: "TIME_ZONE",
+		245: "START_TIME",
+		246: "END_TIME",
+		247: "JITTER",
+		248: "SCHEDULE_TASK",
+		249: "OVERLAP",
+		250: "CATCH_UP",
+		251: "CATCH_UP_WINDOW",
+		252: "NOTE",
+		253: "PAUSE_AFTER_FAILURES",
+		254: "RUNS_LEFT",
+		255: "IF_VERSION",
+		256: "REQUEST_ID",
+		257: "FROM_TIME",
+		258: "TO_TIME",
+		259: "COUNT",
+		230: "SCHEDULE_NOT_FOUND",
+		231: "SCHEDULE_READ_ONLY",
+		232: "SCHEDULE_CHANGED",
+		233: "SCHEDULE_LIMIT",
+		234: "SCHEDULE_UNREADABLE",
+		235: "MAY_NOT_SCHEDULE",
 		220: "HEADER",
 		221: "BODY",
 		222: "BODY_TIMEOUT",
@@ -566,6 +625,32 @@ var (
 		"RPC_STATUS":                   283,
 		"DESCRIPTORS":                  284,
 		"REPEATABLE_FUNCTIONS":         285,
+		"SCHEDULE_ID":                  240,
+		"CRON":                         241,
+		"EVERY":                        242,
+		"OFFSET":                       243,
+		"TIME_ZONE":                    244,
+		"START_TIME":                   245,
+		"END_TIME":                     246,
+		"JITTER":                       247,
+		"SCHEDULE_TASK":                248,
+		"OVERLAP":                      249,
+		"CATCH_UP":                     250,
+		"CATCH_UP_WINDOW":              251,
+		"NOTE":                         252,
+		"PAUSE_AFTER_FAILURES":         253,
+		"RUNS_LEFT":                    254,
+		"IF_VERSION":                   255,
+		"REQUEST_ID":                   256,
+		"FROM_TIME":                    257,
+		"TO_TIME":                      258,
+		"COUNT":                        259,
+		"SCHEDULE_NOT_FOUND":           230,
+		"SCHEDULE_READ_ONLY":           231,
+		"SCHEDULE_CHANGED":             232,
+		"SCHEDULE_LIMIT":               233,
+		"SCHEDULE_UNREADABLE":          234,
+		"MAY_NOT_SCHEDULE":             235,
 		"HEADER":                       220,
 		"BODY":                         221,
 		"BODY_TIMEOUT":                 222,
@@ -606,7 +691,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xc2\x14\n" +
+	"reparto.v1*\x8d\x18\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -761,7 +846,38 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"RPC_STATUS\x10\x9b\x02\x12\x10\n" +
 	"\vDESCRIPTORS\x10\x9c\x02\x12\x19\n" +
-	"\x14REPEATABLE_FUNCTIONS\x10\x9d\x02\x12\v\n" +
+	"\x14REPEATABLE_FUNCTIONS\x10\x9d\x02\x12\x10\n" +
+	"\vSCHEDULE_ID\x10\xf0\x01\x12\t\n" +
+	"\x04CRON\x10\xf1\x01\x12\n" +
+	"\n" +
+	"\x05EVERY\x10\xf2\x01\x12\v\n" +
+	"\x06OFFSET\x10\xf3\x01\x12\x0e\n" +
+	"\tTIME_ZONE\x10\xf4\x01\x12\x0f\n" +
+	"\n" +
+	"START_TIME\x10\xf5\x01\x12\r\n" +
+	"\bEND_TIME\x10\xf6\x01\x12\v\n" +
+	"\x06JITTER\x10\xf7\x01\x12\x12\n" +
+	"\rSCHEDULE_TASK\x10\xf8\x01\x12\f\n" +
+	"\aOVERLAP\x10\xf9\x01\x12\r\n" +
+	"\bCATCH_UP\x10\xfa\x01\x12\x14\n" +
+	"\x0fCATCH_UP_WINDOW\x10\xfb\x01\x12\t\n" +
+	"\x04NOTE\x10\xfc\x01\x12\x19\n" +
+	"\x14PAUSE_AFTER_FAILURES\x10\xfd\x01\x12\x0e\n" +
+	"\tRUNS_LEFT\x10\xfe\x01\x12\x0f\n" +
+	"\n" +
+	"IF_VERSION\x10\xff\x01\x12\x0f\n" +
+	"\n" +
+	"REQUEST_ID\x10\x80\x02\x12\x0e\n" +
+	"\tFROM_TIME\x10\x81\x02\x12\f\n" +
+	"\aTO_TIME\x10\x82\x02\x12\n" +
+	"\n" +
+	"\x05COUNT\x10\x83\x02\x12\x17\n" +
+	"\x12SCHEDULE_NOT_FOUND\x10\xe6\x01\x12\x17\n" +
+	"\x12SCHEDULE_READ_ONLY\x10\xe7\x01\x12\x15\n" +
+	"\x10SCHEDULE_CHANGED\x10\xe8\x01\x12\x13\n" +
+	"\x0eSCHEDULE_LIMIT\x10\xe9\x01\x12\x18\n" +
+	"\x13SCHEDULE_UNREADABLE\x10\xea\x01\x12\x15\n" +
+	"\x10MAY_NOT_SCHEDULE\x10\xeb\x01\x12\v\n" +
 	"\x06HEADER\x10\xdc\x01\x12\t\n" +
 	"\x04BODY\x10\xdd\x01\x12\x11\n" +
 	"\fBODY_TIMEOUT\x10\xde\x01\x12\x15\n" +

@@ -3244,7 +3244,11 @@ type ExplainTaskResponse struct {
 	Attempt      int32                `protobuf:"varint,13,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// The task waits for a limit of its function or its key; see
 	// AdminService.SetFunctionLimits.
-	Limited       bool `protobuf:"varint,30,opt,name=limited,proto3" json:"limited,omitempty"`
+	Limited bool `protobuf:"varint,30,opt,name=limited,proto3" json:"limited,omitempty"`
+	// The schedule that enqueued the task, and the time of its tick or trigger. These are also
+	// set if the task has an outcome.
+	ScheduleId    string                 `protobuf:"bytes,43,opt,name=schedule_id,json=scheduleId,proto3" json:"schedule_id,omitempty"`
+	ScheduledTime *timestamppb.Timestamp `protobuf:"bytes,44,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3375,6 +3379,20 @@ func (x *ExplainTaskResponse) GetLimited() bool {
 		return x.Limited
 	}
 	return false
+}
+
+func (x *ExplainTaskResponse) GetScheduleId() string {
+	if x != nil {
+		return x.ScheduleId
+	}
+	return ""
+}
+
+func (x *ExplainTaskResponse) GetScheduledTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ScheduledTime
+	}
+	return nil
 }
 
 type RunTaskRequest struct {
@@ -3889,7 +3907,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"lastTaskId\x12!\n" +
 	"\flast_message\x18\x06 \x01(\tR\vlastMessage\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x81\x04\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xe5\x04\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -3907,7 +3925,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"runningFor\x12?\n" +
 	"\x0elast_heard_ago\x18\f \x01(\v2\x19.google.protobuf.DurationR\flastHeardAgo\x12\x18\n" +
 	"\aattempt\x18\r \x01(\x05R\aattempt\x12\x18\n" +
-	"\alimited\x18\x1e \x01(\bR\alimited\"l\n" +
+	"\alimited\x18\x1e \x01(\bR\alimited\x12\x1f\n" +
+	"\vschedule_id\x18+ \x01(\tR\n" +
+	"scheduleId\x12A\n" +
+	"\x0escheduled_time\x18, \x01(\v2\x1a.google.protobuf.TimestampR\rscheduledTime\"l\n" +
 	"\x0eRunTaskRequest\x12+\n" +
 	"\x04task\x18\x01 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12-\n" +
 	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"e\n" +
@@ -4093,45 +4114,46 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	53, // 64: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
 	51, // 65: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
 	51, // 66: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	12, // 67: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	51, // 68: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	16, // 69: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	16, // 70: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,  // 71: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,  // 72: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11, // 73: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	18, // 74: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	20, // 75: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	22, // 76: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	25, // 77: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	27, // 78: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	29, // 79: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	31, // 80: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	33, // 81: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	35, // 82: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	38, // 83: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	40, // 84: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	42, // 85: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,  // 86: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,  // 87: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	14, // 88: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	19, // 89: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	21, // 90: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	24, // 91: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	26, // 92: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	28, // 93: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	30, // 94: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	32, // 95: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	34, // 96: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	36, // 97: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	39, // 98: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	41, // 99: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	43, // 100: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	86, // [86:101] is the sub-list for method output_type
-	71, // [71:86] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	53, // 67: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	12, // 68: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	51, // 69: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	16, // 70: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	16, // 71: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	2,  // 72: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	5,  // 73: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	11, // 74: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	18, // 75: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	20, // 76: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	22, // 77: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	25, // 78: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	27, // 79: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	29, // 80: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	31, // 81: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	33, // 82: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	35, // 83: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	38, // 84: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	40, // 85: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	42, // 86: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	3,  // 87: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	7,  // 88: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	14, // 89: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	19, // 90: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	21, // 91: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	24, // 92: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	26, // 93: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	28, // 94: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	30, // 95: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	32, // 96: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	34, // 97: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	36, // 98: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	39, // 99: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	41, // 100: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	43, // 101: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	87, // [87:102] is the sub-list for method output_type
+	72, // [72:87] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"reparto/client/schedules"
+	"reparto/internal/cli"
+	"reparto/internal/smallfile"
+)
+
+const schedulePutLong = `put creates a schedule, or replaces its whole definition: flags that are left
+out return to their defaults, also --paused. It needs --function, and --cron
+or --every. The times of all of these add up.
+
+A cron expression has five fields: minute, hour, day of month, month and day
+of week. 'client schedule next' shows its times.`
+
+const schedulePutExamples = `  client schedule put nightly --cron '30 2 * * *' --zone America/New_York \
+    --function report --payload today
+  client schedule put poll --every 5m --jitter 30s --function poll`
+
+func newSchedulePut() *cobra.Command {
+	var s schedules.Schedule
+	var payload string
+	var runs, version int64
+	overlap, catchUp := overlapChoice("skip"), &cli.Choice{Value: "last", Allowed: []string{"last", "none", "all"}}
+	var f *pflag.FlagSet
+	cmd := scheduleCommand("put", "Create a schedule, or replace it", func(ctx context.Context, c *caller, id string) (err error) {
+		s.ID, s.Overlap, s.CatchUp, s.Task.Payload = id, apiName[schedules.Overlap](overlap), apiName[schedules.CatchUp](catchUp), []byte(payload)
+		if f.Changed("runs") {
+			s.RunsLeft = &runs
+		}
+		if name, isFile := strings.CutPrefix(payload, "@"); isFile {
+			if s.Task.Payload, err = smallfile.Read(ctx, name); err != nil {
+				return cli.Usagef("--payload: %w", err)
+			}
+		}
+		stored, err := c.schedules().PutIf(ctx, s, version)
+		if err != nil {
+			return err
+		}
+		return c.printChanged(stored)
+	})
+	cmd.Long, cmd.Example, f = schedulePutLong, schedulePutExamples, cmd.Flags()
+	f.StringArrayVar(&s.Cron, "cron", nil, "a cron `EXPRESSION`, such as '30 2 * * mon-fri' or @daily; may be repeated")
+	addTimingFlags(f, &s)
+	f.StringVar(&s.Task.Function, "function", "", "the function of the tasks")
+	f.StringVar(&payload, "payload", "", "their payload, or @FILE")
+	f.Var((*timeFlag)(&s.Start), "start", "no ticks before this time, such as 2027-01-31T18:00:00Z")
+	f.Var((*timeFlag)(&s.End), "end", "no ticks after this time")
+	f.DurationVar(&s.Jitter, "jitter", 0, "delay each run by less than this time")
+	f.Var(overlap, "overlap", "the `POLICY` if an earlier run has no outcome: skip, queue-one, cancel-running or allow")
+	f.Var(catchUp, "catch-up", "which ticks run after an outage")
+	f.DurationVar(&s.CatchUpWindow, "catch-up-window", 0, "older ticks are never caught up (default 24h)")
+	f.IntVar(&s.PauseAfterFailures, "pause-after-failures", 0, "pause when this many tasks in a row have failed or expired (default never)")
+	f.Int64Var(&runs, "runs", 0, "end when this many ticks have enqueued a task (default no limit)")
+	f.BoolVar(&s.Paused, "paused", false, "no ticks until it is resumed")
+	f.StringVar(&s.Note, "note", "", "a text for people")
+	f.Int64Var(&version, "if-version", 0, "fail unless the schedule has this version; -1: unless it is new")
+	addTemplateFlags(f, &s.Task)
+	return cmd
+}
+
+func addTimingFlags(f *pflag.FlagSet, s *schedules.Schedule) {
+	f.StringVar(&s.Zone, "zone", "", "the time zone of cron expressions, such as America/New_York (default UTC)")
+	f.DurationVar(&s.Every, "every", 0, "a tick at each multiple of this time since 1970, in UTC")
+	f.DurationVar(&s.Offset, "offset", 0, "with --every: shift the ticks by this time")
+}
+
+// addTemplateFlags defines those flags of enqueue that a schedule's task can have, with the
+// same help.
+func addTemplateFlags(f *pflag.FlagSet, t *schedules.Task) {
+	own, enqueue := pflag.NewFlagSet("", pflag.ContinueOnError), newEnqueue().Flags()
+	own.Var((*cli.Pairs)(&t.Metadata), "metadata", "")
+	own.StringVar(&t.Key, "key", "", "")
+	own.IntVar(&t.Priority, "priority", 0, "")
+	own.IntVar(&t.MaxAttempts, "max-attempts", 0, "")
+	own.DurationVar(&t.Backoff.Initial, "backoff", 0, "")
+	own.Float64Var(&t.Backoff.Multiplier, "backoff-multiplier", 0, "")
+	own.DurationVar(&t.Backoff.Maximum, "backoff-max", 0, "")
+	own.Float64Var(&t.Backoff.Jitter, "backoff-jitter", 0, "")
+	own.DurationVar(&t.AttemptTimeout, "attempt-timeout", 0, "")
+	own.DurationVar(&t.TTL, "ttl", 0, "")
+	own.DurationVar(&t.Retention, "retention", 0, "")
+	own.VisitAll(func(flag *pflag.Flag) { flag.Usage = enqueue.Lookup(flag.Name).Usage })
+	f.AddFlagSet(own)
+}
+
+// timeFlag is a pflag.Value for a time, or a date in UTC.
+type timeFlag time.Time
+
+func (*timeFlag) Type() string { return "TIME" }
+
+func (t *timeFlag) String() string {
+	if time.Time(*t).IsZero() {
+		return ""
+	}
+	return moment(time.Time(*t))
+}
+
+func (t *timeFlag) Set(text string) error {
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if parsed, err := time.Parse(layout, text); err == nil && parsed.Unix() >= 0 {
+			*t = timeFlag(parsed)
+			return nil
+		}
+	}
+	return errors.New("give a time since 1970, such as 2027-01-31T18:00:00Z, or 2027-01-31 for 00:00 UTC")
+}

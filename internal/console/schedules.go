@@ -1,0 +1,176 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// scheduleData is a schedule in the templates "schedules" and "schedule".
+type scheduleData struct {
+	ID, Function, When, Zone, State, Note, Problem string
+	Overlap, CatchUp, Waiting, RunsLeft            string
+	FromFile, MayPause, MayResume, MayStart        bool
+	Ticks                                          []tickData
+	Runs                                           []runData
+}
+
+type tickData struct{ Local, UTC string }
+
+type runData struct {
+	Time                  template.HTML
+	Cause, Status, TaskID string
+	State                 *stateData // nil unless the task has ended
+}
+
+// The keys of words for the values of enums.
+var (
+	overlapWords = map[pb.Overlap]string{
+		pb.Overlap_OVERLAP_SKIP: "OverlapSkip", pb.Overlap_OVERLAP_QUEUE_ONE: "OverlapQueue",
+		pb.Overlap_OVERLAP_CANCEL_RUNNING: "OverlapCancel", pb.Overlap_OVERLAP_ALLOW: "OverlapAllow",
+	}
+	catchUpWords = map[pb.CatchUp]string{pb.CatchUp_CATCH_UP_LAST: "CatchUpLast", pb.CatchUp_CATCH_UP_NONE: "CatchUpNone", pb.CatchUp_CATCH_UP_ALL: "CatchUpAll"}
+	causeWords   = map[pb.RunCause]string{pb.RunCause_RUN_CAUSE_TICK: "ByTick", pb.RunCause_RUN_CAUSE_BACKFILL: "ByBackfill", pb.RunCause_RUN_CAUSE_MANUAL: "ByHand"}
+	skipWords    = map[pb.RunStatus]string{
+		pb.RunStatus_RUN_STATUS_SKIPPED_OVERLAP: "SkippedOverlap", pb.RunStatus_RUN_STATUS_SKIPPED_LATE: "SkippedLate", pb.RunStatus_RUN_STATUS_SKIPPED_EXISTS: "SkippedExists",
+		pb.RunStatus_RUN_STATUS_SKIPPED_REFUSED: "SkippedRefused", pb.RunStatus_RUN_STATUS_SKIPPED_STOPPED: "SkippedStopped",
+	}
+)
+
+func (p *page) listSchedules() (any, error) {
+	resp, err := p.schedules.ListSchedules(p.r.Context(), &pb.ListSchedulesRequest{PageToken: p.r.FormValue("page")})
+	if err != nil {
+		return nil, err
+	}
+	all := make([]scheduleData, len(resp.Schedules))
+	for i, s := range resp.Schedules {
+		all[i] = p.describeSchedule(s)
+	}
+	return struct {
+		Schedules []scheduleData
+		Next      string
+	}{all, p.next(resp.NextPageToken)}, nil
+}
+
+func (p *page) schedule() (any, error) {
+	resp, err := p.schedules.GetSchedule(p.r.Context(), &pb.GetScheduleRequest{ScheduleId: p.r.FormValue("id")})
+	if err != nil {
+		return nil, err
+	}
+	p.Title += " " + resp.Schedule.ScheduleId
+	return p.describeSchedule(resp.Schedule), nil
+}
+
+// allows reports whether the caller is an administrator, or one of the patterns of a right
+// matches a name.
+func (p *page) allows(patterns []string, name string) bool {
+	return p.May.Administer || slices.ContainsFunc(patterns, func(pattern string) bool {
+		// In a right, * also matches slashes. Neither has a space or another special character.
+		matches, _ := path.Match(strings.ReplaceAll(pattern, "/", " "), strings.ReplaceAll(name, "/", " "))
+		return matches
+	})
+}
+
+func (p *page) describeSchedule(s *pb.Schedule) scheduleData {
+	zone, err := time.LoadLocation(s.TimeZone)
+	if err != nil {
+		zone = time.UTC
+	}
+	when := slices.Clone(s.Cron)
+	if s.Every != nil {
+		when = append(when, fmt.Sprintf(p.T["Every"], s.Every.AsDuration()))
+	}
+	d := scheduleData{
+		ID: s.ScheduleId, Function: s.Task.GetFunction(), When: clean(strings.Join(when, "; ")), Zone: zone.String(), State: p.scheduleState(s),
+		Note: clean(s.Note), Problem: clean(s.Problem), Overlap: p.T[overlapWords[s.Overlap]], CatchUp: p.T[catchUpWords[s.CatchUp]],
+		Waiting: p.number(int64(s.WaitingRuns)), FromFile: s.FromFile,
+	}
+	if s.OptionalRunsLeft != nil {
+		d.RunsLeft = p.number(s.GetRunsLeft())
+	}
+	manages := p.allows(p.Caller.GetSchedule(), d.ID)
+	d.MayStart = manages && p.allows(p.Caller.GetSubmit(), d.Function)
+	d.MayPause = manages && !s.FromFile && (!s.Paused || s.WaitingRuns > 0)
+	d.MayResume = d.MayStart && s.Paused && (!s.FromFile || s.PausedByFailures)
+	for _, t := range s.NextTimes {
+		d.Ticks = append(d.Ticks, tickData{t.AsTime().In(zone).Format(time.DateTime + " MST"), t.AsTime().Format(time.DateTime)})
+	}
+	for _, r := range s.LastRuns {
+		d.Runs = append(d.Runs, p.describeRun(r))
+	}
+	return d
+}
+
+func (p *page) scheduleState(s *pb.Schedule) string {
+	switch {
+	case s.Problem != "":
+		return p.T["Blocked"]
+	case s.PausedByFailures:
+		return p.T["PausedByFailures"]
+	case s.Paused:
+		return p.T["Paused"]
+	case len(s.NextTimes) == 0:
+		return p.T["HasEnded"]
+	}
+	return p.T["Active"]
+}
+
+func (p *page) describeRun(r *pb.ScheduleRun) runData {
+	d := runData{Time: moment(r.ScheduledTime), Cause: p.T[causeWords[r.Cause]], Status: strings.ToLower(p.T["Enqueued"]), TaskID: r.TaskId}
+	if r.Skipped > 0 {
+		d.Status = fmt.Sprintf(p.T["Skipped"], p.number(r.Skipped), cmp.Or(short(r.Message, 200), p.T[skipWords[r.Status]]))
+	}
+	if r.TaskState != pb.TaskState_TASK_STATE_UNSPECIFIED {
+		d.State = new(p.state(r.TaskState))
+	}
+	return d
+}
+
+// changeSchedule serves the forms of a schedule's page.
+func (p *page) changeSchedule() (next string, err error) {
+	ctx, id := p.r.Context(), p.r.PostFormValue("id")
+	notice, n := "", int32(0)
+	switch p.r.PathValue("do") {
+	case "pause":
+		notice = "SchedulePaused"
+		_, err = p.schedules.PauseSchedule(ctx, &pb.PauseScheduleRequest{ScheduleId: id})
+	case "resume":
+		notice = "ScheduleResumed"
+		_, err = p.schedules.ResumeSchedule(ctx, &pb.ResumeScheduleRequest{ScheduleId: id})
+	case "trigger":
+		var resp *pb.TriggerScheduleResponse
+		resp, err = p.schedules.TriggerSchedule(ctx, &pb.TriggerScheduleRequest{ScheduleId: id})
+		if notice, n = "RunsAdded", 1; resp.GetRun().GetSkipped() > 0 {
+			notice = "RunSkipped"
+		}
+	case "backfill":
+		notice = "RunsAdded"
+		n, err = p.backfill(id)
+	default:
+		err = status.Error(codes.NotFound, "a schedule can be paused, resumed, triggered or backfilled")
+	}
+	return fmt.Sprintf("/console/schedule?id=%s&notice=%s&n=%d", url.QueryEscape(id), notice, n), err
+}
+
+func (p *page) backfill(id string) (runs int32, err error) {
+	var from, to *timestamppb.Timestamp
+	if from, err = parseTime(p.r.PostFormValue("from")); err != nil {
+		return 0, err
+	}
+	if to, err = parseTime(p.r.PostFormValue("to")); err != nil {
+		return 0, err
+	}
+	resp, err := p.schedules.BackfillSchedule(p.r.Context(), &pb.BackfillScheduleRequest{ScheduleId: id, FromTime: from, ToTime: to})
+	return resp.GetRuns(), err
+}

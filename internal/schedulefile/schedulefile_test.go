@@ -1,0 +1,61 @@
+package schedulefile
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+const example = `schedules:
+  a: &both
+    cron: [30 2 * * *, "@daily"]
+    every: 1d
+    end_time: 1970-01-01T01:00:05+01:00
+    overlap: queue-one
+    catch_up: ALL
+    paused: true
+    runs_left: 0
+    task: {function: f, payload: !!binary /wA=, priority: 2, metadata: {n: 007}, backoff: {jitter: 0.5}}
+  b: *both
+`
+
+func TestParse_EachKindOfValue_IsConverted(t *testing.T) {
+	want := &pb.Schedule{}
+	if err := prototext.Unmarshal([]byte(`schedule_id: "b" cron: ["30 2 * * *", "@daily"] every {seconds: 86400} end_time {seconds: 5}
+		overlap: OVERLAP_QUEUE_ONE catch_up: CATCH_UP_ALL paused: true runs_left: 0
+		task {function: "f" payload: "\xff\x00" priority: 2 metadata {key: "n" value: "007"} backoff {jitter: 0.5}}`), want); err != nil {
+		t.Fatal(err)
+	}
+	if all, err := Parse([]byte(example)); err != nil || len(all) != 2 || !proto.Equal(all[1], want) {
+		t.Error(all, err)
+	}
+}
+
+func TestParse_Invalid_SaysWhereAndWhy(t *testing.T) {
+	for text, want := range map[string]string{
+		"# nothing":                                 "empty",
+		"schedules:":                                "{} for none",
+		"a: {}":                                     "begins with schedules",
+		"{}\n---\n{}":                               "one YAML document",
+		"schedules:\n a: {}\n a: {}":                `line 3: "a" is given a second time`,
+		"schedules: {a: {zone: UTC}}":               "time_zone",
+		"schedules: {a: {version: 1}}":              "unknown key",
+		"schedules: {a: {every: 5}}":                "a duration",
+		"schedules: {a: {overlap: no}}":             "skip, queue-one",
+		"schedules: {a: {task: {payload: {x: 1}}}}": "in quotes",
+	} {
+		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte(example))
+	f.Add([]byte("schedules: &a {task: *a, cron: *a}"))
+	f.Fuzz(func(_ *testing.T, text []byte) { _, _ = Parse(text) }) // must neither panic nor hang
+}

@@ -1,0 +1,101 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+	_ "time/tzdata" // for machines without a database of time zones
+
+	"reparto/internal/api"
+	"reparto/internal/schedulefile"
+	"reparto/internal/smallfile"
+)
+
+// ReadSchedules returns the content of a file for Options.Schedules, if it is valid.
+func ReadSchedules(ctx context.Context, path string) ([]byte, error) {
+	text, err := smallfile.Read(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	all, err := schedulefile.Parse(text)
+	if err == nil {
+		err = api.CheckScheduleFile(all)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+// openSchedules passes the file of schedules to the scheduler.
+func (s *Server) openSchedules(ctx context.Context) (err error) {
+	if s.metrics != nil {
+		s.metrics.WatchSchedules(s.rpc.Services().Scheduler().Stats)
+	}
+	switch {
+	case s.o.Schedules != "":
+		if s.scheduleFile, err = smallfile.Read(ctx, s.o.Schedules); err == nil {
+			err = s.setSchedules(s.scheduleFile)
+		}
+	case s.cluster == nil: // otherwise another balancer may have a file
+		err = s.rpc.Services().SetScheduleFile(nil)
+	}
+	if err != nil {
+		return fmt.Errorf("schedules: %w", err)
+	}
+	return nil
+}
+
+func (s *Server) setSchedules(text []byte) error {
+	all, err := schedulefile.Parse(text)
+	if err == nil {
+		err = s.rpc.Services().SetScheduleFile(all)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.o.Schedules, err)
+	}
+	return nil
+}
+
+// schedulesInterval is how often the file of schedules is checked for changes.
+const schedulesInterval = 300 * time.Millisecond
+
+// runSchedules runs the schedules and follows their file until ctx ends.
+func (s *Server) runSchedules(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { s.rpc.Services().Scheduler().Run(ctx) })
+	if s.o.Schedules == "" {
+		return
+	}
+	smallfile.Watch(ctx, s.o.Schedules, s.scheduleFile, schedulesInterval, func(text []byte, err error) {
+		if err == nil {
+			err = s.setSchedules(text)
+		}
+		if err != nil {
+			s.o.Log.Error("the file of schedules can't be used; the schedules stay as they are", "error", err)
+		}
+	})
+}
+
+// tickStagger is how long a balancer leaves a tick to each one before it.
+const tickStagger = 250 * time.Millisecond
+
+// tickDelay is scheduler.Options.Delay. Balancers with a worker for the function come first,
+// because the task stays with the balancer that enqueues it.
+func (s *Server) tickDelay(function string) time.Duration {
+	alive, place := 0, 0
+	for _, n := range s.cluster.Nodes() {
+		if n.Self {
+			place = alive
+		}
+		if n.Connected {
+			alive++
+		}
+	}
+	if alive > 1 && len(s.dispatch.Workers(function, "", 1)) == 0 {
+		place += alive
+	}
+	return time.Duration(place) * tickStagger
+}

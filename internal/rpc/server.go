@@ -168,6 +168,10 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: o.MinPing, PermitWithoutStream: true}),
 	}
+	if s.intake != nil {
+		//lint:ignore SA1019 its successor is global, and the limit belongs to one server
+		options = append(options, grpc.RPCDecompressor(s.intake.Gzip(o.MaxMessage)))
+	}
 	if o.Credentials != nil {
 		options = append(options, grpc.Creds(o.Credentials))
 	} else { // with TLS, even an idle connection would hold such a buffer

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/rpc"
+	"reparto/internal/server"
 	"reparto/internal/testkit"
 )
 
@@ -94,4 +96,17 @@ var hostile = map[string]func(*balancer){
 			b.Error("the metrics have a name that a peer chose, or lack the calls")
 		}
 	},
+}
+
+func TestCompressedMessage_ExpandsAThousandTimes_StaysWithinTheLimits(t *testing.T) {
+	gzip, large := grpc.UseCompressor("gzip"), strings.Repeat("x", maxPayload/2)
+	b := start(t, server.Options{RPC: rpc.Options{IntakeLimit: 1 << 30, MaxMessage: 2 * maxPayload}})
+	b.serve(echo)
+	b.want(b.call(b.ctx, do, large, gzip), large)
+	b.wantError(b.call(b.ctx, do, strings.Repeat(large, 20), gzip).err, codes.ResourceExhausted, "")
+	b = start(t, server.Options{RPC: rpc.Options{IntakeLimit: 1}}) // the heap is always full
+	b.serve(echo)
+	small := large[:32<<10-4]
+	b.want(b.call(b.ctx, do, small, gzip), small)
+	b.wantError(b.call(b.ctx, do, small+"x", gzip).err, codes.Internal, "")
 }

@@ -33,6 +33,7 @@ loaded: ## the tests beside busy loops (LOOPS=8 COUNT=1 PACKAGES=...)
 
 generate: ## write gen/ from proto/
 	$(buf) generate
+	$(buf) generate --template cmd/demo/greeter/buf.gen.yaml
 
 module: ## change the module path (MODULE=example.com/you/reparto)
 	go run ./internal/module '$(MODULE)'

@@ -87,7 +87,8 @@ func demo(ctx context.Context, stdout, stderr io.Writer, once bool) error {
 	workers, err := startWorkers(working, s, log)
 	if err == nil {
 		fmt.Fprint(stdout, `Its workers are
-  worker-1 and worker-2 (gRPC), which offer echo, sleep and sum
+  worker-1 and worker-2 (gRPC), which offer echo, sleep and sum,
+    and the gRPC service helloworld.Greeter
   worker_0badcafe (text), which offers sum
 
 `)
@@ -143,7 +144,7 @@ func startWorkers(ctx context.Context, s *server.Server, log *slog.Logger) (func
 	registered := make(chan struct{}, 16)
 	for _, id := range []string{"worker-1", "worker-2"} {
 		start(func() error {
-			return worker.Run(ctx, conn, functions.BuiltIn(), worker.Options{
+			return worker.Run(ctx, conn, worker.Merge(functions.BuiltIn(), serviceHandlers()), worker.Options{
 				ID: id, Log: log, DrainTimeout: 5 * time.Second,
 				OnRegistered: func(worker.Registration) {
 					select {
@@ -183,11 +184,13 @@ Try next, in another terminal:
   printf 'TASK|t1|1,2,3,4,5\n' | nc -N localhost %s
   grpcurl -plaintext -d '{"function":"sum","text":"1,2,3,4,5"}' \
     %v reparto.v1.TaskService/Submit
+  grpcurl -plaintext -d '{"name":"Ana"}' \
+    %v helloworld.Greeter/SayHello
 
 Add a worker that runs a command, and submit a task to it:
   go run ./cmd/worker%s --exec 'rev=rev'
   go run ./cmd/client submit%s rev hola
 
 Ctrl-C ends the demo.
-`, flag, flag, s.HTTPAddr(), port, s.Addr(), flag, flag)
+`, flag, flag, s.HTTPAddr(), port, s.Addr(), s.Addr(), flag, flag)
 }

@@ -17,7 +17,7 @@ import (
 
 // sample is a task of the demo and its expected outcome.
 type sample struct {
-	by       string // "gRPC" or "text"
+	by       string // "gRPC", "stub" or "text"
 	function string
 	payload  string
 	want     string // the result; if fails is true, the error message
@@ -30,6 +30,7 @@ var samples = []sample{
 	{"gRPC", "sum", "1,two,3", "invalid literal for int() with base 10: 'two'", true},
 	{"gRPC", "echo", "hola", "hola", false},
 	{"gRPC", "sleep", "250ms", "250ms", false},
+	{"stub", "SayHello", "Ana", "Hello Ana", false},
 	{"text", "sum", "10,20,30", "60", false},
 	{"text", "sum", "1_000,-1", "999", false},
 	{"text", "sum", "", "ERROR: invalid literal for int() with base 10: ''", true},
@@ -62,9 +63,12 @@ func play(ctx context.Context, s *server.Server, out io.Writer) error {
 			start := time.Now()
 			r := &results[i]
 			r.sample = p
-			if p.by == "gRPC" {
+			switch p.by {
+			case "gRPC":
 				r.byGRPC(ctx, c)
-			} else {
+			case "stub":
+				r.byStub(ctx, s.Addr().String())
+			default:
 				r.byText(ctx, s.Legacy().ClientAddr().String(), fmt.Sprintf("t%d", i+1))
 			}
 			r.took = time.Since(start)

@@ -48,3 +48,26 @@ func TestResults_ManyOfTwoWorkers_KeepOutputAndWorker(t *testing.T) {
 		}
 	})
 }
+
+// TestResults_OfEarlierConversation_NameTheirTask: the owner may no longer know the token.
+func TestResults_OfEarlierConversation_NameTheirTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := newNetwork(), newClient()
+		a, b := start(t, n, "a", dispatch.Options{}, Options{}), start(t, n, "b", dispatch.Options{}, Options{})
+		w := b.work(t, "w", 1, nil, "f")
+		a.submit(t, c, 1, newTask("f"))
+		x := w.task(t, 0)
+		a.end.connect(false)
+		w.answer(x, "done")
+		meet()
+		n.watch(func(_, _ string, m *linkpb.Message) {
+			for _, r := range m.Results.GetResults() {
+				if r.TaskId != x.TaskID {
+					t.Errorf("the result names task %q, want %s", r.TaskId, x.TaskID)
+				}
+			}
+		})
+		a.end.connect(true)
+		c.succeeded(t, 1, "done")
+	})
+}

@@ -38,7 +38,7 @@ func BenchmarkLink(b *testing.B) {
 	var spent [5]time.Duration // by RabbitMQ
 	var calls [5]float64
 	for b.Loop() {
-		for range 7 {
+		for range 5 {
 			for i, call := range []func() error{local: submit("here"), remote: submit("there"), raw: one.call} {
 				waits[i] = append(waits[i], medianWait(b, call))
 			}
@@ -47,7 +47,7 @@ func BenchmarkLink(b *testing.B) {
 				raw: closedLoop(4, frame.call), rpc: closedLoop(1024, one.call), callbacks: callbackLoop(b, here, "there"),
 			} {
 				began, before := time.Now(), broker.CPU(b)
-				rates[i] = append(rates[i], run(400*time.Millisecond))
+				rates[i] = append(rates[i], run(time.Second))
 				spent[i] += broker.CPU(b) - before
 				calls[i] += rates[i][len(rates[i])-1] * time.Since(began).Seconds()
 			}

@@ -1,7 +1,10 @@
-"""Compares the SDK with a bare grpcio stream and with Celery, in about two minutes.
+"""Compares the SDK with a bare grpcio stream and with Celery, in about a minute.
 
 Python clients are served by the Go worker, and Python workers are fed by the Go client. Against
 Celery both sides are Python; that needs the packages celery and redis, and redis-server.
+
+The two contenders of a row take turns of 0.1 s, so that changes in the machine's speed affect
+both alike. A rate is the total over all turns.
 """
 
 import argparse
@@ -9,18 +12,21 @@ import contextlib
 import importlib.util
 import os
 import shutil
-import statistics
+import signal
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
+from subprocess import DEVNULL, PIPE
 
 SDK = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(SDK))
 os.environ.update(PYTHONPATH=str(SDK), C_FORCE_ROOT="1")
 
 from reparto.testing import balancer
+
+TURN = 0.1  # seconds
 
 # The title, the SDK's contender, the other one, and the tasks in flight.
 ROWS = [
@@ -39,13 +45,14 @@ def python(*args):
     return [sys.executable, str(SDK / "bench" / "contenders.py"), *map(str, args)]
 
 
-def measure(contender, in_flight, programs, seconds):
-    """Return tasks per second and CPU microseconds per task, with servers of its own."""
+@contextlib.contextmanager
+def launch(contender, in_flight, programs):
+    """Start a contender with servers of its own, and yield its process, warmed up and paused."""
     name, _, partner = contender.partition("+")
     with contextlib.ExitStack() as stack:
 
-        def start(*command, stdin=None, stdout=subprocess.DEVNULL):
-            process = subprocess.Popen(command, stdin=stdin, stdout=stdout, stderr=stdout)
+        def start(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL):
+            process = subprocess.Popen(command, stdin=stdin, stdout=stdout, stderr=stderr)
             stack.callback(process.wait)
             stack.callback(process.kill)
             return process
@@ -59,15 +66,44 @@ def measure(contender, in_flight, programs, seconds):
         else:
             address = stack.enter_context(balancer(binary=f"{programs}/balancer")).address
         if partner:
-            start(*python(partner, address, in_flight, 0))
+            start(*python(partner, address, in_flight))
         elif name.endswith("client"):
             start(f"{programs}/worker", "--balancer", address, "--slots=1024")
         else:
-            lines = start("yes", "1,2,3,4,5", stdout=subprocess.PIPE).stdout
+            lines = start("yes", "1,2,3,4,5", stdout=PIPE).stdout
             flags = "--balancer", address, "--window=4096"
             start(f"{programs}/client", "submit", *flags, "echo", "-", stdin=lines)
-        command = python(name, address, in_flight, seconds)
-        return tuple(map(float, subprocess.check_output(command, timeout=seconds + 60).split()))
+        process = start(*python(name, address, in_flight), stdin=PIPE, stdout=PIPE, stderr=None)
+        give_up = time.monotonic() + 60
+        while not counters(process)[0]:
+            if time.monotonic() > give_up:
+                sys.exit(f"{contender} has finished no task in a minute")
+            time.sleep(0.01)
+        time.sleep(0.2)
+        process.send_signal(signal.SIGSTOP)
+        yield process
+
+
+def counters(process):
+    os.write(process.stdin.fileno(), b"\n")
+    return [float(number) for number in process.stdout.readline().split()]
+
+
+def turn(process):
+    """Run a paused contender briefly, and return its tasks, seconds and CPU seconds."""
+    process.send_signal(signal.SIGCONT)
+    time.sleep(0.02)  # what has arrived during the pause does not count
+    before = counters(process)
+    time.sleep(TURN)
+    after = counters(process)
+    process.send_signal(signal.SIGSTOP)
+    return [end - begin for begin, end in zip(before, after)]
+
+
+def total(turns):
+    """Return tasks per second, and CPU microseconds per task."""
+    tasks, seconds, cpu = map(sum, zip(*turns))
+    return tasks / seconds, cpu / tasks * 1e6
 
 
 def compare(programs, args):
@@ -80,12 +116,9 @@ def compare(programs, args):
         if against == "celery" and not has_celery:
             print(f"{title:26}SKIPPED: Celery or Redis is not installed")
             continue
-        rounds = [
-            measure(ours, in_flight, programs, args.seconds)
-            + measure(other, in_flight, programs, args.seconds)
-            for _ in range(args.rounds)
-        ]
-        rate, cpu, other_rate, other_cpu = map(statistics.median, zip(*rounds))
+        with launch(ours, in_flight, programs) as a, launch(other, in_flight, programs) as b:
+            turns = [(turn(a), turn(b)) for _ in range(max(1, round(args.seconds / TURN)))]
+        (rate, cpu), (other_rate, other_cpu) = map(total, zip(*turns))
         line = f"{title:26}{rate:9,.0f}  {against:8}{other_rate:9,.0f}{rate / other_rate:8.2f}"
         print(line + (f"   {cpu:.1f} against {other_cpu:.1f}" if against == "bare" else ""))
 
@@ -93,8 +126,7 @@ def compare(programs, args):
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", help="the directory of the Go programs (default: build them)")
-    parser.add_argument("--seconds", type=float, default=1, help="the length of a measurement")
-    parser.add_argument("--rounds", type=int, default=3, help="measurements for each median")
+    parser.add_argument("--seconds", type=float, default=3, help="the time for each contender")
     parser.add_argument("--only", default="", help="only rows whose title contains this")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as built:

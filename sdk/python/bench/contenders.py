@@ -1,11 +1,10 @@
-"""The programs that compare.py measures. Usage: contenders.py NAME ADDRESS IN_FLIGHT SECONDS
+"""The programs that compare.py measures. Usage: contenders.py NAME ADDRESS IN_FLIGHT
 
-Each prints its tasks per second and its CPU microseconds per task. With 0 seconds it runs on.
+For each line on its input, a program prints its finished tasks, the time and its CPU time.
 """
 
 import asyncio
 import itertools
-import os
 import sys
 import threading
 import time
@@ -145,21 +144,13 @@ def celery_worker(address, in_flight):
     app.worker_main(["--quiet", "worker", *flags])
 
 
-def report(seconds):
-    while not done:
-        time.sleep(0.01)
-    time.sleep(seconds / 5)
-    count, wall, cpu = done, time.perf_counter(), time.process_time()
-    while done == count or time.perf_counter() < wall + seconds:
-        time.sleep(seconds)
-    count, wall, cpu = done - count, time.perf_counter() - wall, time.process_time() - cpu
-    print(count / wall, cpu / count * 1e6, flush=True)
-    os._exit(0)
+def report():
+    for _ in sys.stdin:
+        print(done, time.perf_counter(), time.process_time(), flush=True)
 
 
 if __name__ == "__main__":
-    name, address, in_flight, seconds = sys.argv[1:]
-    if float(seconds):
-        threading.Thread(target=report, args=[float(seconds)], daemon=True).start()
+    name, address, in_flight = sys.argv[1:]
+    threading.Thread(target=report, daemon=True).start()
     if coroutine := globals()[name](address, int(in_flight)):
         asyncio.run(coroutine)

@@ -94,7 +94,7 @@ class Stream:
 
     def _write(self) -> Iterator[bytes]:
         """Join the frames that are queued. While the loop holds the GIL, they accumulate."""
-        take, empty = self._outbox.get, self._outbox.empty
+        take, queued = self._outbox.get, self._outbox.qsize
         while True:
             try:
                 item = take(timeout=self._idle)
@@ -102,19 +102,19 @@ class Stream:
                 if (beat := self._heartbeat()) is not None:
                     yield beat
                 continue
-            batch: list[bytes] = []
-            size = 0
-            while item is not None:
-                if size and (len(batch) >= self._max_items or size + len(item) > self._max_bytes):
-                    yield b"".join(batch)
-                    batch, size = [], 0
-                batch.append(item)
-                size += len(item)
-                if empty():
+            if item is None:
+                return
+            batch, room = [item], self._max_bytes - len(item)
+            for _ in range(min(queued(), self._max_items - 1)):
+                if (item := take()) is None:
                     break
-                item = take()
-            if size:
-                yield b"".join(batch)
+                room -= len(item)
+                if room < 0 and any(batch):
+                    yield b"".join(batch)
+                    batch, room = [], self._max_bytes - len(item)
+                batch.append(item)
+            if frame := b"".join(batch):
+                yield frame
             if item is None:
                 return
 

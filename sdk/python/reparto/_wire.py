@@ -5,6 +5,7 @@ of its own, and a stream joins those that are ready. Building them with the gene
 takes several times as long; the tests compare both ways.
 """
 
+import functools
 import itertools
 import struct
 from typing import Iterator
@@ -59,12 +60,15 @@ def task_frame(number: bytes, fields: bytes, payload: bytes) -> bytes:
 def result_frame(task_id: str, attempt: int, token: int, result: bytes) -> bytes:
     """Encode a WorkRequest with one result."""
     name = task_id.encode()
-    # fmt: off
-    answer = b"".join((
-        b"\x0a", _VARINT[len(name)], name,
-        b"\x10", _VARINT[attempt],
-        b"\x19", _fixed64(token),
-        b"\x22", _VARINT[len(result)], result,
-    ))
-    # fmt: on
-    return b"\x12" + _VARINT[len(answer)] + answer
+    head, middle, tail = _result_tags(len(name), attempt, len(result))
+    return b"".join((head, name, middle, _fixed64(token), tail, result))
+
+
+@functools.lru_cache(maxsize=4096)
+def _result_tags(id_size: int, attempt: int, result_size: int) -> tuple[bytes, bytes, bytes]:
+    """Return the bytes before the task's ID, before the token, and before the result."""
+    head = b"\x0a" + _VARINT[id_size]
+    middle = b"\x10" + _VARINT[attempt] + b"\x19"
+    tail = b"\x22" + _VARINT[result_size]
+    size = len(head) + id_size + len(middle) + 8 + len(tail) + result_size
+    return b"\x12" + _VARINT[size] + head, middle, tail

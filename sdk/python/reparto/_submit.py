@@ -8,6 +8,7 @@ import math
 import sys
 import time
 from collections import deque
+from typing import Iterator
 
 from . import _status, _wire
 from ._endpoint import Endpoint
@@ -230,13 +231,36 @@ class Session:
 
     def _receive(self, encoded: bytes) -> None:
         if self.capacity and (results := _wire.results(encoded)):
-            self.useful, calls = True, self.calls
-            for number, result in results:
-                if (call := calls.pop(number, None)) and not call.result.done():
-                    call.result.set_result(result)
+            self.useful = True
+            self._resume(results)
         else:
             self._receive_any(pb.SubmitStreamResponse.FromString(encoded))
         self._owner.flush()
+
+    def _resume(self, results: Iterator[tuple[int, bytes]]) -> None:
+        """Set each result, and run its caller up to the next await.
+
+        `set_result` alone would schedule the same step on the loop, at a high cost. Running it
+        here is safe because this is a callback of the loop, outside any asyncio task.
+        """
+        interrupt = None
+        for number, result in results:
+            call = self.calls.pop(number, None)
+            if call is None:
+                continue
+            future = call.result
+            if not interrupt and (callbacks := getattr(future, "_callbacks", None)):
+                wake, variables = callbacks[0]
+                future.remove_done_callback(wake)
+                future.set_result(result)
+                try:
+                    variables.run(wake, future)
+                except (KeyboardInterrupt, SystemExit) as error:  # all that a task passes on
+                    interrupt = error
+            elif not future.done():
+                future.set_result(result)
+        if interrupt:
+            raise interrupt
 
     def _receive_any(self, frame: pb.SubmitStreamResponse) -> None:
         if not self.capacity:

@@ -172,7 +172,7 @@ class Client:
 
         Raises:
             TaskFailed: The handler failed, or no attempts are left.
-            NoVerdict: With reason TASK_CANCELLED, TASK_EXPIRED or TASK_NOT_FOUND, for example.
+            NoVerdict: With reason TASK_CANCELLED, SUPERSEDED or TASK_NOT_FOUND, for example.
             TimeoutError: The timeout has passed. The task continues.
         """
         limit = None if timeout is None else seconds("timeout", timeout)

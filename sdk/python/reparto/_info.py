@@ -91,7 +91,8 @@ def error_of(task: pb.Task) -> TaskFailed | NoVerdict | None:
         return TaskFailed(task.failure.reason, message, task.task_id, last.attempt, last.worker_id)
     if state is State.CANCELLED:
         message = message or "the task was cancelled"
-        return NoVerdict(Code.CANCELLED, "TASK_CANCELLED", message, task_id=task.task_id)
+        reason = task.failure.reason or "TASK_CANCELLED"
+        return NoVerdict(Code.CANCELLED, reason, message, task_id=task.task_id)
     if state is State.EXPIRED:
         message = message or "the task's time to live has passed"
         return NoVerdict(Code.DEADLINE_EXCEEDED, "TASK_EXPIRED", message, task_id=task.task_id)

@@ -8,7 +8,7 @@ from typing import BinaryIO
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import TLS, Backoff, Client, Code, NoVerdict, Retry, State, TaskFailed
+from reparto import TLS, Backoff, Client, Code, NoVerdict, Retry, State, TaskFailed, testing
 
 
 async def test_concurrent_calls_get_their_own_results(client, worker):
@@ -54,6 +54,16 @@ async def test_key_reaches_the_balancer(client):
         assert refusal.value.reason == "KEY"
     with pytest.raises(TypeError, match="invalid key 0"):
         await client.submit("f", key=0)
+
+
+async def test_wait_reports_a_superseded_task(tmp_path):
+    (limits := tmp_path / "limits").write_text("functions: {f: {on-limit: keep-latest}}")
+    with testing.balancer(f"--functions={limits}") as balancer:
+        async with Client(balancer.address) as client:
+            first, _ = [await client.enqueue("f", key="k") for _ in range(2)]
+            with pytest.raises(NoVerdict) as error:
+                await client.wait(first)
+    assert error.value.reason == "SUPERSEDED"
 
 
 async def test_task_fails_after_its_attempts(client, worker):

@@ -42,6 +42,14 @@ describe.each(["grpc", "http"] as const)("the client for %s", (port) => {
     await expect(c.submit("echo", "", { key: "a\nb" })).rejects.toMatchObject({ reason: "KEY" });
   });
 
+  test("wait reports a superseded task", async () => {
+    const limits = `${directory()}/limits`;
+    writeFileSync(limits, "functions: {f: {on-limit: keep-latest}}");
+    const { c } = await start({ echo }, `--functions=${limits}`);
+    for (const id of ["a", "b"]) await c.enqueue("f", "", { id, key: "k" });
+    await expect(c.wait("a")).rejects.toMatchObject({ code: Code.Canceled, reason: "SUPERSEDED" });
+  });
+
   test("refusals have the balancer's code and reason", async () => {
     const { c } = await start({ echo }, "--max-payload=1000");
     await expect(c.submit("none", "", { failFast: true })).rejects.toMatchObject({

@@ -75,7 +75,12 @@ export function stateOf(name: TaskState): State {
 export function requireResult({ state, taskId, failure, contentWithheld }: Task): void {
   const error = (code: Code, reason: Reason, message: string) =>
     new NoVerdict(code, reason, message, { taskId });
-  if (state === State.CANCELLED) throw error(Code.Canceled, "TASK_CANCELLED", "the task was cancelled");
+  if (state === State.CANCELLED)
+    throw error(
+      Code.Canceled,
+      failure?.reason || "TASK_CANCELLED",
+      failure?.message || "the task was cancelled",
+    );
   if (state === State.EXPIRED) throw error(Code.DeadlineExceeded, "TASK_EXPIRED", "the task has expired");
   if (state !== State.SUCCEEDED)
     throw new TaskFailed(failure ?? { reason: "", message: "the task has failed" }, taskId);

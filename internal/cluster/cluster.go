@@ -66,8 +66,8 @@ type Options struct {
 	// AnswerLimit is how long a call waits for the balancer that holds its task. Default
 	// 5 s.
 	AnswerLimit time.Duration
-	// OnSettings is called when another balancer may have changed a setting. It must not
-	// block. Default: none.
+	// OnSettings is called when another balancer may have changed or swapped a setting. It
+	// must not block. Default: none.
 	OnSettings func()
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger

@@ -63,7 +63,7 @@ func (c *Cluster) runMail(ctx context.Context) error {
 			in.Settings = true // they may have changed meanwhile
 			pause(ctx, retryPause)
 		}
-		if in.Settings && c.opt.OnSettings != nil {
+		if (in.Settings || in.Swapped) && c.opt.OnSettings != nil {
 			c.opt.OnSettings()
 		}
 		if in.Settings {

@@ -91,6 +91,9 @@ func (p *page) describeSchedule(s *pb.Schedule) scheduleData {
 	if s.Every != nil {
 		when = append(when, fmt.Sprintf(p.T["Every"], s.Every.AsDuration()))
 	}
+	if s.Offset != nil { // only with Every
+		when[len(when)-1] += " + " + s.Offset.AsDuration().String()
+	}
 	d := scheduleData{
 		ID: s.ScheduleId, Function: s.Task.GetFunction(), When: clean(strings.Join(when, "; ")), Zone: zone.String(), State: p.scheduleState(s),
 		Note: clean(s.Note), Problem: clean(s.Problem), Overlap: p.T[overlapWords[s.Overlap]], CatchUp: p.T[catchUpWords[s.CatchUp]],

@@ -58,9 +58,13 @@ func (s *Scheduler) runLoads(ctx context.Context) {
 	}
 }
 
+// quietTries is how often a load fails before that is logged. The dispatcher logs most failures
+// of the store.
+const quietTries = 60
+
 // loadUntilDone stores the file and reads all schedules. It returns false if ctx ends first.
 func (s *Scheduler) loadUntilDone(ctx context.Context) bool {
-	for first := true; ctx.Err() == nil; first = false {
+	for tries := 1; ctx.Err() == nil; tries++ {
 		select {
 		case <-s.outdated:
 		default:
@@ -72,8 +76,8 @@ func (s *Scheduler) loadUntilDone(ctx context.Context) bool {
 		if err == nil {
 			return true
 		}
-		if first && ctx.Err() == nil {
-			s.opt.Log.Log(ctx, levelOf(err), "the schedules can't be loaded; trying again until they are", "error", err)
+		if tries == quietTries {
+			s.opt.Log.Warn("the schedules can't be loaded; trying again until they are", "error", err)
 		}
 		pause(ctx, retryPause)
 	}

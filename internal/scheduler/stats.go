@@ -2,11 +2,8 @@ package scheduler
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"time"
 
-	"reparto/internal/dispatch"
 	"reparto/internal/schedule"
 )
 
@@ -92,14 +89,6 @@ func (s *Scheduler) setProblem(ctx context.Context, id string, err error) {
 	}
 	s.mu.Unlock()
 	if first {
-		s.opt.Log.Log(ctx, levelOf(err), "a schedule can't continue; trying again every second", "schedule", id, "error", err)
+		s.opt.Log.WarnContext(ctx, "a schedule can't continue; trying again every second", "schedule", id, "error", err)
 	}
-}
-
-// levelOf returns the level at which to log an error. The dispatcher logs failures of the store.
-func levelOf(err error) slog.Level {
-	if _, store := errors.AsType[*dispatch.StoreError](err); store {
-		return slog.LevelDebug
-	}
-	return slog.LevelWarn
 }

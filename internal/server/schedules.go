@@ -66,7 +66,7 @@ func (s *Server) runSchedules(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.rpc.Services().Scheduler().Run(ctx) })
-	if s.o.Schedules == "" {
+	if !smallfile.Again(s.o.Schedules) { // there is none, or it is a pipe
 		return
 	}
 	smallfile.Watch(ctx, s.o.Schedules, s.scheduleFile, schedulesInterval, func(text []byte, err error) {

@@ -54,4 +54,6 @@ type Inbox struct {
 	Messages []Message // the oldest first
 	// Settings means that another balancer has changed a setting.
 	Settings bool
+	// Swapped means that another balancer has announced a Swap.
+	Swapped bool
 }

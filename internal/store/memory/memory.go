@@ -154,7 +154,7 @@ func (s *Store) remember(c *task.Change) {
 
 // set replaces or deletes a setting. The caller holds s.mu.
 func (s *Store) set(c *task.Change) {
-	s.announce()
+	s.announce(func(i *inbox) { i.settingsChanged = true })
 	key := settingKey{c.Setting.Kind, c.Setting.Name}
 	if c.Unset {
 		delete(s.settings, key)

@@ -20,6 +20,7 @@ type journal struct {
 type inbox struct {
 	wake            chan struct{}
 	settingsChanged bool
+	swapped         bool
 	fenced          bool // another Store has adopted a journal of this one
 	disconnected    bool
 }
@@ -160,15 +161,15 @@ func (s *Store) Receive(ctx context.Context) (task.Inbox, error) {
 			s.mu.Unlock()
 			return task.Inbox{}, task.ErrFenced
 		}
-		in := task.Inbox{Settings: s.settingsChanged}
-		s.settingsChanged = false
+		in := task.Inbox{Settings: s.settingsChanged, Swapped: s.swapped}
+		s.settingsChanged, s.swapped = false, false
 		for _, j := range s.journals {
 			if j.holder == s {
 				in.Messages = append(in.Messages, j.mail...)
 			}
 		}
 		s.mu.Unlock()
-		if in.Settings || len(in.Messages) > 0 {
+		if in.Settings || in.Swapped || len(in.Messages) > 0 {
 			slices.SortFunc(in.Messages, func(a, b task.Message) int { return int(a.ID) - int(b.ID) })
 			return in, nil
 		}

@@ -12,7 +12,7 @@ import (
 // swap applies a Swap whose condition holds. The caller holds s.mu.
 func (s *Store) swap(w *task.Swap) {
 	if w.Announce {
-		s.announce()
+		s.announce(func(i *inbox) { i.swapped = true })
 	}
 	key := settingKey{w.Kind, w.Name}
 	if len(w.To) == 0 {
@@ -23,10 +23,10 @@ func (s *Store) swap(w *task.Swap) {
 }
 
 // announce reports a changed setting to the other Stores. The caller holds s.mu.
-func (s *Store) announce() {
+func (s *Store) announce(change func(*inbox)) {
 	for _, other := range s.stores {
 		if other != s {
-			other.notify(func(i *inbox) { i.settingsChanged = true })
+			other.notify(change)
 		}
 	}
 }

@@ -17,6 +17,7 @@ const (
 	notify  = "SELECT pg_notify('" + channel + "', $1)"
 
 	settingsChanged = "settings"
+	swapAnnounced   = "swap"
 	mailArrived     = "mail"
 )
 
@@ -98,7 +99,7 @@ func (s *Store) receive(ctx context.Context) (in task.Inbox, err error) {
 		if in.Messages, err = s.mail(ctx, conn); err != nil {
 			return in, err
 		}
-		if len(in.Messages) > 0 || in.Settings {
+		if len(in.Messages) > 0 || in.Settings || in.Swapped {
 			return in, nil
 		}
 		// Look from time to time, which also finds out whether the connection works.
@@ -109,6 +110,7 @@ func (s *Store) receive(ctx context.Context) (in task.Inbox, err error) {
 		case err == nil:
 			kind, sender, _ := strings.Cut(n.Payload, " ")
 			in.Settings = kind == settingsChanged && sender != fmt.Sprint(s.holder)
+			in.Swapped = kind == swapAnnounced && sender != fmt.Sprint(s.holder)
 		case ctx.Err() != nil || conn.IsClosed():
 			return in, err
 		}

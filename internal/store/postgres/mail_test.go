@@ -121,6 +121,10 @@ func TestReceive_SettingChanged_WakesTheOthers(t *testing.T) {
 	if in := received(t, b); !in.Settings {
 		t.Errorf("the other balancer receives %+v", in)
 	}
+	storetest.Write(t, a, task.Change{Swap: &task.Swap{Kind: task.Schedule, Name: "s", To: []byte("1"), Announce: true}})
+	if in := received(t, b); in.Settings || !in.Swapped {
+		t.Errorf("after a swap, the other balancer receives %+v", in)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if in, err := a.Receive(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -57,7 +57,7 @@ func (t *transaction) queueSwaps() {
 			return nil
 		})
 		if e.change.Swap.Announce { // the server sends equal notifications only once
-			t.batch.Queue(notify, t.s.notification(settingsChanged))
+			t.batch.Queue(notify, t.s.notification(swapAnnounced))
 		}
 	}
 }

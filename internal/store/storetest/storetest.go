@@ -103,6 +103,7 @@ var Cases = []Case{
 	{"settings", settings},
 	{"a swap needs the expected body", swaps},
 	{"a swap and its task are written together or not at all", swapsWithTasks},
+	{"one of two balancers wins a swap", contestedSwaps},
 	{"a write of nothing", nothing},
 	{"reads beside writes", concurrent},
 	{"one change is refused, and no other", poison},

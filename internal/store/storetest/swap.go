@@ -1,8 +1,11 @@
 package storetest
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"reparto/internal/task"
@@ -80,6 +83,40 @@ func swapsWithTasks(t T, b Backend) {
 		r, err := b.Get(t.Context(), step.id)
 		if err != nil || (r == nil) != (step.stored == task.None) || r != nil && (r.State != step.stored || string(r.Payload) != "p") {
 			t.Fatalf("after %+v: task %+v, %v", step, r, err)
+		}
+	}
+}
+
+// contestedSwaps lets two balancers advance the same two settings, in opposite orders. Their
+// tasks have different IDs, so only the swap can keep the loser's task out.
+func contestedSwaps(t T, b Backend) {
+	other, err := b.Share()
+	if err != nil {
+		return
+	}
+	wantCodes(t, b, []task.Change{swapOf("x", "", "0"), swapOf("y", "", "0")}, task.Stored, task.Stored)
+	for round := range 20 {
+		var stored atomic.Int32
+		var writing sync.WaitGroup
+		var ids []string
+		for i, s := range []Store{b, other} {
+			var changes []task.Change
+			for _, name := range []string{"x", "y", "x"}[i : i+2] {
+				c := swapOf(name, fmt.Sprint(round), fmt.Sprint(round+1))
+				c.New, c.Record = true, &task.Record{Task: task.Task{ID: fmt.Sprint(name, i, "@", round), Function: "f", Durable: &task.Durable{}}, State: task.Queued}
+				changes, ids = append(changes, c), append(ids, c.Record.ID)
+			}
+			writing.Go(func() {
+				verdicts, err := s.Write(t.Context(), changes)
+				if err != nil {
+					t.Errorf("write: %v", err)
+				}
+				stored.Add(int32(len(changes) - len(slices.DeleteFunc(verdicts, func(v task.Verdict) bool { return v.Code == task.Stored }))))
+			})
+		}
+		writing.Wait()
+		if found, err := b.GetMany(t.Context(), ids); err != nil || len(found) != 2 || stored.Load() != 2 {
+			t.Fatalf("round %d: %d tasks exist, and %d are reported as stored, %v; want 2", round, len(found), stored.Load(), err)
 		}
 	}
 }

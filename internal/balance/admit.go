@@ -179,10 +179,10 @@ func (m *serviceTime) toFinish(n, slots int) time.Duration {
 	return times(m.mean, float64(n)/float64(slots))
 }
 
-// measure records the time of an attempt that the worker has answered.
-func (a *assignment) measure(now time.Time) {
-	// A reclaimed attempt began before its assignment did.
-	if l := a.key.owner.fn.queue.limits; l != nil && a.session.adopted[a.token] == nil {
-		l.service.add(now.Sub(a.started()), a.cancelSent)
+// measure records the time of an attempt that the worker has answered. Its function must have
+// limits.
+func (a *assignment) measure(took time.Duration) {
+	if a.session.adopted[a.token] == nil { // a reclaimed attempt began before its assignment did
+		a.key.owner.fn.queue.limits.service.add(took, a.cancelSent)
 	}
 }

@@ -230,7 +230,7 @@ func (s *State) assignTo(now time.Time, ses *Session) {
 func (s *State) assign(now time.Time, e *entry, ses *Session) {
 	k := e.key
 	e.fn.queue.charge(k, e)
-	s.countAttempt(now, k)
+	s.countAttempt(now, k, e)
 	s.leaveState(e)
 	s.startAttempt(now, e, ses)
 	e.current.key = k
@@ -246,7 +246,7 @@ func (s *State) assignUnqueued(now time.Time, e *entry, ses *Session) {
 		e.fn.queue.dropIfIdle(k)
 		return
 	}
-	s.countAttempt(now, k)
+	s.countAttempt(now, k, e)
 	e.current.key = k
 }
 
@@ -269,34 +269,31 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	a.trial = e.suspect()
 	if e.d != nil {
 		e.d.unsent = true // until Posted
+		e.began(s.Wall(now), a)
 	}
 	s.run(e, a)
 	if a.trial {
 		ses.setTrial(a)
 	}
-	e.began(s.Wall(now), a)
 	if ses.remote() {
 		s.countHandover(e)
 		ses.advanceRemoteTurn(e)
 	} else {
 		ses.advanceTurn(e)
 	}
-	s.effects = append(s.effects, Effect{
-		Kind: Assign, Session: ses, Token: a.token, Attempt: int(a.attempt), TaskID: e.task.ID,
-		Task: Work{
-			Function: e.task.Function, Payload: e.task.Payload, Blob: e.task.Blob, Metadata: e.task.Metadata, Deadline: e.task.Deadline,
-			TakesBlob: e.task.TakesBlob || e.d != nil,
-		},
-		Durable: e.d != nil, Foreign: e.foreign(),
-	})
+	x := s.addEffect(Assign, e)
+	x.Session, x.Token, x.Attempt = ses, a.token, int(a.attempt)
+	w := &x.Task
+	w.Function, w.Payload, w.Blob, w.Metadata = e.task.Function, e.task.Payload, e.task.Blob, e.task.Metadata
+	w.Deadline, w.TakesBlob = e.task.Deadline, e.task.TakesBlob || e.d != nil
 	if limit := e.task.AttemptTimeout; limit > 0 {
-		s.effects[len(s.effects)-1].Task.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
+		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
 	if e.d != nil && e.d.absent {
-		s.effects[len(s.effects)-1].Task.Absent = true
+		w.Absent = true
 	}
 	if ses.remote() {
-		s.effects[len(s.effects)-1].Task.Origin = ses.originOf(e)
+		w.Origin = ses.originOf(e)
 	}
 }
 

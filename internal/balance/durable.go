@@ -320,6 +320,9 @@ func (s *State) revoke(now time.Time, e *entry) {
 		s.removeFromOwner(e)
 		f.tasks--
 	}
+	if a != nil {
+		s.refundTokens(now, e)
+	}
 	e.current = nil
 	for _, l := range e.late() {
 		l.detach()
@@ -364,6 +367,7 @@ func (s *State) Unassign(now time.Time, ses *Session, token uint64, pause time.D
 // requeueUnassigned makes a task wait again after its last attempt was never sent.
 func (s *State) requeueUnassigned(now time.Time, e *entry, pause time.Duration) {
 	e.undoAttempt()
+	s.refundTokens(now, e)
 	s.putBack(now, e, pause)
 }
 
@@ -403,9 +407,6 @@ func (s *State) schedule(e *entry, at time.Time) {
 // began and ended update the attempts of a durable task, in wall-clock times. They copy
 // the list where necessary, because Changes may have returned it.
 func (e *entry) began(wall time.Time, a *assignment) {
-	if e.d == nil {
-		return
-	}
 	list := e.d.attempts
 	if over := len(list) + 1 - task.MaxAttemptsKept; over > 0 {
 		list = list[over:]

@@ -85,6 +85,15 @@ func (ses *Session) originOf(e *entry) *Origin {
 	return ses.origin
 }
 
+// addEffect appends an effect about a task, for the caller to complete. An Effect is large, so
+// that is faster than appending a literal. The pointer is valid until the next effect.
+func (s *State) addEffect(kind Kind, e *entry) *Effect {
+	s.effects = append(s.effects, Effect{})
+	x := &s.effects[len(s.effects)-1]
+	x.Kind, x.TaskID, x.Durable, x.Foreign = kind, e.task.ID, e.d != nil, e.foreign()
+	return x
+}
+
 // Take returns the effects of all facts since the last Take. The slice is valid until
 // the next fact.
 func (s *State) Take() []Effect {

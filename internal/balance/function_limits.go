@@ -77,13 +77,13 @@ func (s *fairQueue) holdsBack(t *task.Task) bool {
 }
 
 // countAttempt counts a new attempt against the limits of a key and its function.
-func (s *State) countAttempt(now time.Time, k *keyQueue) {
-	f := k.owner.fn
+func (s *State) countAttempt(now time.Time, k *keyQueue, e *entry) {
+	f := e.fn
 	k.running++
 	f.queue.gate.running++
 	if l := f.queue.limits; l != nil {
-		s.gateTimers.take(now, f.gateTimer(), &l.whole)
-		s.gateTimers.take(now, k.gateTimer(), &l.perKey)
+		s.gateTimers.take(now, f.gateTimer(), &l.whole, e.ref)
+		s.gateTimers.take(now, k.gateTimer(), &l.perKey, e.ref)
 		f.queue.refresh(k)
 	}
 }
@@ -115,11 +115,33 @@ func (s *State) uncount(k *keyQueue) {
 	q.gate.running--
 	if wasClosed {
 		q.refresh(k)
-		if q.first != nil && !slices.Contains(s.reopened, f) {
-			s.reopened = append(s.reopened, f)
-		}
+		s.reopen(f)
 	}
 	q.dropIfIdle(k)
+}
+
+// refundTokens returns the tokens of an attempt that no worker has got. Otherwise a task that
+// a peer returns would wait for a whole interval of its rate. Call assignReopened before the
+// fact ends.
+func (s *State) refundTokens(now time.Time, e *entry) {
+	q := &e.fn.queue
+	if q.limits == nil {
+		return
+	}
+	s.gateTimers.refund(now, e.fn.gateTimer(), &q.limits.whole, e.ref)
+	if k := q.findKey(e.task.Owner, e.task.Key); k != nil {
+		s.gateTimers.refund(now, k.gateTimer(), &q.limits.perKey, e.ref)
+		q.refresh(k)
+		q.dropIfIdle(k)
+	}
+	s.reopen(e.fn)
+}
+
+// reopen notes that a task of f may have become assignable.
+func (s *State) reopen(f *function) {
+	if !slices.Contains(s.reopened, f) {
+		s.reopened = append(s.reopened, f)
+	}
 }
 
 // assignReopened assigns the tasks that waited for the attempts that have ended.
@@ -154,38 +176,5 @@ func (s *State) wakeGates(now time.Time) {
 			q.dropIfIdle(t.key)
 		}
 		s.assignWaiting(now, t.fn)
-	}
-}
-
-// supersede applies task.KeepLatest to a task that has begun to wait or to run.
-func (s *State) supersede(now time.Time, e *entry) {
-	if l := e.fn.queue.limits; l != nil && l.OnLimit == task.KeepLatest {
-		s.cancelOlder(now, e)
-	}
-}
-
-// cancelOlder cancels the queued tasks of e's key that were accepted before e. Only a task
-// that is on disk replaces durable ones, so that a crash can't lose both.
-func (s *State) cancelOlder(now time.Time, e *entry) {
-	f := e.fn
-	k := f.queue.findKey(e.task.Owner, e.task.Key)
-	if k == nil || e.foreign() || e.state != task.Queued && e.state != task.Running || e.d != nil && e.d.stored == task.None {
-		return
-	}
-	if !s.deferring { // else the end of one task could start the next that should end
-		s.deferAssigning()
-		defer s.assignDeferred(now)
-	}
-	for i, q := range k.each {
-		if e.d == nil && durableQueues>>i&1 == 1 {
-			continue
-		}
-		for old := q.head; old != nil && old.seq < e.seq; old = q.head {
-			f.totals.Superseded++
-			s.measures.all.Superseded++
-			s.finish(now, old, task.Outcome{State: task.Cancelled, Attempt: int(old.attempt), Failure: &task.Failure{
-				Reason: task.CancelSuperseded, Message: "the newer task " + e.task.ID + " of the same key has replaced it",
-			}}, task.CancelSuperseded)
-		}
 	}
 }

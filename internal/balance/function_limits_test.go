@@ -252,3 +252,45 @@ func TestKeepLatest_DurableTask_IsReplacedOnlyByOneOnDisk(t *testing.T) {
 	r.pass(time.Minute)
 	r.wantSuperseded("a/1", "a/2", "a/4", "a/5")
 }
+
+func TestKeepLatest_OlderTaskBecomesDue_IsReplacedByTheQueuedOne(t *testing.T) {
+	r := newRig(t, Options{}, task.FunctionLimits{KeyRate: task.Rate{Count: 1, Per: time.Minute}, OnLimit: task.KeepLatest})
+	r.join("w", 9)
+	r.submit("a", 1)
+	r.submit("a", 3, r.delayed(time.Second))
+	r.submit("a", 1, enqueued)
+	r.write()
+	r.answer(0, &task.Failure{Retry: true})
+	r.pass(time.Second)
+	r.wantSuperseded("a/1", "a/2", "a/3", "a/4")
+}
+
+func TestRate_NoWorkerGotTheAttempt_RefundsItsToken(t *testing.T) {
+	hourly := task.Rate{Count: 1, Per: time.Hour}
+	for name, undo := range map[string]func(*rig, attempt){
+		"returned": func(r *rig, a attempt) { r.s.Return(r.now, a.ses, []uint64{a.Token}) },
+		"unsent":   func(r *rig, a attempt) { r.s.Leave(r.now, Leaving{Session: a.ses}) },
+		"refused":  func(r *rig, _ attempt) { r.s.Changes(nil); r.s.Refused(r.now, 0, "the ID is taken") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, Options{}, task.FunctionLimits{Rate: hourly, KeyRate: hourly})
+			r.s.Join(r.now, Registration{WorkerID: "peer", Node: "b", Functions: []string{"f"}, Slots: 1})
+			r.submit("a", 3, enqueued)
+			r.join("w", 9)
+			r.pass(time.Second)
+			undo(r, r.running[0])
+			r.settle()
+			r.wantStarted("a a")
+		})
+	}
+}
+
+func TestRate_TokenWasEarnedAgain_IsNotRefunded(t *testing.T) {
+	r := newRig(t, Options{}, task.FunctionLimits{KeyRate: task.Rate{Count: 1, Per: time.Second}})
+	ses := r.join("w", 9)
+	r.submit("a", 2)
+	r.pass(time.Second)
+	r.s.Unassign(r.now, ses, r.running[0].Token, 0)
+	r.settle()
+	r.wantStarted("a a")
+}

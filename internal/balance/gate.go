@@ -31,6 +31,7 @@ type gate struct {
 	throttled bool      // there is no token; Tick clears it
 	timer     int32     // its place in gateTimers, from 1; 0: the bucket is full
 	fullAt    time.Time // when the bucket is full again
+	lastTaker Ref       // the task that took the latest token
 }
 
 func (g *gate) closed(r *rule) bool {
@@ -98,9 +99,18 @@ func (h *gateTimers) update(now time.Time, t gateTimer, r *rule) {
 }
 
 // take takes a token from a gate that has one.
-func (h *gateTimers) take(now time.Time, t gateTimer, r *rule) {
+func (h *gateTimers) take(now time.Time, t gateTimer, r *rule, by Ref) {
 	if r.interval > 0 {
-		t.gate.fullAt = later(t.gate.fullAt, now).Add(r.interval)
+		t.gate.fullAt, t.gate.lastTaker = later(t.gate.fullAt, now).Add(r.interval), by
+		h.update(now, t, r)
+	}
+}
+
+// refund undoes take, unless another task has taken a token since: then the bucket may have
+// earned this one again already, and a refund would exceed the burst.
+func (h *gateTimers) refund(now time.Time, t gateTimer, r *rule, by Ref) {
+	if t.gate.lastTaker == by {
+		t.gate.fullAt, t.gate.lastTaker = t.gate.fullAt.Add(-r.interval), Ref{}
 		h.update(now, t, r)
 	}
 }

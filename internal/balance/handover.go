@@ -254,6 +254,7 @@ func (s *State) loseAtPeer(now time.Time, a *assignment) {
 	switch {
 	case current:
 		s.losePeer(now, e, p, ses.Node)
+		s.reopen(e.fn)
 		s.putBack(now, e, 0)
 	case e != nil:
 		e.removeLate(a)

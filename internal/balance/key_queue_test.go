@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -173,4 +174,19 @@ func BenchmarkKeysPage(b *testing.B) {
 			s.Functions(start, "", 100)
 		}
 	})
+}
+
+func TestKeys_EachTaskHasItsOwn_TakeNoMoreMemoryThanIsCounted(t *testing.T) {
+	const n = 20_000
+	used := func(keys int) int {
+		before := heapBytes()
+		g := newGrown(t, shape{sessions: 1, slots: 1, functions: 1, offers: 1, inFlight: n, keys: keys})
+		g.tasks = nil
+		defer runtime.KeepAlive(g)
+		return int(heapBytes()-before) / n
+	}
+	each, counted := used(n)-used(1), (&task.Task{Key: "k12345"}).Bytes()-(&task.Task{}).Bytes()
+	if t.Logf("a key takes %d bytes", each); each > counted {
+		t.Errorf("only %d are counted", counted)
+	}
 }

@@ -69,7 +69,10 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 }
 
 func busier(a, b *keyQueue) int {
-	return cmp.Or(cmp.Compare(b.len+b.running, a.len+a.running), strings.Compare(a.name, b.name), strings.Compare(a.owner.name, b.owner.name))
+	if more := b.len + b.running - a.len - a.running; more != 0 {
+		return more
+	}
+	return cmp.Or(strings.Compare(a.name, b.name), strings.Compare(a.owner.name, b.owner.name))
 }
 
 // limited counts the queued tasks that wait for a limit.

@@ -71,6 +71,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 			e.removeLate(a)
 		case e.unsent() || slices.Contains(l.Unsent, p.token):
 			e.undoAttempt()
+			s.refundTokens(now, e)
 			back = append(back, e)
 		case ses.remote() && !s.draining && !e.task.AtMostOnce:
 			s.losePeer(now, e, p, ses.Node)
@@ -80,6 +81,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 		}
 	}
 	for _, e := range slices.Backward(back) { // the owner of the first task gets the next turn
+		s.reopen(e.fn) // a peer may have claimed it in a session for other functions
 		s.putBack(now, e, 0)
 	}
 	if ses.remote() {
@@ -298,7 +300,7 @@ func (s *State) requeueByRank(now time.Time, e *entry) {
 	e.due = now
 	s.becomeQueued(e)
 	e.fn.queue.insert(e, nil)
-	s.assignWaiting(now, e.fn)
+	s.assignDue(now, e)
 }
 
 // disconnectedWorkers holds the workers with broken streams, and the tasks that wait

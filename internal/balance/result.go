@@ -41,7 +41,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	}
 	e := a.entry
 	durable = a.durable() && (e != nil || s.byID[r.TaskID].isUnsettled())
-	current, attempt, started := e != nil && e.current == a, int(a.attempt), a.started()
+	current, attempt, took := e != nil && e.current == a, int(a.attempt), now.Sub(ses.joined)-a.began
 	worker := ses.WorkerID
 	if ses.remote() {
 		worker = cmp.Or(r.WorkerID, a.answeredByPeer())
@@ -52,15 +52,15 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 			Reason: task.ReasonAttemptTimeout, Message: fmt.Sprintf("attempt %d took too long at worker %s", attempt, worker), Retry: true,
 		}}
 	}
-	if a.key != nil {
-		a.measure(now)
+	if a.key != nil && a.key.owner.fn.queue.limits != nil {
+		a.measure(took)
 	}
 	s.release(a)
 	ses.done++
 	switch {
 	case current:
 		e.current = nil
-		e.fn.answered(now, now.Sub(started))
+		e.fn.answered(now, took)
 		s.settle(now, worker, e, attempt, r)
 	case e != nil:
 		e.removeLate(a)
@@ -258,10 +258,7 @@ func (s *State) due(now time.Time, e *entry) {
 	s.leaveState(e)
 	e.due, e.rank = now, s.rankOf(&e.task, now)
 	s.enqueue(e)
-	if e.attempt == 0 {
-		s.supersede(now, e)
-	}
-	s.assignWaiting(now, e.fn)
+	s.assignDue(now, e)
 }
 
 // timeOut ends an attempt that has run out of time. The attempt keeps its slot until

@@ -102,3 +102,14 @@ func TestProgress_HeldAssignment_IsListed(t *testing.T) {
 		t.Errorf("the next task in the slot begins at %+v", info.Running[0].Progress)
 	}
 }
+
+func TestLeave_PeerClaimedATaskOfAnotherFunction_AssignsIt(t *testing.T) {
+	r := newRig(t, Options{}, task.FunctionLimits{})
+	r.s.Join(r.now, Registration{WorkerID: "peer-f", Node: "b", Functions: []string{"f"}, Slots: 1})
+	r.submit("a", 1)
+	other := r.s.Join(r.now, Registration{WorkerID: "peer-g", Node: "b", Functions: []string{"g"}, Running: []Claim{r.running[0].Claim}})
+	r.join("w", 1)
+	r.s.Leave(r.now, disconnected(r.now, other))
+	r.settle()
+	r.wantStarted("a a")
+}

@@ -396,7 +396,7 @@ func (s *State) setTimer(e *entry) {
 	switch {
 	case e.state == task.Scheduled && e.due.Before(wake):
 		wake = e.due
-	case e.state == task.Running && !e.unsent():
+	case e.state == task.Running && (e.task.AttemptTimeout > 0 || e.current.trial) && !e.unsent():
 		began := e.current.started()
 		if end := began.Add(e.task.AttemptTimeout); e.task.AttemptTimeout > 0 && end.Before(wake) {
 			wake = end

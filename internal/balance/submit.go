@@ -38,7 +38,8 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		f = s.function(t.Function)
 	}
 	e := s.newEntry()
-	e.task, e.fn, e.bytes, e.size, e.accepted = *t, f, bytes, size, now
+	e.task = *t
+	e.fn, e.bytes, e.size, e.accepted = f, bytes, size, now
 	e.task.Function = f.name // one string for all
 	if t.Priority == 0 {
 		e.task.Priority = task.DefaultPriority
@@ -89,10 +90,12 @@ func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 		return nil
 	case f.ring.limit > 0:
 		return s.freeSessionFor(f, size)
-	case s.next(f, allQueues&^suspectQueues, 0) != nil: // suspects don't block other tasks
+	}
+	ses := f.ring.next()
+	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil { // suspects don't block other tasks
 		return nil
 	}
-	return f.ring.next()
+	return ses
 }
 
 // acceptDurable schedules a durable task, or queues it if its RunAt has passed.
@@ -349,9 +352,11 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 		f.totals.count(o.State)
 		s.measures.all.count(o.State)
 	}
-	s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: o, Durable: e.d != nil, Foreign: e.foreign()})
+	x := s.addEffect(Finish, e)
+	x.Ref = e.ref
+	x.Outcome = o
 	if e.d == nil {
-		s.effects[len(s.effects)-1].Waiter, e.waiter = e.waiter, Waiter{}
+		x.Waiter, e.waiter = e.waiter, Waiter{}
 	}
 	if wasQueued && !s.draining {
 		s.assignBehind(now, e)

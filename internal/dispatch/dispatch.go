@@ -137,6 +137,7 @@ func Open(o Options) (*Dispatcher, error) {
 	// Background reads last as long as the Dispatcher.
 	d.readCtx, d.cancelReads = context.WithCancel(context.Background())
 	d.writeCtx, d.cancelWrites = context.WithCancel(context.Background())
+	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
 		d.cancelReads()
 		d.cancelWrites()

@@ -13,6 +13,8 @@ import (
 
 // Options configure a Dispatcher. The zero value of each field means its default.
 type Options struct {
+	// FileLimits are in force from the start, before any stored task is due; see SetFileLimits.
+	FileLimits map[string]task.FunctionLimits
 	// Balance limits queues and attempts.
 	Balance balance.Options
 	// DefaultTimeout is the time limit of a task that sets none. Default 5 minutes.

@@ -188,6 +188,7 @@ const authInterval = 200 * time.Millisecond
 // open opens the store and starts the dispatcher and the gRPC border.
 func (s *Server) open(ctx context.Context) (err error) {
 	o := s.o.Dispatch
+	o.FileLimits = s.functions.limits
 	if o.StoreName = cmp.Or(s.o.Store, "memory:"); o.Store == nil {
 		if s.closeStore, err = s.openStore(ctx, &o); err != nil {
 			return err
@@ -212,7 +213,6 @@ func (s *Server) open(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}
-	s.dispatch.SetFileLimits(s.functions.limits)
 	if err := s.openLink(); err != nil {
 		s.dispatch.Close()
 		return errors.Join(err, s.endStore(), s.endBlobs())

@@ -83,11 +83,11 @@ type Function struct {
 	DispatchLatency Latency `json:"dispatch_latency"`
 	RunTime         Latency `json:"run_time"`
 	Lost            int64   `json:"lost"`
-	// Limits are zero if the function has none. Keys is how many keys are in use, and Limited
+	// Limits is nil if the function has none. Keys is how many keys are in use, and Limited
 	// how many queued tasks wait for a limit.
-	Limits  FunctionLimits `json:"limits"`
-	Keys    int64          `json:"keys"`
-	Limited int64          `json:"limited"`
+	Limits  *FunctionLimits `json:"limits"`
+	Keys    int64           `json:"keys"`
+	Limited int64           `json:"limited"`
 }
 
 // Latency summarizes Count durations; it is zero if there were none. The quantiles may be
@@ -158,13 +158,17 @@ func workerOf(w *pb.Worker) Worker {
 }
 
 func functionOf(f *pb.Function) Function {
+	var limits *FunctionLimits
+	if f.GetLimits() != nil {
+		limits = new(functionLimitsOf(f.GetLimits()))
+	}
 	return Function{
 		Name: f.GetName(), Workers: int(f.GetWorkers()), FreeSlots: int(f.GetFreeSlots()), Queued: f.GetQueued(),
 		QueuedBytes: f.GetQueuedBytes(), Running: f.GetRunning(), Scheduled: f.GetScheduled(), OldestAge: f.GetOldestAge().AsDuration(),
 		SubmittedRate: f.GetSubmittedPerSecond(), FinishedRate: f.GetFinishedPerSecond(), Submitted: f.GetSubmitted(),
 		Succeeded: f.GetSucceeded(), Failed: f.GetFailed(), Cancelled: f.GetCancelled(), Expired: f.GetExpired(),
 		Retried: f.GetRetried(), Lost: f.GetLost(), Paused: f.GetPaused(),
-		Limits: functionLimitsOf(f.GetLimits()), Keys: f.GetKeys(), Limited: f.GetLimited(),
+		Limits: limits, Keys: f.GetKeys(), Limited: f.GetLimited(),
 		DispatchLatency: latencyOf(f.GetDispatchLatency()), RunTime: latencyOf(f.GetRunTime()),
 	}
 }

@@ -37,6 +37,10 @@ func appendJSON(to *bytes.Buffer, v reflect.Value) error {
 		return appendPlain(to, x)
 	}
 	switch v.Kind() {
+	case reflect.Pointer:
+		if !v.IsNil() {
+			return appendJSON(to, v.Elem())
+		}
 	case reflect.Struct:
 		return appendObject(to, v)
 	case reflect.Slice:

@@ -23,6 +23,7 @@ func TestFunctionsLimits_EachCommand_ShowsTheirEffect(t *testing.T) {
 		{"get second", cli.OK, `.*\nkey +acme\n.*`},
 		{"explain second", cli.OK, `second QUEUED: It waits for a limit: the next token for tasks of key "acme" comes in .*`},
 		{"functions", cli.OK, `.*\nsum +limited +1 .*`},
+		{"functions --output json", cli.OK, `.*"key_rate":\{"count":1,"per":"3600s"\}.*"keys":2,"limited":1.*`},
 		{"functions keys sum --top 1", cli.OK, `KEY[^\n]*\nacme +- +limited +1 +0 +2 .*1 busiest of 2 keys.*`},
 		{"functions keys sum --key-prefix o", cli.OK, `KEY[^\n]*\nother [^\n]*\n`},
 		{"functions limits sum --on-limit refuse --key-max-running 0 --key-weight=", cli.OK, `key-rate +1/h\nkey-burst +1\non-limit +refuse\n`},

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -53,6 +54,8 @@ type DurableTask struct {
 	TTL      time.Duration
 	// Retention is how long the balancer keeps the outcome. 0: its default (24 h).
 	Retention time.Duration
+	// OnFinish is enqueued when the task gets its outcome. The zero Callback: nothing is.
+	OnFinish Callback
 }
 
 // Backoff is the wait between a failed attempt and the next one. For each zero field the
@@ -184,6 +187,12 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	if err := (&Task{Function: t.Function, ID: t.ID, Key: t.Key, Metadata: t.Metadata}).check(); err != nil {
 		return nil, err
 	}
+	callback := t.OnFinish.wire()
+	if callback != nil {
+		if err := t.OnFinish.check(t.ID); err != nil {
+			return nil, err
+		}
+	}
 	k := enqueuings.Get().(*enqueuing)
 	w := &k.wire
 	w.Function, w.Payload, w.TaskId, w.Metadata = t.Function, t.Payload, t.ID, t.Metadata
@@ -200,6 +209,9 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 		w.Backoff = &pb.Backoff{Initial: optionalDuration(b.Initial), Multiplier: b.Multiplier, Maximum: optionalDuration(b.Maximum), Jitter: b.Jitter}
 	}
 	k.size = 2*taskOverhead + len(w.Payload) + len(w.Function) + len(w.TaskId) + len(w.Key)
+	if w.OnFinish = callback; callback != nil {
+		k.size += proto.Size(callback) + entryOverhead
+	}
 	for key, v := range w.Metadata {
 		k.size += len(key) + len(v) + entryOverhead
 	}

@@ -37,6 +37,10 @@ type TaskInfo struct {
 	Owner string `json:"owner"`
 	// Key is that of the DurableTask.
 	Key string `json:"key"`
+	// OnFinish is that of the DurableTask; List and Watch omit its metadata. CallbackID is the
+	// ID of that task, once this one has its outcome.
+	OnFinish   Callback `json:"on_finish,omitzero"`
+	CallbackID string   `json:"callback_task_id,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -194,6 +198,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		FailedAttempts: int(t.GetFailedAttempts()), LostAttempts: int(t.GetLostAttempts()), Metadata: t.GetMetadata(),
 		Payload: t.GetPayload(), Result: t.GetResult(), ContentWithheld: t.GetContentWithheld(), Err: errOf(t),
 		PayloadBlob: blobOf(t.GetPayloadBlob()), ResultBlob: blobOf(t.GetResultBlob()),
+		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(),
 	}
 	for _, a := range t.GetAttempts() {
 		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), Started: timeOf(a.GetStartTime()), Ended: timeOf(a.GetEndTime())}

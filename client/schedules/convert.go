@@ -31,6 +31,9 @@ func (t *Task) wire() *pb.EnqueueTask {
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: clamp(t.Priority), MaxAttempts: clamp(t.MaxAttempts),
 		AttemptTimeout: duration(t.AttemptTimeout), TimeToLive: duration(t.TTL), Retention: duration(t.Retention),
 	}
+	if c := t.OnFinish; c.Function != "" || len(c.Metadata) > 0 {
+		w.OnFinish = &pb.Callback{Function: c.Function, Metadata: c.Metadata}
+	}
 	if b := t.Backoff; b != (client.Backoff{}) {
 		w.Backoff = &pb.Backoff{Initial: duration(b.Initial), Multiplier: b.Multiplier, Maximum: duration(b.Maximum), Jitter: b.Jitter}
 	}
@@ -60,6 +63,7 @@ func taskOf(w *pb.EnqueueTask) Task {
 		Function: w.GetFunction(), Payload: w.GetPayload(), Key: w.GetKey(), Metadata: w.GetMetadata(), Priority: int(w.GetPriority()), MaxAttempts: int(w.GetMaxAttempts()),
 		Backoff:        client.Backoff{Initial: b.GetInitial().AsDuration(), Multiplier: b.GetMultiplier(), Maximum: b.GetMaximum().AsDuration(), Jitter: b.GetJitter()},
 		AttemptTimeout: w.GetAttemptTimeout().AsDuration(), TTL: w.GetTimeToLive().AsDuration(), Retention: w.GetRetention().AsDuration(),
+		OnFinish: client.Callback{Function: w.GetOnFinish().GetFunction(), Metadata: w.GetOnFinish().GetMetadata()},
 	}
 	return t
 }

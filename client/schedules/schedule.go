@@ -54,6 +54,7 @@ type Task struct {
 	AttemptTimeout time.Duration     `json:"attempt_timeout"`
 	TTL            time.Duration     `json:"time_to_live"`
 	Retention      time.Duration     `json:"retention"`
+	OnFinish       client.Callback   `json:"on_finish,omitzero"`
 }
 
 // Overlap decides about a new run while an earlier one has no outcome.

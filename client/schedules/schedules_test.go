@@ -45,6 +45,7 @@ func full() schedules.Schedule {
 		Task: schedules.Task{
 			Function: "f", Payload: []byte{0, 255}, Key: "k", Metadata: map[string]string{"a": "b"}, Priority: 1, MaxAttempts: 7,
 			Backoff: client.Backoff{Initial: time.Second, Multiplier: 3, Maximum: time.Minute, Jitter: 0.5}, AttemptTimeout: time.Minute, TTL: time.Hour, Retention: 2 * time.Hour,
+			OnFinish: client.Callback{Function: "notify", Metadata: map[string]string{"c": "d"}},
 		},
 	}
 }

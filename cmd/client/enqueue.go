@@ -45,6 +45,7 @@ type enqueueFlags struct {
 	key                                   string
 	priority, maxAttempts                 int
 	metadata                              cli.Pairs
+	onFinish                              client.Callback
 	payloadFlags                          payloadFlags
 	wait, retryEnded                      bool
 	resultFile                            string // empty: results are lines of standard output
@@ -103,6 +104,7 @@ func newEnqueue() *cobra.Command {
 	s.DurationVar(&f.retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
 	s.StringVar(&f.key, "key", "", keyUsage)
 	s.Var(&f.metadata, "metadata", "sent to the worker with each task; may be repeated")
+	addCallbackFlags(s, &f.onFinish)
 	s.BoolVar(&f.retryEnded, "retry-ended", false, "run an existing task again if it has FAILED, was CANCELLED or has EXPIRED")
 	s.StringVarP(&f.resultFile, "output-file", "o", "", "wait for a single task, and write its result to this `FILE`, unchanged; - is standard output")
 	s.BoolVar(&f.wait, "wait", false, "wait for the outcomes, and print them instead of the ids")
@@ -113,7 +115,7 @@ func newEnqueue() *cobra.Command {
 func (f *enqueueFlags) task(function string) (client.DurableTask, error) {
 	t := client.DurableTask{
 		Function: function, Key: f.key, Metadata: f.metadata, Priority: f.priority, MaxAttempts: f.maxAttempts,
-		Delay: f.delay, TTL: f.ttl, Retention: f.retention, AttemptTimeout: f.attemptTimeout,
+		Delay: f.delay, TTL: f.ttl, Retention: f.retention, AttemptTimeout: f.attemptTimeout, OnFinish: f.onFinish,
 		Backoff: client.Backoff{Initial: f.backoff, Maximum: f.backoffMaximum, Multiplier: f.backoffMultiplier, Jitter: f.backoffJitter},
 	}
 	var err error

@@ -70,6 +70,7 @@ func newRun() *cobra.Command {
 	s.DurationVar(&f.task.Retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
 	s.StringVar(&f.task.Key, "key", "", keyUsage)
 	s.Var(&f.metadata, "metadata", "sent to the worker with the task; may be repeated")
+	addCallbackFlags(s, &f.task.OnFinish)
 	return c
 }
 

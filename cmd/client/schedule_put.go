@@ -88,6 +88,7 @@ func addTemplateFlags(f *pflag.FlagSet, t *schedules.Task) {
 	own.DurationVar(&t.AttemptTimeout, "attempt-timeout", 0, "")
 	own.DurationVar(&t.TTL, "ttl", 0, "")
 	own.DurationVar(&t.Retention, "retention", 0, "")
+	addCallbackFlags(own, &t.OnFinish)
 	own.VisitAll(func(flag *pflag.Flag) { flag.Usage = enqueue.Lookup(flag.Name).Usage })
 	f.AddFlagSet(own)
 }

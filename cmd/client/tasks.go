@@ -117,6 +117,8 @@ func (c *caller) show(t client.TaskInfo) error {
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
 		add("metadata", c.short(k+"="+t.Metadata[k], 100), true)
 	}
+	add("on finish", clean(t.OnFinish.Function), t.OnFinish.Function != "")
+	add("callback", clean(t.CallbackID), t.CallbackID != "")
 	add("payload", c.data(t.Payload, t.PayloadBlob), true)
 	add("result", c.data(t.Result, t.ResultBlob), t.State == client.Succeeded)
 	if t.Err != nil {

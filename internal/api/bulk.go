@@ -72,7 +72,7 @@ func (s *Services) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
 	retryable := func(r *task.Record) bool {
-		return r.State.Terminal() && r.State != task.Succeeded && (all || who.MaySubmit(r.Function) == nil)
+		return r.State.Terminal() && r.State != task.Succeeded && (all || mayCause(who, &r.Task) == nil)
 	}
 	b, err := s.changeAll(ctx, req, retryable, func(ctx context.Context, listed *task.Record) (bool, error) {
 		_, err := s.backend.RetryTask(ctx, listed.ID)

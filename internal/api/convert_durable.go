@@ -34,6 +34,13 @@ type enqueuing struct {
 // task validates a durable task from the wire and writes it to t, which must be empty except
 // for Blob. The error is a *refusal.
 func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
+	d := task.Durable{}
+	if f.OnFinish != nil {
+		if d.OnFinish, err = callbackFromWire(f); err != nil {
+			return err
+		}
+		t.Durable = new(d) // for the fingerprint
+	}
 	if err := in.limits.content(t, f, f.OptionalText != nil); err != nil {
 		return err
 	}
@@ -41,7 +48,6 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	if t.AttemptTimeout, err = span("attempt_timeout", f.GetAttemptTimeout(), task.MinTimeout, in.limits.MaxTTL, 0); err != nil {
 		return err
 	}
-	d := task.Durable{}
 	if d.RunAt, err = in.runAt(f); err != nil {
 		return err
 	}
@@ -59,6 +65,9 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	}
 	if d.Retention, err = span("retention", f.GetRetention(), minRetention, in.limits.MaxRetention, in.limits.DefaultRetention); err != nil {
 		return err
+	}
+	if c := d.OnFinish; c != nil { // a task that may try once, or for a second, still needs its callback
+		c.MaxAttempts, c.TTL = max(t.MaxAttempts, in.limits.DefaultMaxAttempts), max(d.TTL, in.limits.DefaultTTL)
 	}
 	if in.last == nil || *in.last != d {
 		own := d
@@ -159,6 +168,12 @@ func recordToWire(r *task.Record) *pb.Task {
 		to.ResultBlob = blobToWire(r.Outcome.Blob)
 		to.FinishTime, to.ForgetTime = moment(r.Finished), moment(r.ForgetAt)
 		to.Result, to.Failure = r.Outcome.Result, whyNot(r)
+	}
+	if c := r.OnFinish(); c != nil {
+		to.OnFinish = &pb.Callback{Function: c.Function} // viewed adds the metadata
+		if r.State.Terminal() {
+			to.CallbackTaskId = c.TaskID
+		}
 	}
 	if len(r.Attempts) > 0 {
 		to.Attempts = make([]*pb.Attempt, len(r.Attempts))

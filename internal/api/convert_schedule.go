@@ -136,7 +136,7 @@ func (s *Services) scheduledTask(d *schedule.Definition, r schedule.Run) (task.T
 	if d.FileHash == "" {
 		err = owner.MaySchedule(d.ID)
 	}
-	return t, cmp.Or(err, owner.MaySubmit(t.Function))
+	return t, cmp.Or(err, mayCause(owner, &t))
 }
 
 // SetScheduleFile validates the schedules of the balancer's file, and passes them to

@@ -37,6 +37,9 @@ func (s *Services) about(
 // viewed converts a task for the caller, with its payload only in the full view.
 func viewed(ctx context.Context, r *task.Record, view pb.TaskView) *pb.Task {
 	t := recordToWire(r)
+	if c := r.OnFinish(); c != nil {
+		t.OnFinish.Metadata = c.Metadata
+	}
 	if view != pb.TaskView_TASK_VIEW_FULL {
 		t.Payload = nil
 	}
@@ -137,7 +140,7 @@ func (s *Services) retry(ctx context.Context, id string) (*task.Record, error) {
 			err = who.MayChange(r.Owner)
 		}
 		if err == nil {
-			err = who.MaySubmit(r.Function)
+			err = mayCause(who, &r.Task)
 		}
 		if err != nil {
 			return nil, err

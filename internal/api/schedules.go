@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/admission"
 	"reparto/internal/schedule"
@@ -24,10 +26,15 @@ func maySchedule(ctx context.Context, id string) error {
 // mayStart checks that the caller may cause tasks of a schedule. As with RetryTask, an
 // administrator needs no right to submit.
 func mayStart(ctx context.Context, of *schedule.Schedule) error {
-	if who := admission.From(ctx); who.MayChange("") != nil {
-		return who.MaySubmit(of.Function)
+	who := admission.From(ctx)
+	if who.MayChange("") == nil {
+		return nil
 	}
-	return nil
+	t := &pb.EnqueueTask{}
+	if err := cmp.Or(who.MaySubmit(of.Function), proto.Unmarshal(of.Template, t)); err != nil || t.OnFinish == nil {
+		return err
+	}
+	return who.MaySubmit(t.OnFinish.GetFunction())
 }
 
 func (s *Services) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) (*pb.PutScheduleResponse, error) {

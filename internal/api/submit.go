@@ -118,7 +118,7 @@ func (s *Services) submitAndWait(ctx context.Context, c *call, linger time.Durat
 // admit checks that the caller may submit the task now, and makes it the task's owner.
 func admit(ctx context.Context, now time.Time, t *task.Task) error {
 	caller := admission.From(ctx)
-	if err := caller.MaySubmit(t.Function); err != nil {
+	if err := mayCause(caller, t); err != nil {
 		return Refuse(err)
 	}
 	t.Owner = caller.Owner()

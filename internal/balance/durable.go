@@ -15,6 +15,7 @@ import (
 //	verdicts, err := store.Write(ctx, changes)
 //	s.Refused(now, i, reason)            // for each that the store refused
 //	s.Written(now)                       // or s.Unwritten(now)
+//	s.AddCallback(now, c.Callback)       // for each stored change that has one
 //
 // Carry out the effects of durable tasks (Effect.Durable) only after writing the
 // changes that were taken with them or after them.
@@ -84,6 +85,7 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
+		c.Callback = s.callbackOf(r)
 		changes = append(changes, c)
 	}
 	clear(s.changed)

@@ -326,6 +326,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	wasQueued := e.state == task.Queued
 	if e.d != nil {
 		s.endOpenAttempts(now, e, &o, reason)
+		s.nameCallback(now, e, &o)
 	}
 	s.leaveState(e)
 	s.become(e, o.State)

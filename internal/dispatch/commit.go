@@ -98,6 +98,7 @@ func (d *Dispatcher) runCommitter() {
 		} else {
 			pause = firstRetry
 			d.follows.written(changes, at)
+			d.findCallbacks()
 		}
 		clear(changes)
 		if stopping {
@@ -161,6 +162,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 		return changes[:0], at, nil
 	}
 	if err != nil {
+		d.unsureCallbacks.add(changes)
 		d.writeFailed(g, err)
 		return changes, at, err
 	}
@@ -168,12 +170,14 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	for i, v := range verdicts {
 		if v.Code != task.Stored {
 			d.changeRefused(g, &changes[i], i-extra, v)
+			changes[i].Callback = nil
 			if d.unrecorded[changes[i].Key()] == nil { // else the task has its outcome all the same
 				changes[i] = task.Change{}
 			}
 		}
 	}
 	d.writeSucceeded(g)
+	d.addCallbacks(changes)
 	return changes, now, nil
 }
 
@@ -190,6 +194,9 @@ func (d *Dispatcher) write(changes []task.Change) (verdicts []task.Verdict, err 
 		for ; to < len(changes) && (to == from || bytes < writeBytes); to++ {
 			if r := changes[to].Record; r != nil {
 				bytes += len(r.Payload) + len(r.Outcome.Result)
+			}
+			if r := changes[to].Callback; r != nil {
+				bytes += len(r.Payload)
 			}
 		}
 		some, err := d.writePart(changes[from:to])

@@ -87,18 +87,21 @@ type Dispatcher struct {
 	writing        *group                  // the group that is being written
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
 	retrying       map[string]int          // calls of RetryTask in progress, by task ID
-	droppedTokens  map[uint64]bool         // tokens of dropped assignments; set only during changeRefused
-	reads          reads
-	links, copies  blobReads // URLs and contents of payloads in the blob store
-	readers        sync.WaitGroup
-	stopped        bool          // no more writes
-	dirty          chan struct{} // wakes the committer when a group is open
-	stopCommit     chan struct{}
-	committer      sync.WaitGroup
-	readCtx        context.Context // for reads from the store
-	cancelReads    context.CancelFunc
-	writeCtx       context.Context // for writes to the store
-	cancelWrites   context.CancelFunc
+
+	unsureCallbacks unsureCallbacks
+
+	droppedTokens map[uint64]bool // tokens of dropped assignments; set only during changeRefused
+	reads         reads
+	links, copies blobReads // URLs and contents of payloads in the blob store
+	readers       sync.WaitGroup
+	stopped       bool          // no more writes
+	dirty         chan struct{} // wakes the committer when a group is open
+	stopCommit    chan struct{}
+	committer     sync.WaitGroup
+	readCtx       context.Context // for reads from the store
+	cancelReads   context.CancelFunc
+	writeCtx      context.Context // for writes to the store
+	cancelWrites  context.CancelFunc
 
 	offersChanged chan struct{} // see OffersChanged
 

@@ -82,6 +82,9 @@ func (s *follows) written(changes []task.Change, at time.Time) {
 			if r := changes[i].Record; r != nil {
 				s.pass(r)
 			}
+			if r := changes[i].Callback; r != nil {
+				s.pass(r)
+			}
 		}
 	}
 	if at.After(s.position) { // else the clock was set back

@@ -106,7 +106,8 @@ func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, e
 }
 
 // RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is
-// on disk. In any other state it returns ErrNotFinished.
+// on disk. In any other state it returns ErrNotFinished. A task with a callback may be refused
+// with a *QueueFullError.
 func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, error) {
 	if !d.beginRetry(id) {
 		return nil, ErrTaskNotFound
@@ -133,6 +134,10 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 	if d.lapsedLocked(r) { // it may be deleted at any moment
 		d.mu.Unlock()
 		return nil, ErrTaskNotFound
+	}
+	if err := d.state.MayRevive(r); err != nil {
+		d.mu.Unlock()
+		return nil, err
 	}
 	d.state.ForgetKept(id)
 	delete(d.unrecorded, id)

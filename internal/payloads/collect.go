@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"reparto/internal/blob"
+	"reparto/internal/task"
 )
 
 // Collected is the result of a search for objects that belong to no task.
@@ -19,7 +20,7 @@ type Collected struct {
 type Entry struct {
 	blob.Info
 	TaskID string // empty if the balancer has not made the object
-	// Used means that the task exists.
+	// Used means that the task exists, or a callback that has the object as its payload.
 	Used bool
 	// KeepUntil is when the object may be deleted if the task does not exist by then.
 	KeepUntil time.Time
@@ -171,7 +172,7 @@ func (p *Payloads) lookUp(ctx context.Context, entries []Entry) error {
 	var ids []string
 	for _, e := range entries {
 		if e.TaskID != "" {
-			ids = append(ids, e.TaskID)
+			ids = append(ids, e.TaskID, task.CallbackID(e.TaskID, e.Key))
 		}
 	}
 	if len(ids) == 0 {
@@ -181,8 +182,8 @@ func (p *Payloads) lookUp(ctx context.Context, entries []Entry) error {
 	if err != nil {
 		return fmt.Errorf("which tasks exist: %w", err)
 	}
-	for i := range entries {
-		entries[i].Used = known[entries[i].TaskID]
+	for i, e := range entries {
+		entries[i].Used = known[e.TaskID] || known[task.CallbackID(e.TaskID, e.Key)]
 	}
 	return nil
 }

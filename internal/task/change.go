@@ -23,6 +23,11 @@ type Change struct {
 	// Resumed means that an attempt from FromAttempt on was stored as ended, and now runs
 	// again or has ended differently. The store must discard the stored end.
 	Resumed bool
+	// Callback is a QUEUED task, with its payload and metadata, that is stored if and only if the
+	// outcome in Record is, even after an error or a crash. It replaces a task of its ID, so the
+	// change can be repeated, and it needs no room for new tasks. In a Write, no other change of
+	// the two tasks may follow.
+	Callback *Record
 
 	// Forget is the ID of a task to delete; see also Was. It is no error if the task
 	// does not exist.
@@ -57,6 +62,11 @@ func (c *Change) Key() string {
 
 // Check returns an error if the change is invalid for every store.
 func (c *Change) Check() error {
+	if c.Callback != nil {
+		if err := c.checkCallback(); err != nil {
+			return err
+		}
+	}
 	set := 0
 	for _, is := range [...]bool{c.Record != nil, c.Forget != "", c.Setting != nil} {
 		if is {

@@ -75,6 +75,8 @@ type Durable struct {
 	TTL time.Duration
 	// Retention is how long the outcome is kept.
 	Retention time.Duration
+	// OnFinish is enqueued with each outcome; nil: nothing is.
+	OnFinish *Callback
 }
 
 // Priorities, from the most urgent to the least.
@@ -126,6 +128,10 @@ func (t *Task) Content() Fingerprint {
 			write([]byte(t.Metadata[k]))
 		}
 	}
+	if c := t.OnFinish(); c != nil {
+		write([]byte("\xffon_finish")) // no key of metadata, since it is not UTF-8
+		write([]byte((&Task{Function: c.Function, Metadata: c.Metadata}).Content()))
+	}
 	return Fingerprint(h.Sum(nil))
 }
 
@@ -144,6 +150,9 @@ func (t *Task) Bytes() int {
 	}
 	for k, v := range t.Metadata {
 		n += len(k) + len(v)
+	}
+	if c := t.OnFinish(); c != nil {
+		n += MetadataBytes(c.Metadata)
 	}
 	return n
 }

@@ -98,6 +98,8 @@ func TestFunctions_Curl_GetsResultOrVerdict(t *testing.T) {
 		{"bad time limit", "/v1/functions/sum", "1", []string{"Reparto-Timeout: soon"}, 400, `Reparto-Timeout: is \"soon\"`},
 		{"bad key", "/v1/functions/sum", "1", []string{"Reparto-Key: a\tb"}, 400, `"reason": "KEY"`},
 		{"bad key of a stored task", "/v1/functions/sum", "1", []string{"Reparto-Key: a\tb", "Prefer: wait=1"}, 400, `"reason": "KEY"`},
+		{"callback of a task that is not stored", "/v1/functions/sum", "1", []string{"Reparto-On-Finish: sum"}, 400, "Prefer: respond-async"},
+		{"callback without a function", "/v1/functions/sum", "1", []string{"Reparto-On-Finish-Meta-A: 1", "Prefer: wait=1"}, 400, `"reason": "ON_FINISH_FUNCTION"`},
 		{"bad priority", "/v1/functions/sum", "1", []string{"Reparto-Priority: high"}, 400, `"reason": "HEADER"`},
 		{"bad wait", "/v1/functions/sum", "1", []string{"Prefer: wait=x"}, 400, `Prefer: wait is \"x\"`},
 		{"bad function", "/v1/functions/a%20b", "1", nil, 400, `"reason": "FUNCTION"`},

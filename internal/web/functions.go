@@ -39,9 +39,14 @@ func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
 	}
 	function, id := r.PathValue("function"), unquote(r.Header.Get("Idempotency-Key"))
 	key := r.Header.Get("Reparto-Key")
+	callback := callbackOf(r)
+	if callback != nil && !durable {
+		return badHeader("Reparto-On-Finish", "needs a durable task; add Prefer: respond-async")
+	}
 	if durable {
 		return b.runDurable(w, r, &pb.EnqueueTask{
 			Function: function, TaskId: id, Payload: payload, Metadata: metadataOf(r), TimeToLive: timeout, Priority: priority, Key: key,
+			OnFinish: callback,
 		}, wait)
 	}
 	resp, err := do[*pb.SubmitResponse](r.Context(), b, r, pb.TaskService_Submit_FullMethodName, &pb.SubmitRequest{
@@ -166,4 +171,23 @@ func metadataOf(r *http.Request) (all map[string]string) {
 		}
 	}
 	return all
+}
+
+// callbackOf reads the headers Reparto-On-Finish and Reparto-On-Finish-Meta-NAME. It returns nil
+// if there are none.
+func callbackOf(r *http.Request) *pb.Callback {
+	var metadata map[string]string
+	for name, values := range r.Header {
+		if key, found := strings.CutPrefix(name, "Reparto-On-Finish-Meta-"); found {
+			if metadata == nil {
+				metadata = map[string]string{}
+			}
+			metadata[strings.ToLower(key)] = strings.Join(values, ", ")
+		}
+	}
+	function := r.Header.Values("Reparto-On-Finish")
+	if function == nil && metadata == nil {
+		return nil
+	}
+	return &pb.Callback{Function: strings.Join(function, ", "), Metadata: metadata}
 }

@@ -20,6 +20,7 @@ paths:
         - {name: Prefer, in: header, schema: {type: string}, description: "wait=SECONDS or respond-async make the task durable. Without an outcome by then, the response is 202."}
         - {name: Reparto-Timeout, in: header, schema: {type: string}, description: "The time limit of the task, such as 1m30s or 90."}
         - {name: Reparto-Priority, in: header, schema: {type: integer, minimum: 1, maximum: 5}, description: 1 is urgent.}
+        - {name: Reparto-On-Finish, in: header, schema: {type: string}, description: "The function of a task that is enqueued with the outcome; headers Reparto-On-Finish-Meta-NAME are its metadata. Needs Prefer."}
         - {name: Reparto-Key, in: header, schema: {type: string, maxLength: 128}, description: "The tenant, user or account that the task is for."}
       requestBody:
         content: {"*/*": {schema: {type: string, format: binary}}}

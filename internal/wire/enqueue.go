@@ -60,7 +60,7 @@ func (w *writer) enqueueTask(t *pb.EnqueueTask) {
 	putMessage(w, 14, t.Retention)
 	w.bool(15, t.FreshId)
 	w.highString(30, t.Key)
-	w.useLibrary = w.useLibrary || t.PayloadRef != "" // a field above 15, and rare
+	w.useLibrary = w.useLibrary || t.PayloadRef != "" || t.OnFinish != nil // fields above 15, and rare
 }
 
 func (d *decoder) enqueueTask(t *pb.EnqueueTask, b []byte) {

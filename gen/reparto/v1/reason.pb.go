@@ -224,6 +224,8 @@ const (
 	Reason_SIZE_BYTES         Reason = 157
 	Reason_SHA256             Reason = 158
 	Reason_PART_SHA256        Reason = 159
+	Reason_ON_FINISH_FUNCTION Reason = 290
+	Reason_ON_FINISH_METADATA Reason = 291
 	Reason_KEY                Reason = 260
 	Reason_TASKS              Reason = 160
 	Reason_NUMBER             Reason = 161
@@ -415,6 +417,8 @@ var (
 		157: "SIZE_BYTES",
 		158: "SHA256",
 		159: "PART_SHA256",
+		290: "ON_FINISH_FUNCTION",
+		291: "ON_FINISH_METADATA",
 		260: "KEY",
 		160: "TASKS",
 		161: "NUMBER",
@@ -584,6 +588,8 @@ var (
 		"SIZE_BYTES":                   157,
 		"SHA256":                       158,
 		"PART_SHA256":                  159,
+		"ON_FINISH_FUNCTION":           290,
+		"ON_FINISH_METADATA":           291,
 		"KEY":                          260,
 		"TASKS":                        160,
 		"NUMBER":                       161,
@@ -691,7 +697,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\x8d\x18\n" +
+	"reparto.v1*\xbf\x18\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -796,7 +802,9 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"SIZE_BYTES\x10\x9d\x01\x12\v\n" +
 	"\x06SHA256\x10\x9e\x01\x12\x10\n" +
-	"\vPART_SHA256\x10\x9f\x01\x12\b\n" +
+	"\vPART_SHA256\x10\x9f\x01\x12\x17\n" +
+	"\x12ON_FINISH_FUNCTION\x10\xa2\x02\x12\x17\n" +
+	"\x12ON_FINISH_METADATA\x10\xa3\x02\x12\b\n" +
 	"\x03KEY\x10\x84\x02\x12\n" +
 	"\n" +
 	"\x05TASKS\x10\xa0\x01\x12\v\n" +

@@ -1240,8 +1240,11 @@ type EnqueueTask struct {
 	// taken is refused with TASK_ID_CONFLICT unless the content is the same.
 	FreshId bool `protobuf:"varint,15,opt,name=fresh_id,json=freshId,proto3" json:"fresh_id,omitempty"`
 	// As in SubmitRequest.
-	PayloadRef    string `protobuf:"bytes,16,opt,name=payload_ref,json=payloadRef,proto3" json:"payload_ref,omitempty"`
-	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	PayloadRef string `protobuf:"bytes,16,opt,name=payload_ref,json=payloadRef,proto3" json:"payload_ref,omitempty"`
+	Key        string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	// A task to enqueue when this one gets its outcome. It is part of the content that two
+	// tasks of the same id must share.
+	OnFinish      *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1404,6 +1407,13 @@ func (x *EnqueueTask) GetKey() string {
 	return ""
 }
 
+func (x *EnqueueTask) GetOnFinish() *Callback {
+	if x != nil {
+		return x.OnFinish
+	}
+	return nil
+}
+
 type isEnqueueTask_OptionalText interface {
 	isEnqueueTask_OptionalText()
 }
@@ -1413,6 +1423,71 @@ type EnqueueTask_Text struct {
 }
 
 func (*EnqueueTask_Text) isEnqueueTask_OptionalText() {}
+
+// Callback is a task that the balancer stores in the same write as an outcome of another
+// one: exactly one for each outcome, in any final state. After RetryTask, the next outcome
+// has a callback of its own. Like any task, a callback may run more than once.
+//
+// Its payload is the result, and empty if there is none. The balancer adds the metadata
+// "finished-task-id", "finished-function" and "finished-state", such as SUCCEEDED; in the
+// other states also "finished-reason" and "finished-message".
+//
+// It has the owner, key, priority, backoff and retention of the finished task. It also has
+// its `max_attempts` and time to live, but at least the balancer's defaults. A full queue
+// does not refuse it.
+type Callback struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller must have the right to submit tasks for it.
+	Function string `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	// At most 32 entries and 4 KiB. No key may begin with "finished-".
+	Metadata      map[string]string `protobuf:"bytes,2,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Callback) Reset() {
+	*x = Callback{}
+	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Callback) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Callback) ProtoMessage() {}
+
+func (x *Callback) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Callback.ProtoReflect.Descriptor instead.
+func (*Callback) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Callback) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *Callback) GetMetadata() map[string]string {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
 
 // Backoff is the wait between a failed attempt and the next one. Each field that is 0 or
 // absent has the balancer's default.
@@ -1433,7 +1508,7 @@ type Backoff struct {
 
 func (x *Backoff) Reset() {
 	*x = Backoff{}
-	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	mi := &file_reparto_v1_task_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1520,7 @@ func (x *Backoff) String() string {
 func (*Backoff) ProtoMessage() {}
 
 func (x *Backoff) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	mi := &file_reparto_v1_task_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1533,7 @@ func (x *Backoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backoff.ProtoReflect.Descriptor instead.
 func (*Backoff) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Backoff) GetInitial() *durationpb.Duration {
@@ -1499,7 +1574,7 @@ type EnqueueResponse struct {
 
 func (x *EnqueueResponse) Reset() {
 	*x = EnqueueResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	mi := &file_reparto_v1_task_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1586,7 @@ func (x *EnqueueResponse) String() string {
 func (*EnqueueResponse) ProtoMessage() {}
 
 func (x *EnqueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	mi := &file_reparto_v1_task_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1599,7 @@ func (x *EnqueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueResponse.ProtoReflect.Descriptor instead.
 func (*EnqueueResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EnqueueResponse) GetResults() []*Enqueued {
@@ -1555,7 +1630,7 @@ type Enqueued struct {
 
 func (x *Enqueued) Reset() {
 	*x = Enqueued{}
-	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1567,7 +1642,7 @@ func (x *Enqueued) String() string {
 func (*Enqueued) ProtoMessage() {}
 
 func (x *Enqueued) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1580,7 +1655,7 @@ func (x *Enqueued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enqueued.ProtoReflect.Descriptor instead.
 func (*Enqueued) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Enqueued) GetTaskId() string {
@@ -1657,14 +1732,18 @@ type Task struct {
 	PayloadBlob *Blob `protobuf:"bytes,20,opt,name=payload_blob,json=payloadBlob,proto3" json:"payload_blob,omitempty"`
 	ResultBlob  *Blob `protobuf:"bytes,21,opt,name=result_blob,json=resultBlob,proto3" json:"result_blob,omitempty"`
 	// As in SubmitRequest.
-	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Key string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	// As in EnqueueTask. Listings and WatchTasks omit its metadata.
+	OnFinish *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
+	// The id of the callback for this outcome; empty without one of them.
+	CallbackTaskId string `protobuf:"bytes,41,opt,name=callback_task_id,json=callbackTaskId,proto3" json:"callback_task_id,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1755,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +1768,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Task) GetTaskId() string {
@@ -1846,6 +1925,20 @@ func (x *Task) GetKey() string {
 	return ""
 }
 
+func (x *Task) GetOnFinish() *Callback {
+	if x != nil {
+		return x.OnFinish
+	}
+	return nil
+}
+
+func (x *Task) GetCallbackTaskId() string {
+	if x != nil {
+		return x.CallbackTaskId
+	}
+	return ""
+}
+
 // Attempt is one assignment of a task to a worker.
 type Attempt struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1862,7 +1955,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1874,7 +1967,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1887,7 +1980,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -1939,7 +2032,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2044,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2057,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -1997,7 +2090,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2009,7 +2102,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2022,7 +2115,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2047,7 +2140,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +2152,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +2165,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -2114,7 +2207,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2219,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2232,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -2174,7 +2267,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2279,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2292,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -2265,7 +2358,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2370,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2383,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -2368,7 +2461,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2473,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2486,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -2420,7 +2513,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2525,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2538,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -2464,7 +2557,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2569,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2582,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -2509,7 +2602,7 @@ type RetryTaskRequest struct {
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2614,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2627,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -2553,7 +2646,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2658,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2671,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -2602,7 +2695,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2707,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2720,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -2665,7 +2758,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2770,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2783,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -2728,7 +2821,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2833,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2846,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -2792,7 +2885,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2897,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2910,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -2856,7 +2949,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +2961,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +2974,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -2920,7 +3013,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3025,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3038,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -2981,7 +3074,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3086,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3099,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -3036,7 +3129,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3048,7 +3141,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3061,7 +3154,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -3102,7 +3195,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3114,7 +3207,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3127,7 +3220,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -3182,7 +3275,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3287,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3300,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -3255,7 +3348,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3360,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3373,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -3409,7 +3502,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3514,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3527,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -3466,7 +3559,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3571,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3584,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -3530,7 +3623,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3635,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3648,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -3593,7 +3686,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3698,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3711,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -3736,7 +3829,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x0eEnqueueRequest\x12-\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\x9a\x06\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\xcd\x06\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -3758,11 +3851,18 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bfresh_id\x18\x0f \x01(\bR\afreshId\x12\x1f\n" +
 	"\vpayload_ref\x18\x10 \x01(\tR\n" +
 	"payloadRef\x12\x10\n" +
-	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
+	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\xab\x01\n" +
+	"\roptional_text\"\xa3\x01\n" +
+	"\bCallback\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x12>\n" +
+	"\bmetadata\x18\x02 \x03(\v2\".reparto.v1.Callback.MetadataEntryR\bmetadata\x1a;\n" +
+	"\rMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x01\n" +
 	"\aBackoff\x123\n" +
 	"\ainitial\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\ainitial\x12\x1e\n" +
 	"\n" +
@@ -3777,7 +3877,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12'\n" +
 	"\x05error\x18\x03 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12+\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x121\n" +
-	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\xe4\a\n" +
+	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\xc1\b\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -3805,7 +3905,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\fpayload_blob\x18\x14 \x01(\v2\x10.reparto.v1.BlobR\vpayloadBlob\x121\n" +
 	"\vresult_blob\x18\x15 \x01(\v2\x10.reparto.v1.BlobR\n" +
 	"resultBlob\x12\x10\n" +
-	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
+	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12(\n" +
+	"\x10callback_task_id\x18) \x01(\tR\x0ecallbackTaskId\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
@@ -3988,7 +4090,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(TaskView)(0),                      // 1: reparto.v1.TaskView
@@ -4003,157 +4105,162 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*Error)(nil),                      // 10: reparto.v1.Error
 	(*EnqueueRequest)(nil),             // 11: reparto.v1.EnqueueRequest
 	(*EnqueueTask)(nil),                // 12: reparto.v1.EnqueueTask
-	(*Backoff)(nil),                    // 13: reparto.v1.Backoff
-	(*EnqueueResponse)(nil),            // 14: reparto.v1.EnqueueResponse
-	(*Enqueued)(nil),                   // 15: reparto.v1.Enqueued
-	(*Task)(nil),                       // 16: reparto.v1.Task
-	(*Attempt)(nil),                    // 17: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 18: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 19: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 20: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 21: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 22: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 23: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 24: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 25: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 26: reparto.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),           // 27: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 28: reparto.v1.RetryTaskResponse
-	(*CancelTasksRequest)(nil),         // 29: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 30: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 31: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 32: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 33: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 34: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 35: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 36: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 37: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 38: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 39: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 40: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 41: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 42: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 43: reparto.v1.WatchTasksResponse
-	nil,                                // 44: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 45: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 46: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 47: reparto.v1.Error.MetadataEntry
-	nil,                                // 48: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 49: reparto.v1.Task.MetadataEntry
-	nil,                                // 50: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 51: google.protobuf.Duration
-	(*Download)(nil),                   // 52: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 54: reparto.v1.Blob
+	(*Callback)(nil),                   // 13: reparto.v1.Callback
+	(*Backoff)(nil),                    // 14: reparto.v1.Backoff
+	(*EnqueueResponse)(nil),            // 15: reparto.v1.EnqueueResponse
+	(*Enqueued)(nil),                   // 16: reparto.v1.Enqueued
+	(*Task)(nil),                       // 17: reparto.v1.Task
+	(*Attempt)(nil),                    // 18: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 19: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 20: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 21: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 22: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 23: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 24: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 25: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 26: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 27: reparto.v1.CancelTaskResponse
+	(*RetryTaskRequest)(nil),           // 28: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 29: reparto.v1.RetryTaskResponse
+	(*CancelTasksRequest)(nil),         // 30: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 31: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 32: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 33: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 34: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 35: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 36: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 37: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 38: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 39: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 40: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 41: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 42: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 43: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 44: reparto.v1.WatchTasksResponse
+	nil,                                // 45: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 46: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 47: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 48: reparto.v1.Error.MetadataEntry
+	nil,                                // 49: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 50: reparto.v1.Callback.MetadataEntry
+	nil,                                // 51: reparto.v1.Task.MetadataEntry
+	nil,                                // 52: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
+	(*Download)(nil),                   // 54: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 56: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	44, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	51, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	51, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	51, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	45, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	53, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	53, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	53, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	4,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	52, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	45, // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	54, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	46, // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	6,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	46, // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	47, // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	8,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	9,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	4,  // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	10, // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	47, // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	48, // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	12, // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	48, // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	53, // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	51, // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	13, // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	51, // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	53, // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	51, // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	51, // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	51, // 23: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	51, // 24: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	15, // 25: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	10, // 26: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,  // 27: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	53, // 28: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,  // 29: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	53, // 30: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	53, // 31: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	53, // 32: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	53, // 33: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	53, // 34: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	17, // 35: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	49, // 36: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	4,  // 37: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	54, // 38: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	54, // 39: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	53, // 40: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	53, // 41: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	4,  // 42: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	1,  // 43: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	16, // 44: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	51, // 45: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	1,  // 46: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	16, // 47: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,  // 48: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	23, // 49: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	0,  // 50: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	53, // 51: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	53, // 52: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	50, // 53: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	16, // 54: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	16, // 55: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	16, // 56: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	23, // 57: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 58: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 59: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	23, // 60: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	37, // 61: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	53, // 62: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 63: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	53, // 64: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	51, // 65: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	51, // 66: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	53, // 67: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	12, // 68: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	51, // 69: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	16, // 70: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	16, // 71: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,  // 72: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,  // 73: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11, // 74: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	18, // 75: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	20, // 76: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	22, // 77: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	25, // 78: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	27, // 79: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	29, // 80: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	31, // 81: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	33, // 82: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	35, // 83: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	38, // 84: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	40, // 85: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	42, // 86: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,  // 87: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,  // 88: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	14, // 89: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	19, // 90: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	21, // 91: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	24, // 92: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	26, // 93: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	28, // 94: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	30, // 95: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	32, // 96: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	34, // 97: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	36, // 98: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	39, // 99: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	41, // 100: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	43, // 101: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	87, // [87:102] is the sub-list for method output_type
-	72, // [72:87] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	49, // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	55, // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	53, // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	14, // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	53, // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	55, // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	53, // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	53, // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	13, // 23: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	50, // 24: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	53, // 25: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	53, // 26: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	16, // 27: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	10, // 28: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,  // 29: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	55, // 30: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,  // 31: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	55, // 32: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	55, // 33: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	55, // 34: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	55, // 35: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	55, // 36: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	18, // 37: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	51, // 38: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	4,  // 39: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	56, // 40: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	56, // 41: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	13, // 42: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	55, // 43: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	55, // 44: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	4,  // 45: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	1,  // 46: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	17, // 47: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	53, // 48: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	1,  // 49: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	17, // 50: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,  // 51: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	24, // 52: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	0,  // 53: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	55, // 54: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	55, // 55: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	52, // 56: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	17, // 57: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	17, // 58: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	17, // 59: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	24, // 60: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	24, // 61: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	24, // 62: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	24, // 63: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	38, // 64: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	55, // 65: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,  // 66: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	55, // 67: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	53, // 68: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	53, // 69: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	55, // 70: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	12, // 71: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	53, // 72: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	17, // 73: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	17, // 74: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	2,  // 75: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	5,  // 76: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	11, // 77: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	19, // 78: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	21, // 79: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	23, // 80: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	26, // 81: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	28, // 82: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	30, // 83: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	32, // 84: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	34, // 85: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	36, // 86: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	39, // 87: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	41, // 88: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	43, // 89: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	3,  // 90: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	7,  // 91: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	15, // 92: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	20, // 93: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	22, // 94: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	25, // 95: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	27, // 96: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	29, // 97: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	31, // 98: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	33, // 99: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	35, // 100: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	37, // 101: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	40, // 102: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	42, // 103: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	44, // 104: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	90, // [90:105] is the sub-list for method output_type
+	75, // [75:90] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -4183,7 +4290,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   49,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -84,7 +84,7 @@ func (w *writer) checkSize(part string, size int) error {
 
 // mustLook reports whether the stored task must be read before c can be written.
 func (w *writer) mustLook(c *task.Change) bool {
-	if c.Forget != "" || c.Record != nil && c.Was.Terminal() {
+	if c.Forget != "" || c.Callback != nil || c.Record != nil && c.Was.Terminal() {
 		return true
 	}
 	_, unsure := w.s.unsure[changedID(c)]

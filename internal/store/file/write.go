@@ -236,6 +236,8 @@ func (w *writer) change(c *task.Change) error {
 	switch {
 	case c.Swap != nil:
 		return w.swap(c)
+	case c.Callback != nil:
+		return w.withCallback(c)
 	case c.Setting != nil:
 		return w.setting(c)
 	case c.Forget != "":

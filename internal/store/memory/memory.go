@@ -94,6 +94,9 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			removed = true
 		case c.Record != nil:
 			s.remember(c)
+			if c.Callback != nil {
+				s.remember(&task.Change{Record: c.Callback, New: true})
+			}
 		}
 	}
 	if removed {

@@ -87,6 +87,9 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 					changes[j] = storetest.Later(r, steps[i-1])
 				}
 				r.ForgetAt = time.Now().Add(time.Hour)
+				if state == task.Succeeded {
+					changes[j].Callback = storetest.Small(id+"@finish", task.Queued)
+				}
 			}
 			storetest.Write(t, s, changes...)
 			if _, err := s.GetMany(t.Context(), ids); err != nil {

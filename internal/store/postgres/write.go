@@ -72,6 +72,9 @@ func bytesOf(entries []*entry) (n int) {
 		if e.change.Record != nil {
 			n += len(e.change.Record.Outcome.Result)
 		}
+		if e.change.Callback != nil {
+			n += len(e.change.Callback.Payload)
+		}
 	}
 	return n
 }
@@ -157,6 +160,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	t.queueNew(conflicts)
 	missing := t.queueKnown()
 	t.queueUnsure(&t.revived, &t.changedOutcomes)
+	t.queueCallbacks(entries)
 	if len(entries) == 0 { // find out whether the server is read-only
 		t.batch.Queue("UPDATE reparto.journal SET beat = beat WHERE id = ANY($1)", t.journals)
 	}
@@ -171,6 +175,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	t.batch = pgx.Batch{}
 	t.begin()
 	t.queueUnsure(&t.moved, &t.ended)
+	t.queueCallbacks(entries)
 	return conn.SendBatch(ctx, &t.batch).Close()
 }
 

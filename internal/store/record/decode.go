@@ -48,7 +48,7 @@ const (
 // separately.
 func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, err error) {
 	d.b, d.err, d.Apart = value, nil, d.Apart[:0]
-	version := d.version(keyEncoding)
+	version := d.version(callbackEncoding)
 	r.State = task.State(d.byte())
 	if d.err == nil && (r.State == task.None || r.State > task.Expired) {
 		d.err = fmt.Errorf("a stored task has the unknown state %d: %w, or of a newer balancer", r.State, ErrDamaged)
@@ -122,6 +122,9 @@ func (d *Decoder) durablePart(flags uint64) *task.Durable {
 	v.Backoff.Jitter = d.float()
 	v.TTL = d.duration()
 	v.Retention = d.duration()
+	if flags&hasCallback != 0 {
+		v.OnFinish = d.callback()
+	}
 	if d.durable == nil || *d.durable != v {
 		d.durable = new(v) // &v would allocate for every record
 	}
@@ -200,10 +203,16 @@ func (d *Decoder) Content(value []byte, t *task.Task) error {
 func (d *Decoder) Metadata(value []byte) (metadata map[string]string, err error) {
 	d.b, d.err = value, nil
 	d.version(encoding)
+	metadata = d.pairs()
+	return metadata, d.err
+}
+
+// pairs reads a map; nil if it is empty.
+func (d *Decoder) pairs() (metadata map[string]string) {
 	n := d.uvarint()
 	if n > uint64(len(d.b)/2) {
 		d.fail()
-		return nil, d.err
+		return nil
 	}
 	if n > 0 {
 		metadata = make(map[string]string, n)
@@ -212,7 +221,7 @@ func (d *Decoder) Metadata(value []byte) (metadata map[string]string, err error)
 		k := string(d.take(d.uvarint()))
 		metadata[k] = string(d.take(d.uvarint()))
 	}
-	return metadata, d.err
+	return metadata
 }
 
 // version reads the version of a value. newest is the newest version that can be

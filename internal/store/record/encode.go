@@ -14,15 +14,16 @@ import (
 //
 // ownedEncoding adds an owner to a record. apartEncoding has an owner, which may be
 // empty, and attempts with separately stored messages. journalEncoding adds a journal
-// to that, blobEncoding a payload or a result in the blob store, and keyEncoding a key.
-// A record is written with the lowest version that can represent it.
+// to that, blobEncoding a payload or a result in the blob store, keyEncoding a key, and
+// callbackEncoding a callback. A record is written with the lowest version that can represent it.
 const (
-	encoding        = 1
-	ownedEncoding   = 2
-	apartEncoding   = 3
-	journalEncoding = 4
-	blobEncoding    = 5
-	keyEncoding     = 6
+	encoding         = 1
+	ownedEncoding    = 2
+	apartEncoding    = 3
+	journalEncoding  = 4
+	blobEncoding     = 5
+	keyEncoding      = 6
+	callbackEncoding = 7
 )
 
 // Bits that show which parts of a record follow, in the order of the encoding.
@@ -48,10 +49,14 @@ const (
 	isDelayed       // Durable.Delayed; no part follows, and an older balancer ignores it
 	hasPayloadBlob  // since blobEncoding, like hasResultBlob
 	hasResultBlob
+	hasCallback // since callbackEncoding; it follows the other fields of Durable
 )
 
 // version returns the version with which r is encoded.
 func version(r *task.Record) byte {
+	if r.OnFinish() != nil {
+		return callbackEncoding
+	}
 	if r.Key != "" {
 		return keyEncoding
 	}
@@ -118,6 +123,9 @@ func Append(b []byte, r *task.Record, resultApart bool) []byte {
 	if flags&hasDurable != 0 {
 		b = appendDurable(b, r.Durable, flags)
 	}
+	if flags&hasCallback != 0 {
+		b = appendCallback(b, r.OnFinish())
+	}
 	b = binary.AppendUvarint(b, r.Seq)
 	b = appendTimeIf(b, flags&hasEnqueued, r.Enqueued)
 	b = appendTimeIf(b, flags&hasDue, r.Due)
@@ -182,6 +190,7 @@ func flagsOf(r *task.Record) uint64 {
 		{r.LostAttempts != r.CountedLost, hasCountedLost},
 		{r.Blob != nil, hasPayloadBlob},
 		{o.Blob != nil, hasResultBlob},
+		{r.OnFinish() != nil, hasCallback},
 	} {
 		if f.set {
 			flags |= f.bit

@@ -24,8 +24,8 @@ func TestNanos_OutOfRange_ReturnsNearest(t *testing.T) {
 
 func TestDecoder_NewerEncoding_IsRefused(t *testing.T) {
 	var d Decoder
-	_, err := d.Record([]byte{7, byte(task.Queued), 0}, &task.Record{}, All)
-	if err == nil || !strings.Contains(err.Error(), "encoding 7, this balancer knows up to 6") {
+	_, err := d.Record([]byte{8, byte(task.Queued), 0}, &task.Record{}, All)
+	if err == nil || !strings.Contains(err.Error(), "encoding 8, this balancer knows up to 7") {
 		t.Errorf("a record: %v", err)
 	}
 	if err := d.Content([]byte{9}, &task.Task{}); err == nil || !strings.Contains(err.Error(), "encoding 9") {

@@ -33,7 +33,7 @@ from ._errors import (
     WorkerError,
 )
 from ._info import Attempt, State, TaskInfo
-from ._options import Backoff, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._services import Services
 from ._sync import SyncClient
 from ._time import Duration
@@ -44,6 +44,7 @@ __version__ = "0.1.0"
 __all__ = [
     "Attempt",
     "Backoff",
+    "Callback",
     "Client",
     "ClientOptions",
     "Code",

@@ -142,7 +142,7 @@ class Client:
         Args:
             function, payload: As in `submit`.
             **options: id, delay, run_at, time_to_live, retention, backoff, metadata, key, priority,
-                max_attempts, attempt_timeout; see `EnqueueOptions`.
+                max_attempts, attempt_timeout, on_finish; see `EnqueueOptions`.
 
         Raises:
             TaskFateUnknown: The connection broke and did not return within the connect timeout.

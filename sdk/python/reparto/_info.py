@@ -48,6 +48,7 @@ class TaskInfo:
     Attributes:
         attempts: The last 100, oldest first.
         error: What `Client.wait` raises, if the task has failed, was cancelled or has expired.
+        callback_id: The ID of the task that `on_finish` asked for, once this one is done.
     """
 
     id: str
@@ -61,6 +62,7 @@ class TaskInfo:
     finished_at: datetime | None
     attempts: tuple[Attempt, ...]
     error: TaskFailed | NoVerdict | None
+    callback_id: str | None
 
     @property
     def done(self) -> bool:
@@ -81,6 +83,7 @@ def info_of(task: pb.Task) -> TaskInfo:
         finished_at=_time(task.finish_time),
         attempts=tuple(map(_attempt, task.attempts)),
         error=error_of(task),
+        callback_id=task.callback_task_id or None,
     )
 
 

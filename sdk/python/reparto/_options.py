@@ -86,6 +86,25 @@ class EnqueueOptions(TaskOptions, total=False):
     """How long the outcome is kept. Default: the balancer's (24 h)."""
     backoff: Backoff | None
     """The waits between attempts. Default: the balancer's."""
+    on_finish: Callback | None
+    """A task to enqueue when this one gets its outcome. Default: none."""
+
+
+@dataclass(frozen=True)
+class Callback:
+    """A task that is stored together with an outcome of another: exactly one for each outcome.
+
+    Its payload is the result, and empty if there is none. The balancer adds the metadata
+    finished-task-id, finished-function and finished-state; unless that state is SUCCEEDED, also
+    finished-reason and finished-message. Like any task, a callback may run more than once.
+
+    Attributes:
+        function: The caller must have the right to submit tasks for it.
+        metadata: At most 32 entries and 4 KiB. No key may begin with "finished-".
+    """
+
+    function: str
+    metadata: Mapping[str, str] | None = None
 
 
 @dataclass(frozen=True)
@@ -172,6 +191,7 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         time_to_live=_duration("time_to_live", options.get("time_to_live")),
         retention=_duration("retention", options.get("retention")),
         backoff=_backoff(options.get("backoff")),
+        on_finish=_callback(options.get("on_finish")),
         **_common(options),
     )
     if not task.task_id:
@@ -197,6 +217,14 @@ def _common(options: TaskOptions) -> dict[str, Any]:
                 raise TypeError(f"invalid metadata entry {key!r}: key and value must be strings")
         fields["metadata"] = dict(metadata)
     return fields
+
+
+def _callback(callback: Callback | None) -> pb.Callback | None:
+    if callback is None:
+        return None
+    if not isinstance(callback, Callback) or not isinstance(callback.function, str):
+        raise TypeError(f"invalid on_finish {callback!r}: give Callback(name of a function)")
+    return pb.Callback(function=callback.function, **_common({"metadata": callback.metadata}))
 
 
 def _backoff(backoff: Backoff | None) -> pb.Backoff | None:

@@ -8,7 +8,18 @@ from typing import BinaryIO
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import TLS, Backoff, Client, Code, NoVerdict, Retry, State, TaskFailed, testing
+from reparto import (
+    TLS,
+    Backoff,
+    Callback,
+    Client,
+    Code,
+    NoVerdict,
+    Retry,
+    State,
+    TaskFailed,
+    testing,
+)
 
 
 async def test_concurrent_calls_get_their_own_results(client, worker):
@@ -29,6 +40,16 @@ async def test_refusal_has_code_and_reason(client):
     with pytest.raises(NoVerdict, match="TASK_NOT_FOUND") as raised:
         await client.wait("unknown")
     assert raised.value.task_id == "unknown"
+
+
+async def test_callback_gets_the_result(client, worker):
+    async with worker:
+        await client.run("echo", "x", id="a", on_finish=Callback("echo", {"room": "7"}))
+        callback = await client.get((await client.get("a")).callback_id)
+        assert await client.wait(callback.id) == b"x"
+    assert (callback.metadata["room"], callback.metadata["finished-task-id"]) == ("7", "a")
+    with pytest.raises(TypeError, match="on_finish"):
+        await client.enqueue("echo", on_finish="echo")
 
 
 async def test_enqueued_task_can_be_cancelled_and_retried(client, worker):

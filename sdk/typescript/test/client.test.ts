@@ -61,6 +61,14 @@ describe.each(["grpc", "http"] as const)("the client for %s", (port) => {
     await expect(c.wait("none")).rejects.toMatchObject({ reason: "TASK_NOT_FOUND", taskId: "none" });
   });
 
+  test("a callback gets the result", async () => {
+    const { c } = await start({ echo });
+    await c.run("echo", "x", { id: "a", onFinish: { function: "echo", metadata: { room: "7" } } });
+    const callback = await c.get((await c.get("a")).callbackId!);
+    expect(callback.metadata).toMatchObject({ room: "7", "finished-task-id": "a" });
+    expect((await c.wait(callback.id)).text()).toBe("x");
+  });
+
   test.each(["submit", "enqueue"] as const)(
     "an invalid %s does not affect its neighbours",
     async (method) => {

@@ -45,6 +45,21 @@ class Backoff(_message.Message):
     multiplier: float
     def __init__(self, initial: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., multiplier: _Optional[float] = ..., maximum: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., jitter: _Optional[float] = ...) -> None: ...
 
+class Callback(_message.Message):
+    __slots__ = ["function", "metadata"]
+    class MetadataEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    function: str
+    metadata: _containers.ScalarMap[str, str]
+    def __init__(self, function: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
 class CancelTaskRequest(_message.Message):
     __slots__ = ["task_id"]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
@@ -128,7 +143,7 @@ class EnqueueResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueTask(_message.Message):
-    __slots__ = ["attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "key", "max_attempts", "metadata", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    __slots__ = ["attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "key", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -145,6 +160,7 @@ class EnqueueTask(_message.Message):
     KEY_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
+    ON_FINISH_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_REF_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
@@ -162,6 +178,7 @@ class EnqueueTask(_message.Message):
     key: str
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
+    on_finish: Callback
     payload: bytes
     payload_ref: str
     priority: int
@@ -170,7 +187,7 @@ class EnqueueTask(_message.Message):
     task_id: str
     text: str
     time_to_live: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ...) -> None: ...
 
 class Enqueued(_message.Message):
     __slots__ = ["error", "existed", "run_at", "state", "task_id"]
@@ -525,7 +542,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["attempts", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id"]
+    __slots__ = ["attempts", "callback_task_id", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "on_finish", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -534,6 +551,7 @@ class Task(_message.Message):
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    CALLBACK_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CONTENT_WITHHELD_FIELD_NUMBER: _ClassVar[int]
     ENQUEUE_TIME_FIELD_NUMBER: _ClassVar[int]
     EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
@@ -546,6 +564,7 @@ class Task(_message.Message):
     LOST_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
+    ON_FINISH_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_BLOB_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
@@ -556,6 +575,7 @@ class Task(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     attempts: _containers.RepeatedCompositeFieldContainer[Attempt]
+    callback_task_id: str
     content_withheld: bool
     enqueue_time: _timestamp_pb2.Timestamp
     expire_time: _timestamp_pb2.Timestamp
@@ -568,6 +588,7 @@ class Task(_message.Message):
     lost_attempts: int
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
+    on_finish: Callback
     owner: str
     payload: bytes
     payload_blob: _payload_pb2.Blob
@@ -577,7 +598,7 @@ class Task(_message.Message):
     run_at: _timestamp_pb2.Timestamp
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "metadata", "owner", "reason", "state", "worker_id"]

@@ -46,6 +46,7 @@ export class Batcher {
       if (entry.signal?.aborted) continue;
       // Checking an upload may take long, so such a task travels alone.
       room -= entry.task.payloadRef ? MAX_BYTES : sizeOf(entry.task);
+      if (entry.task.onFinish) room -= 3 * JSON.stringify(entry.task.onFinish).length;
       if (room < 0 && batch.length > 0) break;
       batch.push(entry);
     }

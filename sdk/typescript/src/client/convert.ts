@@ -60,7 +60,7 @@ export function submitRequest(fn: AnyFunction, options: SubmitOptions): SubmitRe
 
 /** Returns the task without its payload. */
 export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTask {
-  const { runAt, backoff } = options;
+  const { runAt, backoff, onFinish } = options;
   if (runAt !== undefined && !(runAt instanceof Date && Number.isFinite(runAt.getTime()))) {
     throw new TypeError(`invalid runAt "${runAt}": pass a valid Date`);
   }
@@ -72,6 +72,10 @@ export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTa
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
     timeToLive: duration("timeToLive", options.timeToLive),
     retention: duration("retention", options.retention),
+    onFinish: onFinish && {
+      function: string("onFinish.function", onFinish.function),
+      metadata: strings("onFinish.metadata", onFinish.metadata ?? {}),
+    },
     backoff: backoff && {
       initial: duration("backoff.initial", backoff.initial),
       maximum: duration("backoff.maximum", backoff.maximum),

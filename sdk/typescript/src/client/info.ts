@@ -44,6 +44,8 @@ export interface TaskInfo {
   finishedAt?: Date;
   /** Why a finished task has no result. */
   failure?: { reason: Reason; message: string };
+  /** The ID of the task that `onFinish` asked for, once this one has finished. */
+  callbackId?: string;
 }
 
 export function infoOf(task: Task): TaskInfo {
@@ -62,6 +64,7 @@ export function infoOf(task: Task): TaskInfo {
     runAt: task.runAt && timestampDate(task.runAt),
     finishedAt: task.finishTime && timestampDate(task.finishTime),
     failure: task.failure && { reason: task.failure.reason, message: task.failure.message },
+    callbackId: task.callbackTaskId || undefined,
   };
 }
 

@@ -71,6 +71,13 @@ export interface EnqueueOptions extends TaskOptions {
   retention?: Duration;
   /** The waits between attempts. Default: 100 ms, times 2 each time, up to 10 s. `jitter` is 0 to 1. */
   backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
+  /**
+   * A task that is stored together with each outcome, exactly once. Its payload is the result, and empty
+   * if there is none. To its metadata (at most 32 entries and 4 KiB) the balancer adds finished-task-id,
+   * finished-function and finished-state; unless that is SUCCEEDED, also finished-reason and
+   * finished-message. Like any task, it may run more than once.
+   */
+  onFinish?: { function: string; metadata?: Record<string, string> };
 }
 
 export interface WaitOptions extends CallOptions {

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/task.proto.
  */
 export const file_reparto_v1_task: GenFile = /*@__PURE__*/
-  fileDesc("ChVyZXBhcnRvL3YxL3Rhc2sucHJvdG8SCnJlcGFydG8udjEi0QMKDVN1Ym1pdFJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSDwoHcGF5bG9hZBgCIAEoDBIOCgR0ZXh0GAMgASgJSAASDwoHdGFza19pZBgEIAEoCRI5CghtZXRhZGF0YRgFIAMoCzInLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdC5NZXRhZGF0YUVudHJ5EioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMgoPYXR0ZW1wdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIRCglmYWlsX2Zhc3QYCSABKAgSEAoIcHJpb3JpdHkYCiABKAUSEwoLcGF5bG9hZF9yZWYYCyABKAkSFwoPZG93bmxvYWRfcmVzdWx0GAwgASgIEikKBmxpbmdlchgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiuAIKDlN1Ym1pdFJlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSDgoGcmVzdWx0GAIgASgMEg4KBHRleHQYAyABKAlIABIkCgdmYWlsdXJlGAQgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEg8KB2F0dGVtcHQYBSABKAUSEQoJd29ya2VyX2lkGAYgASgJEi0KD3Jlc3VsdF9kb3dubG9hZBgHIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSOgoIbWV0YWRhdGEYIyADKAsyKC5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiYQoHRmFpbHVyZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRINCgVyZXRyeRgDIAEoCBIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIOCgZzdGF0dXMYIyABKAwiVAoTU3VibWl0U3RyZWFtUmVxdWVzdBIlCgV0YXNrcxgBIAMoCzIWLnJlcGFydG8udjEuU3RyZWFtVGFzaxIWCg5jYW5jZWxfbnVtYmVycxgCIAMoBCLlAgoKU3RyZWFtVGFzaxIOCgZudW1iZXIYASABKAQSEAoIZnVuY3Rpb24YAiABKAkSDwoHcGF5bG9hZBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASDwoHdGFza19pZBgFIAEoCRI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuU3RyZWFtVGFzay5NZXRhZGF0YUVudHJ5EhIKCnRpbWVvdXRfbXMYByABKAMSGgoSYXR0ZW1wdF90aW1lb3V0X21zGAggASgDEhQKDG1heF9hdHRlbXB0cxgJIAEoBRIRCglmYWlsX2Zhc3QYCiABKAgSEAoIcHJpb3JpdHkYCyABKAUSEQoJbGluZ2VyX21zGA8gASgDEgsKA2tleRgeIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJtChRTdWJtaXRTdHJlYW1SZXNwb25zZRIoCgZsaW1pdHMYASABKAsyGC5yZXBhcnRvLnYxLkNsaWVudExpbWl0cxIrCghvdXRjb21lcxgCIAMoCzIZLnJlcGFydG8udjEuU3RyZWFtT3V0Y29tZSK+AQoMQ2xpZW50TGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIVCg1tYXhfaW5fZmxpZ2h0GAQgASgFEhEKCXNlcnZlcl9pZBgFIAEoCRIWCg5tYXhfdGltZW91dF9tcxgGIAEoAxIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYByABKAMizQEKDVN0cmVhbU91dGNvbWUSDgoGbnVtYmVyGAEgASgEEg8KB3Rhc2tfaWQYAiABKAkSDgoGcmVzdWx0GAMgASgMEg4KBHRleHQYBCABKAlIABIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEiAKBWVycm9yGAYgASgLMhEucmVwYXJ0by52MS5FcnJvchIPCgdhdHRlbXB0GAcgASgFEhEKCXdvcmtlcl9pZBgIIAEoCUIPCg1vcHRpb25hbF90ZXh0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgFEg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhYKDnJldHJ5X2FmdGVyX21zGAQgASgDEjEKCG1ldGFkYXRhGAUgAygLMh8ucmVwYXJ0by52MS5FcnJvci5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI4Cg5FbnF1ZXVlUmVxdWVzdBImCgV0YXNrcxgBIAMoCzIXLnJlcGFydG8udjEuRW5xdWV1ZVRhc2si6AQKC0VucXVldWVUYXNrEhAKCGZ1bmN0aW9uGAEgASgJEg8KB3BheWxvYWQYAiABKAwSDgoEdGV4dBgDIAEoCUgAEg8KB3Rhc2tfaWQYBCABKAkSNwoIbWV0YWRhdGEYBSADKAsyJS5yZXBhcnRvLnYxLkVucXVldWVUYXNrLk1ldGFkYXRhRW50cnkSKgoGcnVuX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCgVkZWxheRgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghwcmlvcml0eRgIIAEoBRIUCgxtYXhfYXR0ZW1wdHMYCSABKAUSJAoHYmFja29mZhgKIAEoCzITLnJlcGFydG8udjEuQmFja29mZhIyCg9hdHRlbXB0X3RpbWVvdXQYCyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoLZXhwaXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KDHRpbWVfdG9fbGl2ZRgNIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIsCglyZXRlbnRpb24YDiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIZnJlc2hfaWQYDyABKAgSEwoLcGF5bG9hZF9yZWYYECABKAkSCwoDa2V5GB4gASgJGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIPCg1vcHRpb25hbF90ZXh0IoUBCgdCYWNrb2ZmEioKB2luaXRpYWwYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEgoKbXVsdGlwbGllchgCIAEoARIqCgdtYXhpbXVtGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBmppdHRlchgEIAEoASI4Cg9FbnF1ZXVlUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQioAEKCEVucXVldWVkEg8KB3Rhc2tfaWQYASABKAkSDwoHZXhpc3RlZBgCIAEoCBIgCgVlcnJvchgDIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISJAoFc3RhdGUYBCABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIqCgZydW5fYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIu4FCgRUYXNrEg8KB3Rhc2tfaWQYASABKAkSEAoIZnVuY3Rpb24YAiABKAkSJAoFc3RhdGUYAyABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghwcmlvcml0eRgEIAEoBRIwCgxlbnF1ZXVlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBnJ1bl9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmb3JnZXRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMbWF4X2F0dGVtcHRzGAogASgFEhcKD2ZhaWxlZF9hdHRlbXB0cxgLIAEoBRIVCg1sb3N0X2F0dGVtcHRzGAwgASgFEiUKCGF0dGVtcHRzGA0gAygLMhMucmVwYXJ0by52MS5BdHRlbXB0EjAKCG1ldGFkYXRhGA4gAygLMh4ucmVwYXJ0by52MS5UYXNrLk1ldGFkYXRhRW50cnkSDwoHcGF5bG9hZBgPIAEoDBIOCgZyZXN1bHQYECABKAwSJAoHZmFpbHVyZRgRIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRINCgVvd25lchgSIAEoCRIYChBjb250ZW50X3dpdGhoZWxkGBMgASgIEiYKDHBheWxvYWRfYmxvYhgUIAEoCzIQLnJlcGFydG8udjEuQmxvYhIlCgtyZXN1bHRfYmxvYhgVIAEoCzIQLnJlcGFydG8udjEuQmxvYhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrEBCgdBdHRlbXB0Eg8KB2F0dGVtcHQYASABKAUSEQoJd29ya2VyX2lkGAIgASgJEi4KCnN0YXJ0X3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlIlQKDkdldFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkSIgoEdmlldxgCIAEoDjIULnJlcGFydG8udjEuVGFza1ZpZXcSDQoFYmxvYnMYAyABKAgiMQoPR2V0VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2sigQEKD1dhaXRUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJEioKB3RpbWVvdXQYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SIgoEdmlldxgDIAEoDjIULnJlcGFydG8udjEuVGFza1ZpZXcSDQoFYmxvYnMYBCABKAgiQAoQV2FpdFRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrEgwKBGRvbmUYAiABKAgimQEKEExpc3RUYXNrc1JlcXVlc3QSJAoFc3RhdGUYASABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghmdW5jdGlvbhgCIAEoCRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCRImCgZmaWx0ZXIYBSABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXIi2gIKClRhc2tGaWx0ZXISJAoFc3RhdGUYASABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghmdW5jdGlvbhgCIAEoCRINCgVvd25lchgDIAEoCRIRCgl3b3JrZXJfaWQYBCABKAkSDgoGcmVhc29uGAUgASgJEhEKCWlkX3ByZWZpeBgGIAEoCRIxCg1lbnF1ZXVlZF9mcm9tGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIzCg9lbnF1ZXVlZF9iZWZvcmUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjYKCG1ldGFkYXRhGAkgAygLMiQucmVwYXJ0by52MS5UYXNrRmlsdGVyLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk0KEUxpc3RUYXNrc1Jlc3BvbnNlEh8KBXRhc2tzGAEgAygLMhAucmVwYXJ0by52MS5UYXNrEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIkChFDYW5jZWxUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJIjQKEkNhbmNlbFRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrIiMKEFJldHJ5VGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCSIzChFSZXRyeVRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrImEKEkNhbmNlbFRhc2tzUmVxdWVzdBImCgZmaWx0ZXIYASABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXISDwoHZHJ5X3J1bhgCIAEoCBISCgpwYWdlX3Rva2VuGAMgASgJIlAKE0NhbmNlbFRhc2tzUmVzcG9uc2USDwoHbWF0Y2hlZBgBIAEoAxIPCgdjaGFuZ2VkGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSJgChFSZXRyeVRhc2tzUmVxdWVzdBImCgZmaWx0ZXIYASABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXISDwoHZHJ5X3J1bhgCIAEoCBISCgpwYWdlX3Rva2VuGAMgASgJIk8KElJldHJ5VGFza3NSZXNwb25zZRIPCgdtYXRjaGVkGAEgASgDEg8KB2NoYW5nZWQYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJImEKEkRlbGV0ZVRhc2tzUmVxdWVzdBImCgZmaWx0ZXIYASABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXISDwoHZHJ5X3J1bhgCIAEoCBISCgpwYWdlX3Rva2VuGAMgASgJIlAKE0RlbGV0ZVRhc2tzUmVzcG9uc2USDwoHbWF0Y2hlZBgBIAEoAxIPCgdjaGFuZ2VkGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSJXChlMaXN0RmFpbHVyZVJlYXNvbnNSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchISCgpwYWdlX3Rva2VuGAIgASgJInYKGkxpc3RGYWlsdXJlUmVhc29uc1Jlc3BvbnNlEioKB3JlYXNvbnMYASADKAsyGS5yZXBhcnRvLnYxLkZhaWx1cmVSZWFzb24SEwoLb3RoZXJfdGFza3MYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJIpsBCg1GYWlsdXJlUmVhc29uEhAKCGZ1bmN0aW9uGAEgASgJEg4KBnJlYXNvbhgCIAEoCRINCgV0YXNrcxgDIAEoAxItCglsYXN0X3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhQKDGxhc3RfdGFza19pZBgFIAEoCRIUCgxsYXN0X21lc3NhZ2UYBiABKAkiJQoSRXhwbGFpblRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkixAMKE0V4cGxhaW5UYXNrUmVzcG9uc2USDwoHdGFza19pZBgBIAEoCRIkCgVzdGF0ZRgCIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEhMKC2V4cGxhbmF0aW9uGAMgASgJEg8KB3dvcmtlcnMYBCABKAUSDQoFc2xvdHMYBSABKAUSEgoKZnJlZV9zbG90cxgGIAEoBRIOCgZwYXVzZWQYByABKAgSEAoIcG9zaXRpb24YCCABKAMSKgoGcnVuX2F0GAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl3b3JrZXJfaWQYCiABKAkSLgoLcnVubmluZ19mb3IYCyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMQoObGFzdF9oZWFyZF9hZ28YDCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHYXR0ZW1wdBgNIAEoBRIPCgdsaW1pdGVkGB4gASgIEhMKC3NjaGVkdWxlX2lkGCsgASgJEjIKDnNjaGVkdWxlZF90aW1lGCwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJgCg5SdW5UYXNrUmVxdWVzdBIlCgR0YXNrGAEgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIlAKD1J1blRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrEgwKBGRvbmUYAiABKAgSDwoHZXhpc3RlZBgDIAEoCCJFChFXYXRjaFRhc2tzUmVxdWVzdBIQCgh0YXNrX2lkcxgBIAMoCRILCgNhbGwYAiABKAgSEQoJYWZ0ZXJfc2VxGAMgASgEIkEKEldhdGNoVGFza3NSZXNwb25zZRILCgNzZXEYASABKAQSHgoEdGFzaxgCIAEoCzIQLnJlcGFydG8udjEuVGFzayrTAQoJVGFza1N0YXRlEhoKFlRBU0tfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRUQVNLX1NUQVRFX1NDSEVEVUxFRBABEhUKEVRBU0tfU1RBVEVfUVVFVUVEEAISFgoSVEFTS19TVEFURV9SVU5OSU5HEAMSGAoUVEFTS19TVEFURV9TVUNDRUVERUQQBBIVChFUQVNLX1NUQVRFX0ZBSUxFRBAFEhgKFFRBU0tfU1RBVEVfQ0FOQ0VMTEVEEAYSFgoSVEFTS19TVEFURV9FWFBJUkVEEAcqOQoIVGFza1ZpZXcSGQoVVEFTS19WSUVXX1VOU1BFQ0lGSUVEEAASEgoOVEFTS19WSUVXX0ZVTEwQATKjCQoLVGFza1NlcnZpY2USPwoGU3VibWl0EhkucmVwYXJ0by52MS5TdWJtaXRSZXF1ZXN0GhoucmVwYXJ0by52MS5TdWJtaXRSZXNwb25zZRJVCgxTdWJtaXRTdHJlYW0SHy5yZXBhcnRvLnYxLlN1Ym1pdFN0cmVhbVJlcXVlc3QaIC5yZXBhcnRvLnYxLlN1Ym1pdFN0cmVhbVJlc3BvbnNlKAEwARJCCgdFbnF1ZXVlEhoucmVwYXJ0by52MS5FbnF1ZXVlUmVxdWVzdBobLnJlcGFydG8udjEuRW5xdWV1ZVJlc3BvbnNlEkcKB0dldFRhc2sSGi5yZXBhcnRvLnYxLkdldFRhc2tSZXF1ZXN0GhsucmVwYXJ0by52MS5HZXRUYXNrUmVzcG9uc2UiA5ACARJKCghXYWl0VGFzaxIbLnJlcGFydG8udjEuV2FpdFRhc2tSZXF1ZXN0GhwucmVwYXJ0by52MS5XYWl0VGFza1Jlc3BvbnNlIgOQAgESTQoJTGlzdFRhc2tzEhwucmVwYXJ0by52MS5MaXN0VGFza3NSZXF1ZXN0Gh0ucmVwYXJ0by52MS5MaXN0VGFza3NSZXNwb25zZSIDkAIBEksKCkNhbmNlbFRhc2sSHS5yZXBhcnRvLnYxLkNhbmNlbFRhc2tSZXF1ZXN0Gh4ucmVwYXJ0by52MS5DYW5jZWxUYXNrUmVzcG9uc2USSAoJUmV0cnlUYXNrEhwucmVwYXJ0by52MS5SZXRyeVRhc2tSZXF1ZXN0Gh0ucmVwYXJ0by52MS5SZXRyeVRhc2tSZXNwb25zZRJOCgtDYW5jZWxUYXNrcxIeLnJlcGFydG8udjEuQ2FuY2VsVGFza3NSZXF1ZXN0Gh8ucmVwYXJ0by52MS5DYW5jZWxUYXNrc1Jlc3BvbnNlEksKClJldHJ5VGFza3MSHS5yZXBhcnRvLnYxLlJldHJ5VGFza3NSZXF1ZXN0Gh4ucmVwYXJ0by52MS5SZXRyeVRhc2tzUmVzcG9uc2USTgoLRGVsZXRlVGFza3MSHi5yZXBhcnRvLnYxLkRlbGV0ZVRhc2tzUmVxdWVzdBofLnJlcGFydG8udjEuRGVsZXRlVGFza3NSZXNwb25zZRJoChJMaXN0RmFpbHVyZVJlYXNvbnMSJS5yZXBhcnRvLnYxLkxpc3RGYWlsdXJlUmVhc29uc1JlcXVlc3QaJi5yZXBhcnRvLnYxLkxpc3RGYWlsdXJlUmVhc29uc1Jlc3BvbnNlIgOQAgESUwoLRXhwbGFpblRhc2sSHi5yZXBhcnRvLnYxLkV4cGxhaW5UYXNrUmVxdWVzdBofLnJlcGFydG8udjEuRXhwbGFpblRhc2tSZXNwb25zZSIDkAIBEkIKB1J1blRhc2sSGi5yZXBhcnRvLnYxLlJ1blRhc2tSZXF1ZXN0GhsucmVwYXJ0by52MS5SdW5UYXNrUmVzcG9uc2USTQoKV2F0Y2hUYXNrcxIdLnJlcGFydG8udjEuV2F0Y2hUYXNrc1JlcXVlc3QaHi5yZXBhcnRvLnYxLldhdGNoVGFza3NSZXNwb25zZTABQiJaIHJlcGFydG8vZ2VuL3JlcGFydG8vdjE7cmVwYXJ0b3YxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_reparto_v1_payload]);
+  fileDesc("ChVyZXBhcnRvL3YxL3Rhc2sucHJvdG8SCnJlcGFydG8udjEi0QMKDVN1Ym1pdFJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSDwoHcGF5bG9hZBgCIAEoDBIOCgR0ZXh0GAMgASgJSAASDwoHdGFza19pZBgEIAEoCRI5CghtZXRhZGF0YRgFIAMoCzInLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdC5NZXRhZGF0YUVudHJ5EioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMgoPYXR0ZW1wdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIRCglmYWlsX2Zhc3QYCSABKAgSEAoIcHJpb3JpdHkYCiABKAUSEwoLcGF5bG9hZF9yZWYYCyABKAkSFwoPZG93bmxvYWRfcmVzdWx0GAwgASgIEikKBmxpbmdlchgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiuAIKDlN1Ym1pdFJlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSDgoGcmVzdWx0GAIgASgMEg4KBHRleHQYAyABKAlIABIkCgdmYWlsdXJlGAQgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEg8KB2F0dGVtcHQYBSABKAUSEQoJd29ya2VyX2lkGAYgASgJEi0KD3Jlc3VsdF9kb3dubG9hZBgHIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSOgoIbWV0YWRhdGEYIyADKAsyKC5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiYQoHRmFpbHVyZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRINCgVyZXRyeRgDIAEoCBIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIOCgZzdGF0dXMYIyABKAwiVAoTU3VibWl0U3RyZWFtUmVxdWVzdBIlCgV0YXNrcxgBIAMoCzIWLnJlcGFydG8udjEuU3RyZWFtVGFzaxIWCg5jYW5jZWxfbnVtYmVycxgCIAMoBCLlAgoKU3RyZWFtVGFzaxIOCgZudW1iZXIYASABKAQSEAoIZnVuY3Rpb24YAiABKAkSDwoHcGF5bG9hZBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASDwoHdGFza19pZBgFIAEoCRI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuU3RyZWFtVGFzay5NZXRhZGF0YUVudHJ5EhIKCnRpbWVvdXRfbXMYByABKAMSGgoSYXR0ZW1wdF90aW1lb3V0X21zGAggASgDEhQKDG1heF9hdHRlbXB0cxgJIAEoBRIRCglmYWlsX2Zhc3QYCiABKAgSEAoIcHJpb3JpdHkYCyABKAUSEQoJbGluZ2VyX21zGA8gASgDEgsKA2tleRgeIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJtChRTdWJtaXRTdHJlYW1SZXNwb25zZRIoCgZsaW1pdHMYASABKAsyGC5yZXBhcnRvLnYxLkNsaWVudExpbWl0cxIrCghvdXRjb21lcxgCIAMoCzIZLnJlcGFydG8udjEuU3RyZWFtT3V0Y29tZSK+AQoMQ2xpZW50TGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIVCg1tYXhfaW5fZmxpZ2h0GAQgASgFEhEKCXNlcnZlcl9pZBgFIAEoCRIWCg5tYXhfdGltZW91dF9tcxgGIAEoAxIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYByABKAMizQEKDVN0cmVhbU91dGNvbWUSDgoGbnVtYmVyGAEgASgEEg8KB3Rhc2tfaWQYAiABKAkSDgoGcmVzdWx0GAMgASgMEg4KBHRleHQYBCABKAlIABIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEiAKBWVycm9yGAYgASgLMhEucmVwYXJ0by52MS5FcnJvchIPCgdhdHRlbXB0GAcgASgFEhEKCXdvcmtlcl9pZBgIIAEoCUIPCg1vcHRpb25hbF90ZXh0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgFEg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhYKDnJldHJ5X2FmdGVyX21zGAQgASgDEjEKCG1ldGFkYXRhGAUgAygLMh8ucmVwYXJ0by52MS5FcnJvci5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI4Cg5FbnF1ZXVlUmVxdWVzdBImCgV0YXNrcxgBIAMoCzIXLnJlcGFydG8udjEuRW5xdWV1ZVRhc2sikQUKC0VucXVldWVUYXNrEhAKCGZ1bmN0aW9uGAEgASgJEg8KB3BheWxvYWQYAiABKAwSDgoEdGV4dBgDIAEoCUgAEg8KB3Rhc2tfaWQYBCABKAkSNwoIbWV0YWRhdGEYBSADKAsyJS5yZXBhcnRvLnYxLkVucXVldWVUYXNrLk1ldGFkYXRhRW50cnkSKgoGcnVuX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCgVkZWxheRgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghwcmlvcml0eRgIIAEoBRIUCgxtYXhfYXR0ZW1wdHMYCSABKAUSJAoHYmFja29mZhgKIAEoCzITLnJlcGFydG8udjEuQmFja29mZhIyCg9hdHRlbXB0X3RpbWVvdXQYCyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoLZXhwaXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KDHRpbWVfdG9fbGl2ZRgNIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIsCglyZXRlbnRpb24YDiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIZnJlc2hfaWQYDyABKAgSEwoLcGF5bG9hZF9yZWYYECABKAkSCwoDa2V5GB4gASgJEicKCW9uX2ZpbmlzaBgoIAEoCzIULnJlcGFydG8udjEuQ2FsbGJhY2saLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQigwEKCENhbGxiYWNrEhAKCGZ1bmN0aW9uGAEgASgJEjQKCG1ldGFkYXRhGAIgAygLMiIucmVwYXJ0by52MS5DYWxsYmFjay5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoHQmFja29mZhIqCgdpbml0aWFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhIKCm11bHRpcGxpZXIYAiABKAESKgoHbWF4aW11bRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZqaXR0ZXIYBCABKAEiOAoPRW5xdWV1ZVJlc3BvbnNlEiUKB3Jlc3VsdHMYASADKAsyFC5yZXBhcnRvLnYxLkVucXVldWVkIqABCghFbnF1ZXVlZBIPCgd0YXNrX2lkGAEgASgJEg8KB2V4aXN0ZWQYAiABKAgSIAoFZXJyb3IYAyABKAsyES5yZXBhcnRvLnYxLkVycm9yEiQKBXN0YXRlGAQgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSKgoGcnVuX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKxBgoEVGFzaxIPCgd0YXNrX2lkGAEgASgJEhAKCGZ1bmN0aW9uGAIgASgJEiQKBXN0YXRlGAMgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIcHJpb3JpdHkYBCABKAUSMAoMZW5xdWV1ZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIqCgZydW5fYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZm9yZ2V0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhQKDG1heF9hdHRlbXB0cxgKIAEoBRIXCg9mYWlsZWRfYXR0ZW1wdHMYCyABKAUSFQoNbG9zdF9hdHRlbXB0cxgMIAEoBRIlCghhdHRlbXB0cxgNIAMoCzITLnJlcGFydG8udjEuQXR0ZW1wdBIwCghtZXRhZGF0YRgOIAMoCzIeLnJlcGFydG8udjEuVGFzay5NZXRhZGF0YUVudHJ5Eg8KB3BheWxvYWQYDyABKAwSDgoGcmVzdWx0GBAgASgMEiQKB2ZhaWx1cmUYESABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSDQoFb3duZXIYEiABKAkSGAoQY29udGVudF93aXRoaGVsZBgTIAEoCBImCgxwYXlsb2FkX2Jsb2IYFCABKAsyEC5yZXBhcnRvLnYxLkJsb2ISJQoLcmVzdWx0X2Jsb2IYFSABKAsyEC5yZXBhcnRvLnYxLkJsb2ISCwoDa2V5GB4gASgJEicKCW9uX2ZpbmlzaBgoIAEoCzIULnJlcGFydG8udjEuQ2FsbGJhY2sSGAoQY2FsbGJhY2tfdGFza19pZBgpIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEisQEKB0F0dGVtcHQSDwoHYXR0ZW1wdBgBIAEoBRIRCgl3b3JrZXJfaWQYAiABKAkSLgoKc3RhcnRfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUiVAoOR2V0VGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCRIiCgR2aWV3GAIgASgOMhQucmVwYXJ0by52MS5UYXNrVmlldxINCgVibG9icxgDIAEoCCIxCg9HZXRUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzayKBAQoPV2FpdFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkSKgoHdGltZW91dBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIiCgR2aWV3GAMgASgOMhQucmVwYXJ0by52MS5UYXNrVmlldxINCgVibG9icxgEIAEoCCJAChBXYWl0VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2sSDAoEZG9uZRgCIAEoCCKZAQoQTGlzdFRhc2tzUmVxdWVzdBIkCgVzdGF0ZRgBIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEhAKCGZ1bmN0aW9uGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoBRISCgpwYWdlX3Rva2VuGAQgASgJEiYKBmZpbHRlchgFIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlciLaAgoKVGFza0ZpbHRlchIkCgVzdGF0ZRgBIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEhAKCGZ1bmN0aW9uGAIgASgJEg0KBW93bmVyGAMgASgJEhEKCXdvcmtlcl9pZBgEIAEoCRIOCgZyZWFzb24YBSABKAkSEQoJaWRfcHJlZml4GAYgASgJEjEKDWVucXVldWVkX2Zyb20YByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKD2VucXVldWVkX2JlZm9yZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNgoIbWV0YWRhdGEYCSADKAsyJC5yZXBhcnRvLnYxLlRhc2tGaWx0ZXIuTWV0YWRhdGFFbnRyeRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTQoRTGlzdFRhc2tzUmVzcG9uc2USHwoFdGFza3MYASADKAsyEC5yZXBhcnRvLnYxLlRhc2sSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiQKEUNhbmNlbFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkiNAoSQ2FuY2VsVGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2siIwoQUmV0cnlUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJIjMKEVJldHJ5VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2siYQoSQ2FuY2VsVGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiUAoTQ2FuY2VsVGFza3NSZXNwb25zZRIPCgdtYXRjaGVkGAEgASgDEg8KB2NoYW5nZWQYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJImAKEVJldHJ5VGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoSUmV0cnlUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkiYQoSRGVsZXRlVGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiUAoTRGVsZXRlVGFza3NSZXNwb25zZRIPCgdtYXRjaGVkGAEgASgDEg8KB2NoYW5nZWQYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJIlcKGUxpc3RGYWlsdXJlUmVhc29uc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEhIKCnBhZ2VfdG9rZW4YAiABKAkidgoaTGlzdEZhaWx1cmVSZWFzb25zUmVzcG9uc2USKgoHcmVhc29ucxgBIAMoCzIZLnJlcGFydG8udjEuRmFpbHVyZVJlYXNvbhITCgtvdGhlcl90YXNrcxgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkimwEKDUZhaWx1cmVSZWFzb24SEAoIZnVuY3Rpb24YASABKAkSDgoGcmVhc29uGAIgASgJEg0KBXRhc2tzGAMgASgDEi0KCWxhc3RfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMbGFzdF90YXNrX2lkGAUgASgJEhQKDGxhc3RfbWVzc2FnZRgGIAEoCSIlChJFeHBsYWluVGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCSLEAwoTRXhwbGFpblRhc2tSZXNwb25zZRIPCgd0YXNrX2lkGAEgASgJEiQKBXN0YXRlGAIgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEwoLZXhwbGFuYXRpb24YAyABKAkSDwoHd29ya2VycxgEIAEoBRINCgVzbG90cxgFIAEoBRISCgpmcmVlX3Nsb3RzGAYgASgFEg4KBnBhdXNlZBgHIAEoCBIQCghwb3NpdGlvbhgIIAEoAxIqCgZydW5fYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXdvcmtlcl9pZBgKIAEoCRIuCgtydW5uaW5nX2ZvchgLIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIxCg5sYXN0X2hlYXJkX2FnbxgMIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIPCgdhdHRlbXB0GA0gASgFEg8KB2xpbWl0ZWQYHiABKAgSEwoLc2NoZWR1bGVfaWQYKyABKAkSMgoOc2NoZWR1bGVkX3RpbWUYLCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImAKDlJ1blRhc2tSZXF1ZXN0EiUKBHRhc2sYASABKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrEicKBHdhaXQYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iUAoPUnVuVGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2sSDAoEZG9uZRgCIAEoCBIPCgdleGlzdGVkGAMgASgIIkUKEVdhdGNoVGFza3NSZXF1ZXN0EhAKCHRhc2tfaWRzGAEgAygJEgsKA2FsbBgCIAEoCBIRCglhZnRlcl9zZXEYAyABKAQiQQoSV2F0Y2hUYXNrc1Jlc3BvbnNlEgsKA3NlcRgBIAEoBBIeCgR0YXNrGAIgASgLMhAucmVwYXJ0by52MS5UYXNrKtMBCglUYXNrU3RhdGUSGgoWVEFTS19TVEFURV9VTlNQRUNJRklFRBAAEhgKFFRBU0tfU1RBVEVfU0NIRURVTEVEEAESFQoRVEFTS19TVEFURV9RVUVVRUQQAhIWChJUQVNLX1NUQVRFX1JVTk5JTkcQAxIYChRUQVNLX1NUQVRFX1NVQ0NFRURFRBAEEhUKEVRBU0tfU1RBVEVfRkFJTEVEEAUSGAoUVEFTS19TVEFURV9DQU5DRUxMRUQQBhIWChJUQVNLX1NUQVRFX0VYUElSRUQQByo5CghUYXNrVmlldxIZChVUQVNLX1ZJRVdfVU5TUEVDSUZJRUQQABISCg5UQVNLX1ZJRVdfRlVMTBABMqMJCgtUYXNrU2VydmljZRI/CgZTdWJtaXQSGS5yZXBhcnRvLnYxLlN1Ym1pdFJlcXVlc3QaGi5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlElUKDFN1Ym1pdFN0cmVhbRIfLnJlcGFydG8udjEuU3VibWl0U3RyZWFtUmVxdWVzdBogLnJlcGFydG8udjEuU3VibWl0U3RyZWFtUmVzcG9uc2UoATABEkIKB0VucXVldWUSGi5yZXBhcnRvLnYxLkVucXVldWVSZXF1ZXN0GhsucmVwYXJ0by52MS5FbnF1ZXVlUmVzcG9uc2USRwoHR2V0VGFzaxIaLnJlcGFydG8udjEuR2V0VGFza1JlcXVlc3QaGy5yZXBhcnRvLnYxLkdldFRhc2tSZXNwb25zZSIDkAIBEkoKCFdhaXRUYXNrEhsucmVwYXJ0by52MS5XYWl0VGFza1JlcXVlc3QaHC5yZXBhcnRvLnYxLldhaXRUYXNrUmVzcG9uc2UiA5ACARJNCglMaXN0VGFza3MSHC5yZXBhcnRvLnYxLkxpc3RUYXNrc1JlcXVlc3QaHS5yZXBhcnRvLnYxLkxpc3RUYXNrc1Jlc3BvbnNlIgOQAgESSwoKQ2FuY2VsVGFzaxIdLnJlcGFydG8udjEuQ2FuY2VsVGFza1JlcXVlc3QaHi5yZXBhcnRvLnYxLkNhbmNlbFRhc2tSZXNwb25zZRJICglSZXRyeVRhc2sSHC5yZXBhcnRvLnYxLlJldHJ5VGFza1JlcXVlc3QaHS5yZXBhcnRvLnYxLlJldHJ5VGFza1Jlc3BvbnNlEk4KC0NhbmNlbFRhc2tzEh4ucmVwYXJ0by52MS5DYW5jZWxUYXNrc1JlcXVlc3QaHy5yZXBhcnRvLnYxLkNhbmNlbFRhc2tzUmVzcG9uc2USSwoKUmV0cnlUYXNrcxIdLnJlcGFydG8udjEuUmV0cnlUYXNrc1JlcXVlc3QaHi5yZXBhcnRvLnYxLlJldHJ5VGFza3NSZXNwb25zZRJOCgtEZWxldGVUYXNrcxIeLnJlcGFydG8udjEuRGVsZXRlVGFza3NSZXF1ZXN0Gh8ucmVwYXJ0by52MS5EZWxldGVUYXNrc1Jlc3BvbnNlEmgKEkxpc3RGYWlsdXJlUmVhc29ucxIlLnJlcGFydG8udjEuTGlzdEZhaWx1cmVSZWFzb25zUmVxdWVzdBomLnJlcGFydG8udjEuTGlzdEZhaWx1cmVSZWFzb25zUmVzcG9uc2UiA5ACARJTCgtFeHBsYWluVGFzaxIeLnJlcGFydG8udjEuRXhwbGFpblRhc2tSZXF1ZXN0Gh8ucmVwYXJ0by52MS5FeHBsYWluVGFza1Jlc3BvbnNlIgOQAgESQgoHUnVuVGFzaxIaLnJlcGFydG8udjEuUnVuVGFza1JlcXVlc3QaGy5yZXBhcnRvLnYxLlJ1blRhc2tSZXNwb25zZRJNCgpXYXRjaFRhc2tzEh0ucmVwYXJ0by52MS5XYXRjaFRhc2tzUmVxdWVzdBoeLnJlcGFydG8udjEuV2F0Y2hUYXNrc1Jlc3BvbnNlMAFCIlogcmVwYXJ0by9nZW4vcmVwYXJ0by92MTtyZXBhcnRvdjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_reparto_v1_payload]);
 
 /**
  * SubmitRequest is one task.
@@ -754,6 +754,14 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
    * @generated from field: string key = 30;
    */
   key: string;
+
+  /**
+   * A task to enqueue when this one gets its outcome. It is part of the content that two
+   * tasks of the same id must share.
+   *
+   * @generated from field: reparto.v1.Callback on_finish = 40;
+   */
+  onFinish?: Callback;
 };
 
 /**
@@ -762,6 +770,44 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
  */
 export const EnqueueTaskSchema: GenMessage<EnqueueTask> = /*@__PURE__*/
   messageDesc(file_reparto_v1_task, 10);
+
+/**
+ * Callback is a task that the balancer stores in the same write as an outcome of another
+ * one: exactly one for each outcome, in any final state. After RetryTask, the next outcome
+ * has a callback of its own. Like any task, a callback may run more than once.
+ *
+ * Its payload is the result, and empty if there is none. The balancer adds the metadata
+ * "finished-task-id", "finished-function" and "finished-state", such as SUCCEEDED; in the
+ * other states also "finished-reason" and "finished-message".
+ *
+ * It has the owner, key, priority, backoff and retention of the finished task. It also has
+ * its `max_attempts` and time to live, but at least the balancer's defaults. A full queue
+ * does not refuse it.
+ *
+ * @generated from message reparto.v1.Callback
+ */
+export type Callback = Message<"reparto.v1.Callback"> & {
+  /**
+   * The caller must have the right to submit tasks for it.
+   *
+   * @generated from field: string function = 1;
+   */
+  function: string;
+
+  /**
+   * At most 32 entries and 4 KiB. No key may begin with "finished-".
+   *
+   * @generated from field: map<string, string> metadata = 2;
+   */
+  metadata: { [key: string]: string };
+};
+
+/**
+ * Describes the message reparto.v1.Callback.
+ * Use `create(CallbackSchema)` to create a new message.
+ */
+export const CallbackSchema: GenMessage<Callback> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 11);
 
 /**
  * Backoff is the wait between a failed attempt and the next one. Each field that is 0 or
@@ -805,7 +851,7 @@ export type Backoff = Message<"reparto.v1.Backoff"> & {
  * Use `create(BackoffSchema)` to create a new message.
  */
 export const BackoffSchema: GenMessage<Backoff> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 11);
+  messageDesc(file_reparto_v1_task, 12);
 
 /**
  * @generated from message reparto.v1.EnqueueResponse
@@ -824,7 +870,7 @@ export type EnqueueResponse = Message<"reparto.v1.EnqueueResponse"> & {
  * Use `create(EnqueueResponseSchema)` to create a new message.
  */
 export const EnqueueResponseSchema: GenMessage<EnqueueResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 12);
+  messageDesc(file_reparto_v1_task, 13);
 
 /**
  * Enqueued is the result for one task of a batch.
@@ -875,7 +921,7 @@ export type Enqueued = Message<"reparto.v1.Enqueued"> & {
  * Use `create(EnqueuedSchema)` to create a new message.
  */
 export const EnqueuedSchema: GenMessage<Enqueued> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 13);
+  messageDesc(file_reparto_v1_task, 14);
 
 /**
  * Task is an enqueued task.
@@ -1021,6 +1067,20 @@ export type Task = Message<"reparto.v1.Task"> & {
    * @generated from field: string key = 30;
    */
   key: string;
+
+  /**
+   * As in EnqueueTask. Listings and WatchTasks omit its metadata.
+   *
+   * @generated from field: reparto.v1.Callback on_finish = 40;
+   */
+  onFinish?: Callback;
+
+  /**
+   * The id of the callback for this outcome; empty without one of them.
+   *
+   * @generated from field: string callback_task_id = 41;
+   */
+  callbackTaskId: string;
 };
 
 /**
@@ -1028,7 +1088,7 @@ export type Task = Message<"reparto.v1.Task"> & {
  * Use `create(TaskSchema)` to create a new message.
  */
 export const TaskSchema: GenMessage<Task> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 14);
+  messageDesc(file_reparto_v1_task, 15);
 
 /**
  * Attempt is one assignment of a task to a worker.
@@ -1071,7 +1131,7 @@ export type Attempt = Message<"reparto.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 15);
+  messageDesc(file_reparto_v1_task, 16);
 
 /**
  * @generated from message reparto.v1.GetTaskRequest
@@ -1103,7 +1163,7 @@ export type GetTaskRequest = Message<"reparto.v1.GetTaskRequest"> & {
  * Use `create(GetTaskRequestSchema)` to create a new message.
  */
 export const GetTaskRequestSchema: GenMessage<GetTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 16);
+  messageDesc(file_reparto_v1_task, 17);
 
 /**
  * @generated from message reparto.v1.GetTaskResponse
@@ -1120,7 +1180,7 @@ export type GetTaskResponse = Message<"reparto.v1.GetTaskResponse"> & {
  * Use `create(GetTaskResponseSchema)` to create a new message.
  */
 export const GetTaskResponseSchema: GenMessage<GetTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 17);
+  messageDesc(file_reparto_v1_task, 18);
 
 /**
  * @generated from message reparto.v1.WaitTaskRequest
@@ -1158,7 +1218,7 @@ export type WaitTaskRequest = Message<"reparto.v1.WaitTaskRequest"> & {
  * Use `create(WaitTaskRequestSchema)` to create a new message.
  */
 export const WaitTaskRequestSchema: GenMessage<WaitTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 18);
+  messageDesc(file_reparto_v1_task, 19);
 
 /**
  * @generated from message reparto.v1.WaitTaskResponse
@@ -1182,7 +1242,7 @@ export type WaitTaskResponse = Message<"reparto.v1.WaitTaskResponse"> & {
  * Use `create(WaitTaskResponseSchema)` to create a new message.
  */
 export const WaitTaskResponseSchema: GenMessage<WaitTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 19);
+  messageDesc(file_reparto_v1_task, 20);
 
 /**
  * @generated from message reparto.v1.ListTasksRequest
@@ -1229,7 +1289,7 @@ export type ListTasksRequest = Message<"reparto.v1.ListTasksRequest"> & {
  * Use `create(ListTasksRequestSchema)` to create a new message.
  */
 export const ListTasksRequestSchema: GenMessage<ListTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 20);
+  messageDesc(file_reparto_v1_task, 21);
 
 /**
  * TaskFilter selects enqueued tasks that match all its fields. A field that is not set
@@ -1306,7 +1366,7 @@ export type TaskFilter = Message<"reparto.v1.TaskFilter"> & {
  * Use `create(TaskFilterSchema)` to create a new message.
  */
 export const TaskFilterSchema: GenMessage<TaskFilter> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 21);
+  messageDesc(file_reparto_v1_task, 22);
 
 /**
  * @generated from message reparto.v1.ListTasksResponse
@@ -1332,7 +1392,7 @@ export type ListTasksResponse = Message<"reparto.v1.ListTasksResponse"> & {
  * Use `create(ListTasksResponseSchema)` to create a new message.
  */
 export const ListTasksResponseSchema: GenMessage<ListTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 22);
+  messageDesc(file_reparto_v1_task, 23);
 
 /**
  * @generated from message reparto.v1.CancelTaskRequest
@@ -1351,7 +1411,7 @@ export type CancelTaskRequest = Message<"reparto.v1.CancelTaskRequest"> & {
  * Use `create(CancelTaskRequestSchema)` to create a new message.
  */
 export const CancelTaskRequestSchema: GenMessage<CancelTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 23);
+  messageDesc(file_reparto_v1_task, 24);
 
 /**
  * @generated from message reparto.v1.CancelTaskResponse
@@ -1368,7 +1428,7 @@ export type CancelTaskResponse = Message<"reparto.v1.CancelTaskResponse"> & {
  * Use `create(CancelTaskResponseSchema)` to create a new message.
  */
 export const CancelTaskResponseSchema: GenMessage<CancelTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 24);
+  messageDesc(file_reparto_v1_task, 25);
 
 /**
  * @generated from message reparto.v1.RetryTaskRequest
@@ -1387,7 +1447,7 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
  * Use `create(RetryTaskRequestSchema)` to create a new message.
  */
 export const RetryTaskRequestSchema: GenMessage<RetryTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 25);
+  messageDesc(file_reparto_v1_task, 26);
 
 /**
  * @generated from message reparto.v1.RetryTaskResponse
@@ -1404,7 +1464,7 @@ export type RetryTaskResponse = Message<"reparto.v1.RetryTaskResponse"> & {
  * Use `create(RetryTaskResponseSchema)` to create a new message.
  */
 export const RetryTaskResponseSchema: GenMessage<RetryTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 26);
+  messageDesc(file_reparto_v1_task, 27);
 
 /**
  * @generated from message reparto.v1.CancelTasksRequest
@@ -1437,7 +1497,7 @@ export type CancelTasksRequest = Message<"reparto.v1.CancelTasksRequest"> & {
  * Use `create(CancelTasksRequestSchema)` to create a new message.
  */
 export const CancelTasksRequestSchema: GenMessage<CancelTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 27);
+  messageDesc(file_reparto_v1_task, 28);
 
 /**
  * @generated from message reparto.v1.CancelTasksResponse
@@ -1470,7 +1530,7 @@ export type CancelTasksResponse = Message<"reparto.v1.CancelTasksResponse"> & {
  * Use `create(CancelTasksResponseSchema)` to create a new message.
  */
 export const CancelTasksResponseSchema: GenMessage<CancelTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 28);
+  messageDesc(file_reparto_v1_task, 29);
 
 /**
  * @generated from message reparto.v1.RetryTasksRequest
@@ -1503,7 +1563,7 @@ export type RetryTasksRequest = Message<"reparto.v1.RetryTasksRequest"> & {
  * Use `create(RetryTasksRequestSchema)` to create a new message.
  */
 export const RetryTasksRequestSchema: GenMessage<RetryTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 29);
+  messageDesc(file_reparto_v1_task, 30);
 
 /**
  * @generated from message reparto.v1.RetryTasksResponse
@@ -1537,7 +1597,7 @@ export type RetryTasksResponse = Message<"reparto.v1.RetryTasksResponse"> & {
  * Use `create(RetryTasksResponseSchema)` to create a new message.
  */
 export const RetryTasksResponseSchema: GenMessage<RetryTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 30);
+  messageDesc(file_reparto_v1_task, 31);
 
 /**
  * DeleteTasksRequest selects the tasks to delete.
@@ -1572,7 +1632,7 @@ export type DeleteTasksRequest = Message<"reparto.v1.DeleteTasksRequest"> & {
  * Use `create(DeleteTasksRequestSchema)` to create a new message.
  */
 export const DeleteTasksRequestSchema: GenMessage<DeleteTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 31);
+  messageDesc(file_reparto_v1_task, 32);
 
 /**
  * DeleteTasksResponse counts the tasks.
@@ -1607,7 +1667,7 @@ export type DeleteTasksResponse = Message<"reparto.v1.DeleteTasksResponse"> & {
  * Use `create(DeleteTasksResponseSchema)` to create a new message.
  */
 export const DeleteTasksResponseSchema: GenMessage<DeleteTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 32);
+  messageDesc(file_reparto_v1_task, 33);
 
 /**
  * @generated from message reparto.v1.ListFailureReasonsRequest
@@ -1633,7 +1693,7 @@ export type ListFailureReasonsRequest = Message<"reparto.v1.ListFailureReasonsRe
  * Use `create(ListFailureReasonsRequestSchema)` to create a new message.
  */
 export const ListFailureReasonsRequestSchema: GenMessage<ListFailureReasonsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 33);
+  messageDesc(file_reparto_v1_task, 34);
 
 /**
  * @generated from message reparto.v1.ListFailureReasonsResponse
@@ -1664,7 +1724,7 @@ export type ListFailureReasonsResponse = Message<"reparto.v1.ListFailureReasonsR
  * Use `create(ListFailureReasonsResponseSchema)` to create a new message.
  */
 export const ListFailureReasonsResponseSchema: GenMessage<ListFailureReasonsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 34);
+  messageDesc(file_reparto_v1_task, 35);
 
 /**
  * FailureReason is a group of FAILED tasks.
@@ -1712,7 +1772,7 @@ export type FailureReason = Message<"reparto.v1.FailureReason"> & {
  * Use `create(FailureReasonSchema)` to create a new message.
  */
 export const FailureReasonSchema: GenMessage<FailureReason> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 35);
+  messageDesc(file_reparto_v1_task, 36);
 
 /**
  * @generated from message reparto.v1.ExplainTaskRequest
@@ -1731,7 +1791,7 @@ export type ExplainTaskRequest = Message<"reparto.v1.ExplainTaskRequest"> & {
  * Use `create(ExplainTaskRequestSchema)` to create a new message.
  */
 export const ExplainTaskRequestSchema: GenMessage<ExplainTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 36);
+  messageDesc(file_reparto_v1_task, 37);
 
 /**
  * ExplainTaskResponse explains the state of a task, in words and in fields.
@@ -1847,7 +1907,7 @@ export type ExplainTaskResponse = Message<"reparto.v1.ExplainTaskResponse"> & {
  * Use `create(ExplainTaskResponseSchema)` to create a new message.
  */
 export const ExplainTaskResponseSchema: GenMessage<ExplainTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 37);
+  messageDesc(file_reparto_v1_task, 38);
 
 /**
  * @generated from message reparto.v1.RunTaskRequest
@@ -1875,7 +1935,7 @@ export type RunTaskRequest = Message<"reparto.v1.RunTaskRequest"> & {
  * Use `create(RunTaskRequestSchema)` to create a new message.
  */
 export const RunTaskRequestSchema: GenMessage<RunTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 38);
+  messageDesc(file_reparto_v1_task, 39);
 
 /**
  * @generated from message reparto.v1.RunTaskResponse
@@ -1909,7 +1969,7 @@ export type RunTaskResponse = Message<"reparto.v1.RunTaskResponse"> & {
  * Use `create(RunTaskResponseSchema)` to create a new message.
  */
 export const RunTaskResponseSchema: GenMessage<RunTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 39);
+  messageDesc(file_reparto_v1_task, 40);
 
 /**
  * @generated from message reparto.v1.WatchTasksRequest
@@ -1943,7 +2003,7 @@ export type WatchTasksRequest = Message<"reparto.v1.WatchTasksRequest"> & {
  * Use `create(WatchTasksRequestSchema)` to create a new message.
  */
 export const WatchTasksRequestSchema: GenMessage<WatchTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 40);
+  messageDesc(file_reparto_v1_task, 41);
 
 /**
  * @generated from message reparto.v1.WatchTasksResponse
@@ -1971,7 +2031,7 @@ export type WatchTasksResponse = Message<"reparto.v1.WatchTasksResponse"> & {
  * Use `create(WatchTasksResponseSchema)` to create a new message.
  */
 export const WatchTasksResponseSchema: GenMessage<WatchTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 41);
+  messageDesc(file_reparto_v1_task, 42);
 
 /**
  * TaskState is the state of a task. SUCCEEDED, FAILED, CANCELLED and EXPIRED are final:

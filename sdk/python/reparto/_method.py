@@ -66,7 +66,7 @@ class Method(Handler):
             ctx._on_cancel = context._end
             request = _convert(target.request_deserializer, payload, context, "decode the request")
             value = await call(request, context)
-            if not context._failed:
+            if not (context._failed or ctx.cancelled):
                 response = _convert(
                     target.response_serializer, value, context, "encode the response"
                 )

@@ -159,6 +159,8 @@ async def test_response_metadata_is_limited(worker, client, stub, add):
             assert (await call(stub.Once, size))[0] == StatusCode.RESOURCE_EXHAUSTED
 
 
+# Not the stub's deadline: grpc-go resets the stream then, which grpcio may report as CANCELLED.
+@pytest.mark.parametrize("flags", [["--default-timeout=100ms"]])
 @pytest.mark.parametrize("in_thread", [True, False])
 async def test_cancellation_and_deadline_end_the_method(worker, stub, add, in_thread):
     begun, ended = [], []
@@ -177,12 +179,12 @@ async def test_cancellation_and_deadline_end_the_method(worker, stub, add, in_th
     add(Services(worker), block if in_thread else suspend)
     async with worker:
         await worker.ready()
-        future = stub.Once.future(StringValue())
+        future = stub.Once.future(StringValue(), timeout=3600)
         await until(lambda: begun)
         future.cancel()
         await until(lambda: ended)
         assert begun == ended == [True]
-        assert (await call(stub.Once, timeout=0.1))[0] == StatusCode.DEADLINE_EXCEEDED
+        assert (await call(stub.Once, timeout=None))[0] == StatusCode.DEADLINE_EXCEEDED
 
 
 async def test_only_an_idempotent_method_runs_again(balancer, worker, stub, add):

@@ -6,7 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
+	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -16,10 +17,10 @@ type system interface {
 	start(ctx context.Context, dir string) error
 	// enqueue enqueues n tasks, with at most inFlight calls at a time, and returns once
 	// all are acknowledged.
-	enqueue(ctx context.Context, n, inFlight int, payload []byte) error
+	enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error
 	// work does the same while three workers run the tasks, and returns once all are
 	// done.
-	work(ctx context.Context, n, inFlight int, payload []byte) error
+	work(ctx context.Context, n, inFlight int, payload func() []byte) error
 	stop()
 }
 
@@ -55,13 +56,13 @@ func loads(scale int) []load {
 // durable runs all rounds of the part for durable tasks.
 func (o options) durable(ctx context.Context) (document, []result, int) {
 	contenders := slices.DeleteFunc(contenders(), func(c contender) bool { return !o.rows.MatchString(c.name) })
-	rows := loads(o.scale)
+	rows := slices.DeleteFunc(loads(o.scale), func(l load) bool { return !o.points.MatchString(l.name) })
 	var results []result
 	failures := 0
 	for round := range o.rounds {
-		for _, k := range rand.Perm(len(contenders)) {
-			c := contenders[k]
-			for _, l := range rows {
+		for _, l := range rows {
+			for _, k := range rand.Perm(len(contenders)) {
+				c := contenders[k]
 				rate, err := one(ctx, c, l)
 				if ctx.Err() != nil {
 					return document{}, results, failures + 1
@@ -86,6 +87,7 @@ func one(ctx context.Context, c contender, l load) (rate float64, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
+	syscall.Sync() // so that the disk is not busy with what the previous system has left
 	s := c.make()
 	defer s.stop()
 	if err := s.start(ctx, dir); err != nil {
@@ -94,7 +96,7 @@ func one(ctx context.Context, c contender, l load) (rate float64, err error) {
 	if c.fewer > 1 {
 		l.n = max(l.n/c.fewer, 4*l.inFlight)
 	}
-	payload := []byte(strings.Repeat("x", l.size))
+	payload := noise(l.size)
 	do, warm := s.enqueue, max(l.n/20, 1)
 	if l.work {
 		do = s.work
@@ -107,6 +109,16 @@ func one(ctx context.Context, c contender, l load) (rate float64, err error) {
 		return 0, err
 	}
 	return float64(l.n) / time.Since(began).Seconds(), nil
+}
+
+// noise returns a source of payloads that a store can't compress, neither alone nor together
+// with their neighbours. It may be called concurrently.
+func noise(size int) func() []byte {
+	const different = 1024
+	all := make([]byte, different*size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(all) // never fails
+	var n atomic.Int64
+	return func() []byte { return all[int(n.Add(1)%different)*size:][:size] }
 }
 
 func durableDocument(contenders []contender, rows []load, results []result) document {

@@ -45,7 +45,7 @@ func (j *jetStream) start(ctx context.Context, dir string) error {
 	return err
 }
 
-func (j *jetStream) enqueue(ctx context.Context, n, inFlight int, payload []byte) error {
+func (j *jetStream) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
 	pending := make([]jetstream.PubAckFuture, inFlight)
 	take := func(f jetstream.PubAckFuture) error {
 		if f == nil {
@@ -64,7 +64,7 @@ func (j *jetStream) enqueue(ctx context.Context, n, inFlight int, payload []byte
 		if err := take(pending[i%inFlight]); err != nil {
 			return err
 		}
-		f, err := j.js.PublishAsync("tasks", payload)
+		f, err := j.js.PublishAsync("tasks", payload())
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (j *jetStream) enqueue(ctx context.Context, n, inFlight int, payload []byte
 	return nil
 }
 
-func (j *jetStream) work(ctx context.Context, n, inFlight int, payload []byte) error {
+func (j *jetStream) work(ctx context.Context, n, inFlight int, payload func() []byte) error {
 	if len(j.workers) == 0 {
 		if _, err := j.stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
 			Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 65536,

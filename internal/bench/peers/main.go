@@ -33,7 +33,7 @@ import (
 )
 
 // allParts lists the parts that "-parts all" measures.
-const allParts = "live,text,payloads,workers,slow,open,durable"
+const allParts = "live,text,payloads,workers,slow,open,durable,single"
 
 // options holds the values of the command line.
 type options struct {
@@ -84,9 +84,9 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.scale, "scale", 1, "multiplies the number of durable tasks")
 	flags.BoolVar(&o.write, "write", false, "write docs/lab/benchmarks.md and docs/plots")
 	flags.StringVar(&o.json, "json", "", "a file for every single result")
-	names := flags.String("parts", "live,text,durable", "what to measure: live, text, payloads, workers, slow, open, durable; or all")
+	names := flags.String("parts", "live,text,durable", "what to measure: live, text, payloads, workers, slow, open, durable, single; or all")
 	rows := flags.String("rows", "", "only rows whose name matches this regular expression; they are never written")
-	points := flags.String("points", "", "only points whose label matches, likewise (live, text, payloads, workers, slow)")
+	points := flags.String("points", "", "only points whose label matches, likewise (live, text, payloads, workers, slow, durable)")
 	install := flags.Bool("install", false, "as root on Debian: install gearmand and RabbitMQ first")
 	_ = flags.Parse(args) // exits after an error
 	var err error
@@ -161,6 +161,8 @@ func (o options) doer(name string) (func(context.Context) (document, []result, i
 	switch name {
 	case "durable":
 		return o.durable, nil
+	case "single":
+		return o.single, nil
 	case "open":
 		return o.open, nil
 	}

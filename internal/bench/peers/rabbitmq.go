@@ -41,7 +41,7 @@ func (r *rabbitMQ) start(ctx context.Context, dir string) error {
 	return err
 }
 
-func (r *rabbitMQ) enqueue(ctx context.Context, n, inFlight int, payload []byte) error {
+func (r *rabbitMQ) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
 	pending := make([]*amqp.DeferredConfirmation, inFlight)
 	take := func(c *amqp.DeferredConfirmation) error {
 		if c == nil {
@@ -57,7 +57,7 @@ func (r *rabbitMQ) enqueue(ctx context.Context, n, inFlight int, payload []byte)
 		if err := take(pending[i%inFlight]); err != nil {
 			return err
 		}
-		c, err := r.ch.PublishWithDeferredConfirmWithContext(ctx, "", rabbitQueue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: payload})
+		c, err := r.ch.PublishWithDeferredConfirmWithContext(ctx, "", rabbitQueue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: payload()})
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (r *rabbitMQ) enqueue(ctx context.Context, n, inFlight int, payload []byte)
 	return nil
 }
 
-func (r *rabbitMQ) work(ctx context.Context, n, inFlight int, payload []byte) error {
+func (r *rabbitMQ) work(ctx context.Context, n, inFlight int, payload func() []byte) error {
 	for range 3 - len(r.workers) {
 		p, err := startWorker(r.dir, config{Role: "rabbitmq", Address: r.address})
 		if err != nil {

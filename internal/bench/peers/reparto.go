@@ -54,14 +54,14 @@ func (r *reparto) each(n, inFlight int, do func() error) error {
 	return nil
 }
 
-func (r *reparto) enqueue(ctx context.Context, n, inFlight int, payload []byte) error {
+func (r *reparto) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
 	return r.each(n, inFlight, func() error {
-		_, err := r.client.Enqueue(ctx, client.DurableTask{Function: "kept", Payload: payload})
+		_, err := r.client.Enqueue(ctx, client.DurableTask{Function: "kept", Payload: payload()})
 		return err
 	})
 }
 
-func (r *reparto) work(ctx context.Context, n, inFlight int, payload []byte) error {
+func (r *reparto) work(ctx context.Context, n, inFlight int, payload func() []byte) error {
 	for range 3 - len(r.workers) {
 		p, err := startWorker(r.dir, config{Role: "reparto", Address: r.address})
 		if err != nil {
@@ -81,7 +81,7 @@ func (r *reparto) work(ctx context.Context, n, inFlight int, payload []byte) err
 	})
 	var count atomic.Int64
 	err := r.each(n, inFlight, func() error {
-		id, err := r.client.Enqueue(ctx, client.DurableTask{Function: "echo", Payload: payload})
+		id, err := r.client.Enqueue(ctx, client.DurableTask{Function: "echo", Payload: payload()})
 		if count.Add(1) > int64(n-inFlight) { // earlier tasks were queued earlier and run first
 			ids <- id
 		}

@@ -278,6 +278,9 @@ func (l *clientLoad) randomTask(rng *rand.Rand) client.DurableTask {
 	if err != nil {
 		panic(err) // can't fail for numbers and text
 	}
+	if t.Function == sumFunction && rng.IntN(200) == 0 { // the file store puts it into a segment
+		payload = fmt.Appendf(payload, "%*s", 128<<10, "")
+	}
 	t.Payload = payload
 	return t
 }

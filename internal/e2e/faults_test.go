@@ -87,8 +87,12 @@ func (l *diskLoad) run() (stop func()) {
 
 // enqueue enqueues tasks that are so large that the store often replaces its files.
 func (l *diskLoad) enqueue(ctx context.Context) {
-	payload := []byte(strings.Repeat("1,", 16<<10) + "1")
-	for ctx.Err() == nil {
+	large := []byte(strings.Repeat("1,", 64<<10) + "1") // goes to a segment
+	for n := 1; ctx.Err() == nil; n++ {
+		payload := large
+		if n%32 != 0 {
+			payload = large[:30<<10+1]
+		}
 		resp, err := l.tasks.Enqueue(ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "sum", Payload: payload}}})
 		if err != nil {
 			if ctx.Err() == nil {
@@ -140,6 +144,7 @@ func diskFaults() (faults []faultfs.Fault) {
 		{Op: faultfs.Create, Name: ".log"}, {Op: faultfs.Write, Name: ".log"}, {Op: faultfs.Sync, Name: ".log"}, {Op: faultfs.Close, Name: ".log"},
 		{Op: faultfs.Rename, Name: ".log"}, {Op: faultfs.Create, Name: ".sst"}, {Op: faultfs.Write, Name: ".sst"}, {Op: faultfs.Sync, Name: ".sst"},
 		{Op: faultfs.Close, Name: ".sst"}, {Op: faultfs.Write, Name: "MANIFEST"}, {Op: faultfs.Sync, Name: "data"}, {Op: faultfs.Remove},
+		{Op: faultfs.Sync, Name: ".seg"},
 	} {
 		for _, kind := range []faultfs.Kind{faultfs.Fails, faultfs.FailsAfter, faultfs.Hangs} {
 			f.Kind, f.Times = kind, 0

@@ -29,9 +29,9 @@ func (w *writer) addCallback(r *task.Record) error {
 	delete(w.forgotten, r.ID)
 	w.note(r.ID, nil, nil)
 	w.s.key, w.s.value = appendKey(w.s.key[:0], unfinishedPrefix, r.ID), record.Append(w.s.value[:0], r, false)
-	if err := w.b.Set(w.s.key, w.s.value, nil); err != nil {
+	if err := w.b.set(w.s.key, w.s.value); err != nil {
 		return err
 	}
 	w.s.key, w.s.value = appendKey(w.s.key[:0], contentPrefix, r.ID), record.AppendContent(w.s.value[:0], &r.Task)
-	return w.b.Set(w.s.key, w.s.value, nil)
+	return w.setBody(w.s.key, w.s.value)
 }

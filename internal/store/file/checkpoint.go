@@ -98,7 +98,7 @@ func (s *Store) checkpoint(in *instance) (dir string, err error) {
 	}
 	err = makeDirectory(fs, above)
 	if err == nil {
-		err = in.run(func() error { return in.db.Checkpoint(part) })
+		err = in.run(func() error { return in.copyTo(part) })
 	}
 	if err == nil {
 		// Create the lock file now. Otherwise an export by another user would create it
@@ -124,8 +124,8 @@ func (s *Store) checkpoint(in *instance) (dir string, err error) {
 	return dir, nil
 }
 
-// roomForCheckpoint returns an error if the disk lacks space for the log, which is the
-// only part that is copied.
+// roomForCheckpoint returns an error if the disk lacks space for the log and the newest
+// segment, which are the only parts that are copied.
 func (s *Store) roomForCheckpoint(in *instance) error {
 	usage, err := s.o.FS.GetDiskUsage(s.dir)
 	if err != nil {
@@ -134,7 +134,11 @@ func (s *Store) roomForCheckpoint(in *instance) error {
 	var log int64
 	err = in.run(func() error {
 		log = int64(in.db.Metrics().WAL.PhysicalSize)
-		return nil
+		numbers, err := in.segmentFiles()
+		if len(numbers) > 0 {
+			log += in.segmentSize()
+		}
+		return err
 	})
 	if err == nil && int64(usage.AvailBytes) < s.o.MinFree+log {
 		err = fmt.Errorf("the disk has %d MiB free; a checkpoint takes %d MiB and must leave %d MiB: make room",

@@ -28,7 +28,7 @@ func (s *Store) report(err error) {
 }
 
 // content matches the files that exist only in a complete database.
-var content = regexp.MustCompile(`^\d+\.(sst|log)$`)
+var content = regexp.MustCompile(`^\d+\.(sst|log|seg)$`)
 
 // checkMarkers refuses a directory that Pebble would mistake for a new database and
 // clear. Markers are empty files; their names identify the current files.

@@ -18,11 +18,12 @@ import (
 
 // filled returns the file system of a balancer that was killed. The database has two
 // tables, with the tasks t-0000 to t-0199 and one that was deleted, and a log with the
-// task "last".
+// task "last". One more task has its payload in a segment.
 func filled(t *testing.T) *vfs.MemFS {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	s := open(t, "data", mem)
+	storetest.Write(t, s, storetest.New(sized("in a segment", minSegmentWrite)))
 	for part := range 2 {
 		var changes []task.Change
 		for i := range 100 {
@@ -118,6 +119,9 @@ func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 		{".sst", removed, "removed", refused},
 		{".sst", halved, "halved", refused},
 		{".sst", emptied, "emptied", refused},
+		{".seg", removed, "removed", refused},
+		{".seg", halved, "halved", refused},
+		{".seg", emptied, "emptied", refused},
 		{".log", removed, "removed", reported},
 		{".log", emptied, "emptied", reported},
 		{".log", cut, "cut", reported},
@@ -145,8 +149,11 @@ func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 				if !strings.Contains(err.Error(), restore) {
 					t.Errorf("it does not say what to do: %v", err)
 				}
+				if c.file == segmentSuffix { // Pebble may have merged tables; see TestOpen_MissingSegment_CanBePutBack
+					return
+				}
 				for _, name := range before {
-					if _, err := mem.Stat("data/" + name); err != nil && strings.HasSuffix(name, ".sst") {
+					if _, err := mem.Stat("data/" + name); err != nil && has(name, ".sst") {
 						t.Errorf("%s was deleted", name)
 					}
 				}
@@ -168,6 +175,20 @@ func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 			storetest.Write(t, s, storetest.New(queued("next")))
 		})
 	}
+}
+
+func TestOpen_MissingSegment_CanBePutBack(t *testing.T) {
+	mem, name := vfs.NewMem(), "data/"+segmentName(2)
+	if err := errors.Join(sparse(t, mem).Close(), mem.Rename(name, "away")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(t.Context(), "data", Options{FS: mem}); err == nil || !strings.Contains(err.Error(), name) {
+		t.Fatalf("without %s: %v", name, err)
+	}
+	if err := mem.Rename("away", name); err != nil {
+		t.Fatal(err)
+	}
+	wantMembers(t, segmented(t, mem), 0, 4, 5, 8)
 }
 
 // TestRead_DamagedBlock_IsReported: the reader gets an error, and the operator a
@@ -194,7 +215,7 @@ func TestRead_DamagedBlock_IsReported(t *testing.T) {
 // TestWrite_MissingFiles_Fails: writes fail until the files are back, and the error
 // names them.
 func TestWrite_MissingFiles_Fails(t *testing.T) {
-	for _, part := range []string{"marker.manifest.", ".log", "MANIFEST-"} { // no table, because a compaction may remove it
+	for _, part := range []string{"marker.manifest.", ".log", ".seg", "MANIFEST-"} { // no table, because a compaction may remove it
 		t.Run(part, func(t *testing.T) {
 			mem := filled(t)
 			s := open(t, "data", mem)

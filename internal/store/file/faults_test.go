@@ -23,6 +23,7 @@ var rotations = []struct {
 	{faultfs.Create, ".log"}, {faultfs.Write, ".log"}, {faultfs.Sync, ".log"}, {faultfs.Close, ".log"}, {faultfs.Rename, ".log"},
 	{faultfs.Create, ".sst"}, {faultfs.Write, ".sst"}, {faultfs.Sync, ".sst"}, {faultfs.Close, ".sst"}, {faultfs.Remove, ""},
 	{faultfs.Write, "MANIFEST"}, {faultfs.Sync, "MANIFEST"}, {faultfs.Sync, "data"}, {"", ""},
+	{faultfs.Create, segmentSuffix}, {faultfs.Write, segmentSuffix}, {faultfs.Sync, segmentSuffix}, {faultfs.Close, segmentSuffix},
 }
 
 // TestWrite_AnyOperationFails_LosesNothing covers operations that fail once, until the
@@ -55,7 +56,7 @@ func outlive(t *testing.T, f faultfs.Fault) {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	disk := faultfs.New(mem)
-	s := openWith(t, "data", Options{FS: disk.FS(), Memory: 2 << 20})
+	s := openWith(t, "data", Options{FS: disk.FS(), Memory: 2 << 20, alwaysSegments: f.Name == segmentSuffix})
 	var acknowledged []string
 	n := 0
 	write := func(ctx context.Context) error {

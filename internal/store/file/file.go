@@ -1,5 +1,5 @@
 // Package file stores durable tasks in a directory of this machine, in a Pebble
-// database.
+// database. Large writes put their payloads and results into segments beside it.
 //
 //	s, err := file.Open(ctx, "reparto-data", file.Options{})
 //	…
@@ -72,7 +72,8 @@ type Options struct {
 	// FS is the file system, for tests; nil means the machine's.
 	FS vfs.FS
 
-	filling bool // see Create
+	filling        bool // see Create
+	alwaysSegments bool // for tests: ignore minSegmentWrite
 }
 
 // Store stores tasks on disk. Its methods may be called concurrently.
@@ -87,8 +88,10 @@ type Store struct {
 	full      atomic.Pointer[error] // see Full
 	damageLog rate.Sometimes        // limits the log lines about damage
 	room      reclaimer
+	collector collector
 
 	closing chan struct{} // closed by the first Close
+	stopped chan struct{} // closed after the last write
 	once    sync.Once
 
 	checkpointing atomic.Bool // a Checkpoint is running
@@ -99,6 +102,8 @@ type Store struct {
 	writing chan struct{}
 	key     []byte
 	value   []byte
+	batch   batch
+	writes  runner
 	files   *gate     // tracks the files that must exist
 	checked time.Time // when the files were last checked
 	number  uint64    // of the last Write, whether acknowledged or not
@@ -167,7 +172,7 @@ func Open(ctx context.Context, dir string, o Options) (*Store, error) {
 	}
 	s := &Store{
 		dir: dir, o: o, lock: lock, unsure: map[string]struct{}{}, closing: make(chan struct{}), writing: make(chan struct{}, 1),
-		damageLog: rate.Sometimes{First: 10, Interval: time.Minute},
+		stopped: make(chan struct{}), damageLog: rate.Sometimes{First: 10, Interval: time.Minute},
 	}
 	s.writing <- struct{}{}
 	s.room.life, s.room.stop = context.WithCancel(context.WithoutCancel(ctx))
@@ -286,6 +291,8 @@ func (s *Store) Close() (err error) {
 // close keeps the token, so that no later write can start.
 func (s *Store) close() (err error) {
 	<-s.writing
+	close(s.stopped)
+	s.collector.done.Wait()
 	if in := s.current.Load(); in.dead() {
 		in.abandon()
 	} else if err = in.close(); err != nil {

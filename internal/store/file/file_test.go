@@ -2,6 +2,7 @@ package file
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,7 +33,11 @@ func openWith(t testing.TB, dir string, o Options) *Store {
 	return s
 }
 
-func TestStore_KeepsThePromise(t *testing.T) {
+func TestStore_KeepsThePromise(t *testing.T) { keepsThePromise(t, false) }
+
+func TestStore_WithSegments_KeepsThePromise(t *testing.T) { keepsThePromise(t, true) }
+
+func keepsThePromise(t *testing.T, segments bool) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	large := storetest.Small("large", task.Queued)
 	large.Payload = make([]byte, 16<<20+1)
@@ -43,7 +48,7 @@ func TestStore_KeepsThePromise(t *testing.T) {
 	for _, c := range storetest.Cases {
 		t.Run(c.Name, func(t *testing.T) {
 			disk := faultfs.New(vfs.NewMem())
-			o := Options{FS: disk.FS(), MaxValue: 16 << 20}
+			o := Options{FS: disk.FS(), MaxValue: 16 << 20, alwaysSegments: segments}
 			s := openWith(t, "data", o)
 			c.Run(t, storetest.Backend{
 				Store: s, Refused: []*task.Record{large, result, message},
@@ -106,14 +111,14 @@ func TestStore_Closed_ReturnsErrors(t *testing.T) {
 func TestOpen_NewerFormat_IsRefused(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, "data", fs)
-	if err := s.current.Load().db.Set([]byte(versionKey), []byte{4}, pebble.Sync); err != nil {
+	if err := s.current.Load().db.Set([]byte(versionKey), []byte{format + 1}, pebble.Sync); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(t.Context(), "data", Options{FS: fs})
-	if err == nil || !strings.Contains(err.Error(), "reparto-data is of format 4, this balancer knows up to 3: use a newer balancer") {
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", format+1, format)) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -17,7 +17,9 @@ import (
 //
 // Format 3 may have schedules and their tasks. Older data is valid without changes. An older
 // balancer would ignore the schedules, and reject the IDs of their tasks.
-const format = 3
+//
+// Format 4 may have payloads and results in segments. Older data is valid without changes.
+const format = 4
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -27,6 +29,7 @@ const oldestReadable = 1
 var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 	1: func(*pebble.DB, *pebble.Batch) error { return nil },
 	2: func(*pebble.DB, *pebble.Batch) error { return nil },
+	3: func(*pebble.DB, *pebble.Batch) error { return nil },
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses

@@ -141,6 +141,11 @@ func (g *gate) open(what, name string, open func() (vfs.File, error)) (vfs.File,
 	}
 	err := g.change(what, name, f.kind, func() (err error) {
 		if f.File, err = open(); err == nil {
+			if f.kind == vital && strings.HasSuffix(name, ".log") {
+				f.File = asLog(f.File)
+			} else if f.kind == table {
+				f.File = asTable(f.File)
+			}
 			g.opened(f)
 			g.added(name)
 		}
@@ -212,9 +217,9 @@ func (g *gate) expects() bool {
 	return len(g.names) > 0
 }
 
-// isDatabase reports whether a file in the data directory belongs to Pebble.
+// isDatabase reports whether a file in the data directory is a segment or belongs to Pebble.
 func isDatabase(name string) bool {
-	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".log") ||
+	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".log") || strings.HasSuffix(name, segmentSuffix) ||
 		strings.HasPrefix(name, "MANIFEST-") || strings.HasPrefix(name, "OPTIONS-") || strings.HasPrefix(name, "marker.")
 }
 
@@ -267,7 +272,11 @@ func (g *gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 }
 
 func (g *gate) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	return g.openToRead(name, outside, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
+	f, err := g.openToRead(name, outside, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
+	if err == nil && strings.HasSuffix(name, ".log") {
+		f = g.writtenSoFar(name, f)
+	}
+	return f, err
 }
 
 func (g *gate) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {

@@ -26,6 +26,9 @@ type instance struct {
 	damaged func(error) // receives corruption that Pebble finds
 
 	readOnly bool // set before open
+	segments segments
+	commits  runner
+	ended    chan struct{} // closed when closed is set
 
 	died  chan struct{}
 	once  sync.Once
@@ -45,6 +48,7 @@ type instance struct {
 // newInstance returns an instance for the database of s.
 func (s *Store) newInstance() *instance {
 	in := &instance{dir: s.dir, memory: s.o.Memory, log: s.o.Log, damaged: s.report, readOnly: s.o.ReadOnly, died: make(chan struct{})}
+	in.ended = make(chan struct{})
 	in.gate = newGate(s.o.FS, s.dir, in.die)
 	in.gate.tally = s.tally
 	return in
@@ -77,10 +81,14 @@ func (in *instance) open(create bool) error {
 		if in.closed {
 			return in.cause
 		}
+		check := checkFormat
 		if in.readOnly {
-			return checkReadable(db)
+			check = checkReadable
 		}
-		return checkFormat(db)
+		if err := check(db); err != nil {
+			return err
+		}
+		return in.openSegments()
 	})
 }
 
@@ -106,6 +114,9 @@ func (in *instance) options() *pebble.Options {
 		// because tables wait for compaction.
 		L0CompactionThreshold: 4,
 		L0StopWritesThreshold: 40,
+		// Without a descriptor (see gateFile.Fd), each of these is a full sync of a table, which
+		// delays the syncs of the log.
+		BytesPerSync: 8 << 20,
 		EventListener: &pebble.EventListener{
 			// The default handler ends the process.
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { in.damaged(fmt.Errorf("%s: %w", i.Path, i.Details)) },
@@ -131,6 +142,20 @@ func (in *instance) run(f func() error) error {
 		defer in.recoverPanic()
 		done <- f()
 	}()
+	return in.await(done)
+}
+
+// commit is like use, in the goroutine for commits. The caller holds the token.
+func (in *instance) commit(f func() error) error {
+	done := make(chan error, 1)
+	in.commits.start(in.ended, func() {
+		defer in.recoverPanic()
+		done <- in.whileOpen(f)
+	})
+	return in.await(done)
+}
+
+func (in *instance) await(done <-chan error) error {
 	select {
 	case err := <-done:
 		if in.dead() {
@@ -144,14 +169,16 @@ func (in *instance) run(f func() error) error {
 
 // use is like run, for an f that uses db.
 func (in *instance) use(f func() error) error {
-	return in.run(func() error {
-		in.using.RLock()
-		defer in.using.RUnlock()
-		if in.closed {
-			return errClosed
-		}
-		return f()
-	})
+	return in.run(func() error { return in.whileOpen(f) })
+}
+
+func (in *instance) whileOpen(f func() error) error {
+	in.using.RLock()
+	defer in.using.RUnlock()
+	if in.closed {
+		return errClosed
+	}
+	return f()
 }
 
 // recoverPanic converts a panic of the database into the death of the instance. It must
@@ -166,8 +193,8 @@ func (in *instance) recoverPanic() {
 func (in *instance) die(cause error) {
 	in.once.Do(func() {
 		in.cause = cause
+		close(in.died) // first, so that no write that the gate has dropped is acknowledged
 		in.gate.dead.Store(true)
-		close(in.died)
 		go in.closeDead()
 	})
 }
@@ -222,7 +249,7 @@ func (in *instance) closeDead() {
 		}
 	}()
 	if in.db != nil && !in.closed {
-		in.closed = true
+		in.setClosed()
 		if err := in.db.Close(); err != nil {
 			in.Infof("closing a dead database: %v", err)
 		}
@@ -233,8 +260,16 @@ func (in *instance) closeDead() {
 func (in *instance) close() error {
 	in.using.Lock()
 	defer in.using.Unlock()
-	in.closed = true
-	return in.run(in.db.Close)
+	in.setClosed()
+	return in.run(func() error { return errors.Join(in.segments.closeHead(), in.db.Close()) })
+}
+
+// setClosed rejects further uses of db. The caller holds using.
+func (in *instance) setClosed() {
+	if !in.closed {
+		in.closed = true
+		close(in.ended)
+	}
 }
 
 // Infof, Errorf and Fatalf implement Pebble's logger.

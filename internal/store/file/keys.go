@@ -21,6 +21,8 @@ import (
 //	r/<forget-at>/<id>   the retention index; the value is the task's state
 //	f/<function>         a paused function: a setting of task.PausedFunction
 //	s/<kind>/<name>      a setting of any other kind: its body
+//	b/<segment>          a segment's valid and used bytes; all three have 8 bytes.
+//	                     Values in p/ and o/ may refer to one; see segments
 //	v                    the format of the database
 //	w                    the number of the last Write; see tally
 //
@@ -35,6 +37,7 @@ const (
 	pausedPrefix     = "f/"
 	settingPrefix    = "s/"
 	forgetPrefix     = "r/"
+	segmentPrefix    = "b/"
 	versionKey       = "v"
 	probeKey         = "w"
 )

@@ -137,7 +137,7 @@ func matching(d *record.Decoder, value []byte, r *task.Record, q *task.Query) (b
 // matchesMetadata reports whether a task has the metadata of the query, and how many bytes
 // it had to read.
 func (in *instance) matchesMetadata(d *record.Decoder, r *task.Record, q *task.Query) (matches bool, read int, err error) {
-	_, err = in.value([]byte(contentPrefix+r.ID), func(v []byte) error {
+	_, err = in.body([]byte(contentPrefix+r.ID), func(v []byte) error {
 		read = len(v)
 		metadata, err := d.Metadata(v)
 		matches = q.MatchesMetadata(metadata)

@@ -41,8 +41,16 @@ func (w *writer) checkID(id string) error {
 		return nil
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, id)
-	there := false
+	if w.gap.contains(w.s.key) {
+		return nil
+	}
+	there, search := false, len(w.changes) >= minGapChanges && timeOrdered(id)
 	err := w.blocking(func() (err error) {
+		if search {
+			if w.gap.search(w.in.db, w.s.key); w.gap.contains(w.s.key) {
+				return nil
+			}
+		}
 		there, err = w.in.value(w.s.key, func([]byte) error { return nil })
 		return err
 	})
@@ -202,7 +210,12 @@ func (w *writer) deleteKeys(id string) error {
 		if len(key) == 0 {
 			continue
 		}
-		if err := w.b.Delete(key, nil); err != nil {
+		if key[0] == resultPrefix[0] {
+			if err := w.release(key); err != nil {
+				return err
+			}
+		}
+		if err := w.b.delete(key); err != nil {
 			return err
 		}
 	}
@@ -211,5 +224,5 @@ func (w *writer) deleteKeys(id string) error {
 		return nil
 	}
 	from, to := messageRange(id)
-	return w.b.DeleteRange(from, to, nil)
+	return w.b.deleteRange(from, to)
 }

@@ -74,7 +74,7 @@ func (in *instance) size(r *task.Record) error {
 	if r.PayloadBytes > 0 {
 		return nil
 	}
-	_, err := in.value([]byte(contentPrefix+r.ID), func(v []byte) error {
+	_, err := in.body([]byte(contentPrefix+r.ID), func(v []byte) error {
 		var d record.Decoder
 		var t task.Task
 		err := d.Content(v, &t)
@@ -209,7 +209,7 @@ func (in *instance) get(id string) (*task.Record, error) {
 			return nil, err
 		}
 		if apart {
-			there, err := in.value([]byte(resultPrefix+id), func(v []byte) error {
+			there, err := in.body([]byte(resultPrefix+id), func(v []byte) error {
 				r.Outcome.Result = append([]byte(nil), v...)
 				return nil
 			})
@@ -223,7 +223,7 @@ func (in *instance) get(id string) (*task.Record, error) {
 		if err := in.messages(&d, r); err != nil {
 			return nil, err
 		}
-		there, err := in.value([]byte(contentPrefix+id), func(v []byte) error { return d.Content(v, &r.Task) })
+		there, err := in.body([]byte(contentPrefix+id), func(v []byte) error { return d.Content(v, &r.Task) })
 		if there || err != nil {
 			return r, err
 		}

@@ -39,9 +39,9 @@ func (w *writer) swap(c *task.Change) error {
 		w.swapped = map[string][]byte{}
 	}
 	if w.swapped[string(key)] = c.Swap.To; len(c.Swap.To) == 0 {
-		return w.b.Delete(key, nil)
+		return w.b.delete(key)
 	}
-	return w.b.Set(key, c.Swap.To, nil)
+	return w.b.set(key, c.Swap.To)
 }
 
 // ReadSettings returns the settings of a range, ordered by name. It blocks for the disk.

@@ -2,29 +2,28 @@ package file
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
-	"time"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"reparto/internal/store/record"
 	"reparto/internal/task"
 )
 
 // maxBatch is the size, in bytes, at which a batch is committed and the next one
-// started. It limits the memory for a Write with many large payloads. Only the last
-// batch is synced; the log keeps their order.
-const maxBatch = 8 << 20
+// started. With one more change, a batch stays below Pebble's limit of 4 GiB. Only the
+// last batch is synced; the log keeps their order.
+const maxBatch = 512 << 20
 
 // Write returns once all accepted changes are on disk. It returns a verdict for each
 // change, or nil if all are stored. It refuses changes that are larger than
 // Options.MaxValue, that fail task.Change.Check, or whose stored record is damaged, and
 // new tasks for which the disk lacks space.
 //
-// After an error, each change may be stored or not. Reads then fail until the next
+// A Write of up to 512 MiB is atomic: after a crash or an error, all accepted changes are
+// stored or none. Of a larger one, only the first changes may be stored.
+//
+// After an error, reads fail until the next
 // Write, which reopens the database. A Write without changes writes a few bytes, to
 // test whether the store works. Write blocks for the disk until ctx ends. The changes
 // may then still be written, and the next Write waits for that.
@@ -32,14 +31,14 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) ([]task.Verdic
 	if err := s.begin(ctx); err != nil {
 		return nil, err
 	}
-	w := &writer{s: s, changes: changes}
+	w := &writer{s: s, b: &s.batch, changes: changes}
 	done := make(chan error, 1)
-	go func() {
+	s.writes.start(s.stopped, func() {
 		defer s.end()
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		done <- w.run()
-	}()
+	})
 	select {
 	case err := <-done:
 		return w.verdicts, err
@@ -59,9 +58,12 @@ type writer struct {
 	verdicts  []task.Verdict
 	abandoned []string // the ids of the changes, once those belong to the caller again
 
-	in   *instance
-	b    *pebble.Batch
-	room int64 // bytes that new tasks may still use
+	in       *instance
+	b        *batch
+	gap      gap
+	segments segmentChanges
+	job      func(*writer) error // see maintain; nil in a Write
+	room     int64               // bytes that new tasks may still use
 	// seen holds, by id, the keys of all tasks that this Write has stored so far. It is
 	// nil if no change in this Write needs to read stored tasks.
 	seen map[string]keyPair
@@ -141,6 +143,7 @@ func (w *writer) run() error {
 	if err == nil {
 		s.room.deleted(w.changes)
 		s.reclaim(w.in)
+		s.startCollector(w.in)
 	}
 	if err == nil && len(s.unsure) == 0 {
 		return nil
@@ -178,57 +181,6 @@ func (w *writer) guarded() (err error) {
 	return w.write()
 }
 
-func (w *writer) write() error {
-	for i := range w.changes {
-		if w.mustLook(&w.changes[i]) {
-			w.seen, w.forgotten = map[string]keyPair{}, map[string]struct{}{}
-			break
-		}
-	}
-	w.b = w.in.db.NewBatch()
-	for i := range w.changes {
-		err := w.change(&w.changes[i])
-		if why, is := errors.AsType[*refusal](err); is {
-			w.refuse(i, why)
-		} else if err != nil {
-			return err
-		}
-		if w.b.Len() >= maxBatch && i < len(w.changes)-1 {
-			if err := w.commit(pebble.NoSync); err != nil {
-				return err
-			}
-			w.b = w.in.db.NewBatch()
-		}
-	}
-	number, busy := w.s.number, len(w.changes) > 0
-	if err := w.b.Set([]byte(probeKey), binary.AppendUvarint(nil, number), nil); err != nil {
-		return err
-	}
-	if err := w.commit(pebble.Sync); err != nil {
-		return err
-	}
-	return w.blocking(func() error {
-		w.s.tally.wrote(number)
-		if busy && time.Since(w.s.checked) < checkEvery {
-			return nil
-		}
-		return w.s.checkFiles()
-	})
-}
-
-// commit commits the batch. After an error it does not close the batch, because the
-// dead instance may still use it.
-func (w *writer) commit(o *pebble.WriteOptions) error {
-	b := w.b
-	err := w.blocking(func() error {
-		return w.in.use(func() error { return b.Commit(o) })
-	})
-	if err != nil {
-		return err
-	}
-	return b.Close()
-}
-
 func (w *writer) change(c *task.Change) error {
 	if err := c.Check(); err != nil {
 		return &refusal{error: err}
@@ -258,7 +210,11 @@ func (w *writer) change(c *task.Change) error {
 			return err
 		}
 		w.forgotten[c.Forget] = struct{}{}
-		return w.delete(contentPrefix, c.Forget)
+		w.s.key = appendKey(w.s.key[:0], contentPrefix, c.Forget)
+		if err := w.release(w.s.key); err != nil {
+			return err
+		}
+		return w.b.delete(w.s.key)
 	}
 	return w.record(c)
 }
@@ -266,12 +222,12 @@ func (w *writer) change(c *task.Change) error {
 func (w *writer) setting(c *task.Change) error {
 	w.s.key = appendSettingKey(w.s.key[:0], c.Setting.Kind, c.Setting.Name)
 	if c.Unset {
-		return w.b.Delete(w.s.key, nil)
+		return w.b.delete(w.s.key)
 	}
 	if err := w.checkSize("body", len(c.Setting.Body)); err != nil {
 		return err
 	}
-	return w.b.Set(w.s.key, c.Setting.Body, nil)
+	return w.b.set(w.s.key, c.Setting.Body)
 }
 
 // record adds a task's change to the batch. It runs all checks that may refuse the
@@ -309,7 +265,7 @@ func (w *writer) record(c *task.Change) error {
 	} else {
 		w.note(r.ID, nil, nil)
 		w.s.key = appendKey(w.s.key[:0], unfinishedPrefix, r.ID)
-		if err := w.b.Set(w.s.key, w.s.value, nil); err != nil {
+		if err := w.b.set(w.s.key, w.s.value); err != nil {
 			return err
 		}
 	}
@@ -318,7 +274,12 @@ func (w *writer) record(c *task.Change) error {
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, r.ID) // also without content, because checkID relies on this key
 	w.s.value = record.AppendContent(w.s.value[:0], &r.Task)
-	return w.b.Set(w.s.key, w.s.value, nil)
+	if _, unsure := w.s.unsure[r.ID]; unsure { // a failed Write may have stored the content
+		if err := w.release(w.s.key); err != nil {
+			return err
+		}
+	}
+	return w.setBody(w.s.key, w.s.value)
 }
 
 // finish adds a finished task. s.value holds its encoded record.
@@ -328,12 +289,12 @@ func (w *writer) finish(r *task.Record, apart bool) error {
 	}
 	if apart {
 		w.s.key = appendKey(w.s.key[:0], resultPrefix, r.ID)
-		if err := w.b.Set(w.s.key, r.Outcome.Result, nil); err != nil {
+		if err := w.setBody(w.s.key, r.Outcome.Result); err != nil {
 			return err
 		}
 	}
 	w.s.key = appendFinishedKey(w.s.key[:0], r.State, r.ID)
-	if err := w.b.Set(w.s.key, w.s.value, nil); err != nil {
+	if err := w.b.set(w.s.key, w.s.value); err != nil {
 		return err
 	}
 	if r.ForgetAt.IsZero() { // the task is kept for ever
@@ -342,7 +303,7 @@ func (w *writer) finish(r *task.Record, apart bool) error {
 	}
 	forget := appendForgetKey(w.s.value[:0], r.ForgetAt, r.ID)
 	w.note(r.ID, w.s.key, forget)
-	return w.b.Set(forget, []byte{byte(r.State)}, nil)
+	return w.b.set(forget, []byte{byte(r.State)})
 }
 
 // messages adds the changed messages that are stored separately.
@@ -356,13 +317,13 @@ func (w *writer) messages(c *task.Change) error {
 		w.s.key = appendMessageKey(w.s.key[:0], r.ID, a.Number)
 		var err error
 		if record.MessageApart(a) {
-			err = w.b.Set(w.s.key, []byte(a.Failure.Message), nil)
+			err = w.b.set(w.s.key, []byte(a.Failure.Message))
 		} else if c.Resumed {
-			err = w.b.Delete(w.s.key, nil)
+			err = w.b.delete(w.s.key)
 		}
 		if old := a.Number - task.MaxAttemptsKept; err == nil && old > 0 { // older attempts are no longer kept
 			w.s.key = appendMessageKey(w.s.key[:0], r.ID, old)
-			err = w.b.Delete(w.s.key, nil)
+			err = w.b.delete(w.s.key)
 		}
 		if err != nil {
 			return err
@@ -379,5 +340,5 @@ func (w *writer) note(id string, done, forget []byte) {
 
 func (w *writer) delete(prefix, id string) error {
 	w.s.key = appendKey(w.s.key[:0], prefix, id)
-	return w.b.Delete(w.s.key, nil)
+	return w.b.delete(w.s.key)
 }

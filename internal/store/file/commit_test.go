@@ -1,0 +1,72 @@
+package file
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"reparto/internal/store/storetest"
+	"reparto/internal/task"
+)
+
+func TestWrite_TimeOrderedIDs_FindsEveryConflict(t *testing.T) {
+	s := open(t, "data", vfs.NewMem())
+	chance, stored := rand.New(rand.NewPCG(1, 2)), map[string]bool{}
+	for round := range 100 {
+		var changes []task.Change
+		for i, n := range chance.Perm(200)[:2*minGapChanges] {
+			id := fmt.Sprintf("0197a2c4-%02d10-7000-8000-%012d", n%3, n)
+			if changes = append(changes, task.Change{Forget: id}); i%2 == 0 {
+				changes[i] = storetest.New(storetest.Small(id, task.Queued))
+			}
+		}
+		verdicts, err := s.Write(t.Context(), changes)
+		if err == nil && round%30 == 29 {
+			err = s.current.Load().db.Flush()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, c := range changes {
+			if conflict := verdicts != nil && verdicts[i].Code == task.Conflict; conflict != (c.New && stored[c.Key()]) {
+				t.Fatalf("round %d, %s: conflict is %v", round, c.Key(), conflict)
+			}
+			stored[c.Key()] = c.New
+		}
+	}
+}
+
+func TestWrite_LargeAndTorn_StoresNothing(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	s := open(t, "data", mem)
+	storetest.Write(t, s, storetest.New(sized("large", 9<<20)), storetest.Pause("f"))
+	torn := mem.CrashClone(vfs.CrashCloneCfg{})
+	truncateLog(t, torn, logSize(t, torn)-1)
+	after := open(t, "data", torn)
+	storetest.Want(t, after, "large", nil)
+	storetest.WantSettings(t, after)
+}
+
+func TestCheckpoint_WritesOvertakeTheCopy_CanBeOpened(t *testing.T) {
+	var overtaken atomic.Bool
+	var s *Store
+	mem := vfs.NewMem()
+	s = open(t, "data", before(mem, func(op errorfs.Op) {
+		if isCheckpoint(op) && isLog(op) && op.Kind == errorfs.OpFileWrite && !overtaken.Swap(true) {
+			for n := range 80 {
+				storetest.Write(t, s, storetest.New(sized(fmt.Sprint(n), 1000)))
+			}
+		}
+	}))
+	storetest.Write(t, s, storetest.New(queued("old")))
+	dir, err := s.Checkpoint(t.Context())
+	if err != nil || !overtaken.Load() {
+		t.Fatal(err, overtaken.Load())
+	}
+	storetest.Want(t, open(t, dir[strings.LastIndex(dir, "data"):], mem), "old", queued("old"))
+}

@@ -17,8 +17,8 @@ import (
 
 func TestHostile(t *testing.T) { each(t, hostile) }
 
-// answer answers the next assignment on a worker's stream.
-func (b *balancer) answer(w pb.WorkerService_WorkClient, r *pb.TaskResult) {
+// answer answers the next assignment on a worker's stream, and returns its payload.
+func (b *balancer) answer(w pb.WorkerService_WorkClient, r *pb.TaskResult) []byte {
 	b.Helper()
 	for {
 		frame, err := w.Recv()
@@ -26,7 +26,7 @@ func (b *balancer) answer(w pb.WorkerService_WorkClient, r *pb.TaskResult) {
 		if all := frame.AssignTasks; len(all) > 0 {
 			r.TaskId, r.Attempt, r.Token = all[0].TaskId, all[0].Attempt, all[0].Token
 			b.wantError(w.Send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{r}}), codes.OK, "")
-			return
+			return all[0].Payload
 		}
 	}
 }

@@ -29,6 +29,11 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	}
 	d.findStored(ctx, candidates)
 	g, pending := d.accept(batch)
+	for _, b := range candidates {
+		if b.repeated && overLimit(b.Err) { // another balancer holds it, or it has just finished
+			d.findConflicting(ctx, b)
+		}
+	}
 	if len(pending) == 0 {
 		return
 	}
@@ -42,6 +47,13 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 			d.findConflicting(ctx, b)
 		}
 	}
+}
+
+// overLimit reports whether the state has refused a task only because it took it for a new one.
+func overLimit(err error) bool {
+	_, full := errors.AsType[*QueueFullError](err)
+	_, limited := errors.AsType[*LimitError](err)
+	return full || limited
 }
 
 // maxFreshAge is the largest difference between now and the time in an ID that counts as
@@ -76,7 +88,7 @@ func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) {
 	}
 }
 
-// findConflicting sets the result of a task that the store did not accept, since it has
+// findConflicting sets the result of a task that was not accepted, if the store has
 // one of the same ID.
 func (d *Dispatcher) findConflicting(ctx context.Context, b *Enqueuing) {
 	stored, err := d.loadRecords(ctx, []*Enqueuing{b})
@@ -106,7 +118,9 @@ func sameTask(r *task.Record, t *task.Task) bool {
 // is none.
 func (d *Dispatcher) compare(b *Enqueuing, r *task.Record) {
 	switch {
-	case r == nil || !r.State.Terminal(): // if it exists, the state has it
+	case r == nil:
+	case !r.State.Terminal(): // the state has it, or another balancer
+		b.repeated = sameTask(r, &b.Task)
 	case d.lapsed(r):
 		d.mu.Lock()
 		if d.state.MayForget(b.Task.ID) {

@@ -85,3 +85,26 @@ func TestOpen_InvalidStoredLimits_AreIgnored(t *testing.T) {
 		}
 	})
 }
+
+// A refusal would tell the client that the task does not run.
+func TestEnqueue_RepeatedAtAnotherBalancerThatIsAtALimit_Existed(t *testing.T) {
+	for name, l := range map[string]task.FunctionLimits{"function": {MaxRunning: 1, OnLimit: task.Refuse}, "queue": {}} {
+		synctest.Test(t, func(t *testing.T) {
+			o := Options{Store: newStore()}
+			o.Balance.MaxDurableTasks = 1
+			a, b := open(t, o), open(t, o)
+			b.SetFileLimits(map[string]task.FunctionLimits{"f": l})
+			mustEnqueue(t, b, durableTask("other", "x"))
+			tk := durableTask("t", "x")
+			tk.OwnID, tk.Fingerprint = true, tk.Content()
+			mustEnqueue(t, a, tk)
+			if e := enqueue(b, tk); e.Err != nil || !e.Existed || e.State != task.Queued {
+				t.Errorf("limit of the %s: existed %v, %v, %v", name, e.Existed, e.State, e.Err)
+			}
+			tk.Owner = "stranger"
+			if e := enqueue(b, tk); e.Err == nil || e.Existed {
+				t.Errorf("limit of the %s, another owner: existed %v, %v", name, e.Existed, e.Err)
+			}
+		})
+	}
+}

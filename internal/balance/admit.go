@@ -25,11 +25,15 @@ const (
 )
 
 // admit returns a *LimitError if f does not accept a new task. free is the session that
-// would get it at once, or nil. A task that is to run later is always accepted: the present
-// load says nothing about that time.
+// would get it at once, or nil.
 func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) error {
-	if t.Foreign > 0 || t.Durable != nil && t.Durable.RunAt.Add(-s.wall.ahead()).After(now) {
+	if t.Foreign > 0 {
 		return nil
+	}
+	if t.Durable != nil {
+		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
+			return s.admitDelayed(at.Sub(now), t, f)
+		}
 	}
 	q := &f.queue
 	k := q.findKey(t.Owner, t.Key)
@@ -53,6 +57,17 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 		return s.refuseIfLate(now, t, f, k)
 	}
 	return nil
+}
+
+// admitDelayed ignores the present load, which says nothing about a later time. But a rate
+// keeps a key after its task. If that can last longer than the delay, the limit of tasks does
+// not bound the number of keys, so a new one must fit now.
+func (s *State) admitDelayed(delay time.Duration, t *task.Task, f *function) error {
+	l := f.queue.limits
+	if l == nil || delay >= l.perKey.tolerance+l.perKey.interval || t.Key == "" || f.queue.findKey(t.Owner, t.Key) != nil {
+		return nil
+	}
+	return s.admitKey(t.Owner, f)
 }
 
 // admitKey returns an error if an owner may not use one more key.

@@ -135,6 +135,21 @@ func TestKeys_AtMaxKeys_NewOnesAreRefusedUntilOneIsIdle(t *testing.T) {
 	}
 }
 
+func TestKeys_BrieflyDelayedTasks_LeaveRoomForOthers(t *testing.T) {
+	r := newRig(t, Options{MaxKeys: 10}, task.FunctionLimits{KeyRate: task.Rate{Count: 1, Per: time.Minute}})
+	r.takes = always(time.Millisecond)
+	r.join("w", 9)
+	for i := range 9 {
+		r.submit(fmt.Sprint(i), 1, ownedBy("many"), r.delayed(time.Millisecond))
+		r.write()
+		r.pass(time.Second)
+	}
+	r.refused("more", TooManyKeys, ownedBy("many"), r.delayed(time.Minute-1))
+	r.submit("more", 1, ownedBy("many"), r.delayed(time.Minute))
+	r.submit("0", 1, ownedBy("many"), r.delayed(time.Millisecond))
+	r.submit("more", 1, ownedBy("other"))
+}
+
 func TestKeys_OneOwnerUsesMost_OthersHaveRoom(t *testing.T) {
 	r := newRig(t, Options{MaxKeys: 10}, task.FunctionLimits{})
 	for i := range 9 {

@@ -265,6 +265,24 @@ func TestKeepLatest_OlderTaskBecomesDue_IsReplacedByTheQueuedOne(t *testing.T) {
 	r.wantSuperseded("a/1", "a/2", "a/3", "a/4")
 }
 
+func TestKeepLatest_OlderTaskOfABusierBalancer_ReplacesNoNewerOne(t *testing.T) {
+	other := newRig(t, Options{}, task.FunctionLimits{})
+	other.submit("b", 9)
+	other.submit("a", 1, other.delayed(time.Minute))
+	old := *other.s.Changes(nil)[0].Record
+	r := newRig(t, Options{}, task.FunctionLimits{OnLimit: task.KeepLatest})
+	r.pass(time.Second)
+	r.submit("a", 1, enqueued)
+	r.write()
+	r.s.Adopt(r.now).Add(r.now, []task.Record{old})
+	r.pass(time.Minute)
+	r.write()
+	r.wantSuperseded()
+	r.submit("a", 1, enqueued)
+	r.write()
+	r.wantSuperseded("a/1", "a/10")
+}
+
 func TestRate_NoWorkerGotTheAttempt_RefundsItsToken(t *testing.T) {
 	hourly := task.Rate{Count: 1, Per: time.Hour}
 	for name, undo := range map[string]func(*rig, attempt){

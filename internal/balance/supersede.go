@@ -13,10 +13,13 @@ func (f *function) keepsLatest() bool {
 // replaces reports whether e makes another task of its key unnecessary. Only a task that is on
 // disk replaces durable ones, so that a crash can't lose both.
 func (e *entry) replaces(old *entry) bool {
-	if e.d == nil {
-		return old.seq < e.seq && old.d == nil
+	if old.seq >= e.seq || old.accepted.After(e.accepted) { // adopted tasks have another balancer's numbers
+		return false
 	}
-	return old.seq < e.seq && e.d.stored != task.None
+	if e.d == nil {
+		return old.d == nil
+	}
+	return e.d.stored != task.None
 }
 
 // supersede applies task.KeepLatest to a task that has begun to wait or to run.

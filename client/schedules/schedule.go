@@ -131,5 +131,5 @@ const (
 	SkippedLate    Status = "SKIPPED_LATE"    // the tick was missed
 	SkippedExists  Status = "SKIPPED_EXISTS"  // the tick had a task already
 	SkippedRefused Status = "SKIPPED_REFUSED" // the owner lacks a right, or the task exceeds a limit
-	SkippedStopped Status = "SKIPPED_STOPPED" // the schedule was paused or ended while the run waited
+	SkippedStopped Status = "SKIPPED_STOPPED" // the schedule was paused, got other times or ended while the run waited
 )

@@ -124,7 +124,7 @@ func (s *Services) PauseSchedule(ctx context.Context, req *pb.PauseScheduleReque
 		if of.FileHash != "" {
 			return scheduler.ErrReadOnly
 		}
-		of.Pause(req.GetNote())
+		of.Pause(s.scheduler.Now(), req.GetNote())
 		return nil
 	})
 	if err != nil {

@@ -240,7 +240,7 @@ var words = map[string]text{
 	"SkippedLate":      {"the time was missed", "se pasó la hora"},
 	"SkippedExists":    {"the task existed already", "la tarea ya existía"},
 	"SkippedRefused":   {"the task was refused", "la tarea fue rechazada"},
-	"SkippedStopped":   {"the schedule was paused or ended", "la programación se pausó o terminó"},
+	"SkippedStopped":   {"the schedule was paused, changed or ended", "la programación se pausó, cambió o terminó"},
 	"RunNow":           {"Run now", "Ejecutar ahora"},
 	"Backfill":         {"Backfill", "Recuperar"},
 	"BackfillMeans":    {"Adds the runs of a past period, at most 1,000. Tasks that still exist do not run again.", "Añade las ejecuciones de un periodo pasado, 1.000 como máximo. Las tareas que aún existen no se repiten."},

@@ -30,15 +30,28 @@ func (s *Schedule) NextDue() time.Time {
 func (s *Schedule) Due(tick time.Time) time.Time { return s.ticks.due(s.ID, tick) }
 
 // Advance decides about all ticks that are due: each becomes a waiting or a skipped run. If
-// the oldest is late by more than grace, the catch-up policy applies to all of them.
+// the oldest is late by more than grace, the catch-up policy applies to all of them. CatchUpAll
+// also applies if several are due, which would otherwise skip each other after a short outage.
 func (s *Schedule) Advance(now time.Time, grace time.Duration) {
 	for due := s.NextDue(); !due.IsZero() && !due.After(now); due = s.NextDue() {
-		if now.Sub(due) > grace {
+		if now.Sub(due) > grace || s.CatchUp == CatchUpAll && s.severalDue(now) {
 			s.catchUp(now, grace)
 			return
 		}
 		s.LastTick = s.NextTicks(1)[0]
 		s.admit(Run{Time: s.LastTick, Cause: Tick, Overlap: s.Overlap})
+	}
+}
+
+func (s *Schedule) severalDue(now time.Time) bool {
+	next := s.NextTicks(2)
+	return len(next) == 2 && !s.Due(next[1]).After(now)
+}
+
+// skipTicks records the undecided ticks up to a time as skipped.
+func (s *Schedule) skipTicks(until time.Time, why Status) {
+	if ticks := s.ticks.between(s.LastTick, until, maxCounted); len(ticks) > 0 {
+		s.record(Run{Time: ticks[0], Cause: Tick, Status: why, Skipped: int64(len(ticks))})
 	}
 }
 
@@ -61,9 +74,7 @@ func (s *Schedule) catchUp(now time.Time, grace time.Duration) {
 	if len(ticks) > 0 {
 		skipUntil = ticks[0].Add(-1)
 	}
-	if missed := s.ticks.between(s.LastTick, skipUntil, maxCounted); len(missed) > 0 {
-		s.record(Run{Time: missed[0], Cause: Tick, Status: SkippedLate, Skipped: int64(len(missed))})
-	}
+	s.skipTicks(skipUntil, SkippedLate)
 	s.LastTick = newest
 	for _, tick := range ticks {
 		if s.CatchUp == CatchUpAll {
@@ -194,7 +205,7 @@ func (s *Schedule) Finished(taskID string, state task.State) {
 		s.Failures = 0
 	case task.Failed, task.Expired:
 		if s.Failures++; s.PauseAfterFailures > 0 && s.Failures >= s.PauseAfterFailures && !s.Paused {
-			s.Pause("")
+			s.pause("")
 			s.PausedByFailures = true
 		}
 	}

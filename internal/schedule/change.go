@@ -13,8 +13,8 @@ func (s *Schedule) Put(now time.Time, d Definition, zones Zones) error {
 	if err != nil {
 		return err
 	}
-	if !s.Exists() || s.Paused || s.usedUp() || !s.sameTicks(d.Timing) {
-		s.LastTick = later(s.LastTick, now.UTC())
+	if !s.ticking() || d.Paused || !s.sameTicks(d.Timing) {
+		s.dropTicks(now)
 	}
 	if d.Paused && !s.Paused {
 		s.discard(SkippedStopped, func(Run) bool { return true })
@@ -25,11 +25,27 @@ func (s *Schedule) Put(now time.Time, d Definition, zones Zones) error {
 	return nil
 }
 
+func (s *Schedule) ticking() bool { return s.Exists() && !s.Paused && !s.usedUp() }
+
+// dropTicks ensures that no undecided tick up to now runs. There are such ticks during their
+// jitter, after an outage, and while the schedule is blocked.
+func (s *Schedule) dropTicks(now time.Time) {
+	if s.ticking() {
+		s.skipTicks(now, SkippedStopped)
+	}
+	s.LastTick = later(s.LastTick, now.UTC())
+}
+
 // Delete deletes the schedule.
 func (s *Schedule) Delete() { *s = Schedule{Definition: Definition{ID: s.ID}} }
 
 // Pause stops the ticks and discards the waiting runs. An empty note keeps the present one.
-func (s *Schedule) Pause(note string) {
+func (s *Schedule) Pause(now time.Time, note string) {
+	s.dropTicks(now)
+	s.pause(note)
+}
+
+func (s *Schedule) pause(note string) {
 	s.discard(SkippedStopped, func(Run) bool { return true })
 	s.setPaused(true, note)
 }

@@ -43,7 +43,7 @@ func play(s *Schedule, events string) string {
 		case "ok", "fail", "expire", "cancel":
 			s.Finished(s.Active[0], ends[event])
 		case "pause":
-			s.Pause("")
+			s.Pause(now, "")
 		case "resume":
 			s.Resume(now, "")
 		case "trigger":
@@ -105,6 +105,11 @@ func TestSchedule_Events_FollowThePolicies(t *testing.T) {
 		{"repeated trigger", Definition{Paused: true}, "30m trigger ok trigger", "0.5"},
 		{"backfill", Definition{}, "backfill ok pause", "-2 -1 0:stopped*1"},
 		{"the same times keep a due tick", Definition{}, "1h30m! put", "1"},
+		{"all, an outage within the grace", Definition{Timing: Timing{Every: 9 * time.Second}, CatchUp: CatchUpAll}, "18s ok", "0.0025 0.005"},
+		{"all, ticks in time still overlap", Definition{CatchUp: CatchUpAll}, "1h 2h ok", "1 2:overlap*1"},
+		{"a pause records due ticks", Definition{}, "2h30m! pause 4h pause resume 5h", "1:stopped*2 5"},
+		{"a pause records a tick in its jitter", Definition{Timing: Timing{Jitter: time.Hour}}, "1h pause resume 2h", "1:stopped*1"},
+		{"new times record due ticks", Definition{}, "2h15m! faster 2h30m", "1:stopped*2 2.5"},
 		{"new times begin now", Definition{}, "45m faster 1h", "1"},
 	} {
 		if got := play(hourly(c.d), c.events); got != c.want {

@@ -208,7 +208,7 @@ const (
 	RunStatus_RUN_STATUS_SKIPPED_EXISTS RunStatus = 5
 	// The owner has lost a right, or the task is no longer within the balancer's limits.
 	RunStatus_RUN_STATUS_SKIPPED_REFUSED RunStatus = 6
-	// The schedule was paused or had no runs left while the run waited.
+	// The schedule was paused, got other times or had no runs left while the run waited.
 	RunStatus_RUN_STATUS_SKIPPED_STOPPED RunStatus = 7
 )
 

@@ -132,6 +132,13 @@ groups:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} a second: {{ $labels.reason }}"
           description: The log has lines "refused" with principal and remote. QUEUE_FULL asks for workers, RATE_LIMIT and its like for a limit or a word with the client, UNAUTHENTICATED for a token.
 
+      - alert: RepartoScheduleBlocked
+        expr: time() - max by (schedule) (reparto_schedule_next_timestamp_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: The schedule {{ $labels.schedule }} is over five minutes late
+          description: client schedule get shows the reason, such as a full queue or a limit of the function.
+
       - alert: RepartoDraining
         expr: reparto_draining == 1
         for: 10m

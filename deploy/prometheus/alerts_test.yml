@@ -197,3 +197,19 @@ tests:
               summary: a can't use RabbitMQ, and exchanges no tasks with other balancers
               description: It runs its tasks only at its own workers. client nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/rabbitmq.md has each failure.
       - {eval_time: 14m, alertname: RepartoLinkDown}
+
+  - name: a schedule is blocked
+    interval: 1m
+    input_series:
+      - {series: 'reparto_schedule_next_timestamp_seconds{instance="a",schedule="stuck"}', values: 60x10}
+      - {series: 'reparto_schedule_next_timestamp_seconds{instance="a",schedule="fine"}', values: 60x10}
+      - {series: 'reparto_schedule_next_timestamp_seconds{instance="b",schedule="fine"}', values: 60+60x10}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: RepartoScheduleBlocked}
+      - eval_time: 7m
+        alertname: RepartoScheduleBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, schedule: stuck}
+            exp_annotations:
+              summary: The schedule stuck is over five minutes late
+              description: client schedule get shows the reason, such as a full queue or a limit of the function.

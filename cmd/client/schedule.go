@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -133,13 +134,13 @@ func newScheduleBackfill() *cobra.Command {
 			return c.json(map[string]int{"runs": runs})
 		}
 		if err == nil {
-			c.printf("%s: %s to backfill\n", id, count(runs, "tick", "ticks"))
+			c.printf("%s: %s to backfill, up to %s\n", id, count(runs, "tick", "ticks"), cmp.Or((*timeFlag)(&b.To).String(), "now"))
 		}
 		return err
 	})
 	cmd.Long = backfillLong
 	cmd.Flags().Var((*timeFlag)(&b.From), "from", "the start of the period, such as 2026-12-01T18:00:00Z, or 2026-12-01 for 00:00 UTC")
-	cmd.Flags().Var((*timeFlag)(&b.To), "to", "its end, which is included (default now)")
+	cmd.Flags().Var((*timeFlag)(&b.To), "to", "its last moment; a date means 00:00 UTC, not the end of that day (default now)")
 	cmd.Flags().Var(overlap, "overlap", "the `POLICY` allow enqueues all tasks at once, queue-one one after another (default the schedule's)")
 	return cmd
 }

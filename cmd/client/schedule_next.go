@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"time"
 	_ "time/tzdata" // for machines without a database of time zones
 
@@ -37,6 +38,8 @@ func newScheduleNext() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ticks, err := schedule.Timing{Cron: args, Every: s.Every, Offset: s.Offset, Zone: s.Zone}.Ticks(time.LoadLocation)
 		switch {
+		case err != nil && len(args) >= 5 && !strings.ContainsAny(args[0], " @"):
+			return cli.Usagef("got %d arguments; put the expression in quotes, such as '30 2 * * *'", len(args))
 		case err != nil:
 			return cli.Exit(cli.Usage, err)
 		case *n < 1 || *n > maxNext:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -93,6 +94,15 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	add(len(s.Task.Payload) > 0, "payload", fmt.Sprintf("%.200q (%s)", s.Task.Payload, size(int64(len(s.Task.Payload)))))
 	add(s.ContentWithheld, "payload", "withheld")
 	add(s.Task.Key != "", "key", s.Task.Key)
+	for _, name := range slices.Sorted(maps.Keys(s.Task.Metadata)) {
+		add(true, "metadata", fmt.Sprintf("%s=%.100s", name, s.Task.Metadata[name]))
+	}
+	add(s.Task.Priority > 0, "priority", s.Task.Priority)
+	add(s.Task.MaxAttempts > 0, "max attempts", s.Task.MaxAttempts)
+	add(s.Task.AttemptTimeout > 0, "attempt timeout", cli.FormatDuration(s.Task.AttemptTimeout))
+	add(s.Task.TTL > 0, "ttl", cli.FormatDuration(s.Task.TTL))
+	add(s.Task.Retention > 0, "retention", cli.FormatDuration(s.Task.Retention))
+	add(s.Task.OnFinish.Function != "", "on finish", s.Task.OnFinish.Function)
 	add(true, "overlap", flagName(s.Overlap))
 	add(true, "catch-up", flagName(s.CatchUp)+", within "+cli.FormatDuration(s.CatchUpWindow))
 	add(s.PauseAfterFailures > 0, "failures", fmt.Sprintf("%d in a row; pauses at %d", s.Failures, s.PauseAfterFailures))

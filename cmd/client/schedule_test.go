@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -48,5 +49,21 @@ func TestSchedule_JSONOutput_FollowsTheContract(t *testing.T) {
 			t.Fatalf("%s: exit code %d, %s%s", c.args, code, &out, &errs)
 		}
 		wantFields(t, c.args, c.is.ProtoReflect().Descriptor(), got)
+	}
+}
+
+func TestSchedule_TextOutput_ShowsTheTaskAndExplainsMistakes(t *testing.T) {
+	b := startBalancer(t, nil)
+	for _, c := range [][2]string{
+		{"put s --cron @daily --paused --function f --metadata a=b --ttl 6h --max-attempts 7 --on-finish g", "paused"},
+		{"get s", `(?s)metadata +a=b.*max attempts +7.*ttl +6h.*on finish +g`},
+		{"backfill s --from 2020-01-01 --to 2020-01-02", "2 ticks to backfill, up to 2020-01-02T00:00:00Z"},
+		{"next 30 2 * * *", "in quotes"},
+	} {
+		var out strings.Builder
+		run(t.Context(), strings.Fields("schedule "+c[0]+" --connect-timeout 1m -b "+b.address), nil, &out, &out)
+		if !regexp.MustCompile(c[1]).MatchString(out.String()) {
+			t.Errorf("%s: %s, want %s", c[0], &out, c[1])
+		}
 	}
 }

@@ -56,6 +56,15 @@ func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
 	if err := entry.Decode(&values); err != nil {
 		return l, entry.Line, fmt.Errorf("want lines of KEY: VALUE: %w", err)
 	}
+	for _, key := range slices.Sorted(maps.Keys(values)) { // the API and the file of schedules have underscores
+		if name := strings.ReplaceAll(key, "_", "-"); name != key {
+			if _, twice := values[name]; twice {
+				return l, values[key].Line, fmt.Errorf("%.64q is given twice", name)
+			}
+			values[name] = values[key]
+			delete(values, key)
+		}
+	}
 	var names []string
 	for _, f := range Fields {
 		names = append(names, f.Name)

@@ -17,7 +17,7 @@ const example = `functions:
     burst: 20
     key-max-running: 3
     key-rate: 50/s
-    key-burst: 7
+    key_burst: 7
     key-weight: {"paid-*": 5, a=b: 2}
     on-limit: keep-latest
     admit: WOULD_MEET_DEADLINE
@@ -59,7 +59,8 @@ func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 		"burst: 365, rate: 1/24h": "", "burst: 366, rate: 1/24h": "at most 365", "burst: 1000001, rate: 1/s": "burst of rate",
 		weights(100): "", weights(101): "101 entries", "key-weight: {a: 1001}": "give 1 to 1000", "key-weight: {a: 0}": "give 1 to 1000",
 		"key-weight: {'*a': 1}": "followed by *", "key-weight: {a: 1, a: 2}": "each pattern once", "key-weight: {a: b}": "whole number",
-		"on-limit: drop": "one of wait, refuse, keep-latest", "key_rate: 1/s": `no key "key_rate"`, "rate: 1/s, rate: 2/s": "already defined",
+		"on-limit: drop": "one of wait, refuse, keep-latest", "keyrate: 1/s": `no key "keyrate"`, "rate: 1/s, rate: 2/s": "already defined",
+		"key_rate: 1/s, key-rate: 2/s": "given twice",
 	} {
 		_, err := ParseFile("f.yaml", []byte("functions:\n  sum: {"+entry+"}"))
 		if (err == nil) != (problem == "") || err != nil && (!strings.HasPrefix(err.Error(), "f.yaml:2: sum: ") || !strings.Contains(err.Error(), problem)) {

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +34,8 @@ func Parse(text []byte) (all []*pb.Schedule, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&doc); errors.Is(err, io.EOF) {
 		return nil, errors.New("it is empty; write schedules: {} for none")
+	} else if err != nil && unquoted.Match(text) {
+		return nil, fmt.Errorf("%w; put an expression in quotes if it begins with * or @", err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -51,6 +54,9 @@ func Parse(text []byte) (all []*pb.Schedule, err error) {
 	})
 	return all, err
 }
+
+// unquoted matches a cron expression that YAML does not read as text.
+var unquoted = regexp.MustCompile(`(cron:|-)\s+\[?(@|\*[ /])`)
 
 func errorAt(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
@@ -99,11 +105,17 @@ func readMessage(m protoreflect.Message, n *yaml.Node, depth int) error {
 			known = append(known, name)
 		}
 	}
+	given := map[string]bool{}
 	return eachPair(n, func(key, value *yaml.Node) error {
-		if !slices.Contains(known, key.Value) {
+		name := strings.ReplaceAll(key.Value, "-", "_") // the balancer's other files have hyphens
+		if given[name] {
+			return errorAt(key, "%q is given a second time", name)
+		}
+		given[name] = true
+		if !slices.Contains(known, name) {
 			return errorAt(key, "unknown key %.40q; known are %s", key.Value, strings.Join(known, ", "))
 		}
-		switch f := fields.ByName(protoreflect.Name(key.Value)); {
+		switch f := fields.ByName(protoreflect.Name(name)); {
 		case f.IsMap():
 			return eachPair(value, func(key, value *yaml.Node) error {
 				return readValue(f.MapValue(), value, func(v protoreflect.Value) { m.Mutable(f).Map().Set(protoreflect.ValueOf(key.Value).MapKey(), v) })

@@ -16,7 +16,7 @@ const example = `schedules:
     every: 1d
     end_time: 1970-01-01T01:00:05+01:00
     overlap: queue-one
-    catch_up: ALL
+    catch-up: ALL
     paused: true
     runs_left: 0
     task: {function: f, payload: !!binary /wA=, priority: 2, metadata: {n: 007}, backoff: {jitter: 0.5}}
@@ -37,8 +37,11 @@ func TestParse_EachKindOfValue_IsConverted(t *testing.T) {
 
 func TestParse_Invalid_SaysWhereAndWhy(t *testing.T) {
 	for text, want := range map[string]string{
-		"# nothing":                                 "empty",
-		"schedules:":                                "{} for none",
+		"# nothing":                                      "empty",
+		"schedules:":                                     "{} for none",
+		"schedules:\n a:\n  cron: */5 * * * *":           "in quotes",
+		"schedules:\n a:\n  cron: @daily":                "in quotes",
+		"schedules: {a: {catch_up: all, catch-up: all}}": "second time",
 		"a: {}":                                     "begins with schedules",
 		"{}\n---\n{}":                               "one YAML document",
 		"schedules:\n a: {}\n a: {}":                `line 3: "a" is given a second time`,

@@ -13,7 +13,7 @@ import (
 var (
 	ErrNotFound   = errors.New("no such schedule")
 	ErrReadOnly   = errors.New("the schedule is from the balancer's file of schedules; change it there")
-	ErrVersion    = errors.New("the schedule does not have the expected version; get it again")
+	ErrVersion    = errors.New("the schedule does not have the expected version: it was created, changed or deleted meanwhile; get it again")
 	ErrTooMany    = errors.New("the balancer has as many schedules as --max-schedules allows; delete one")
 	ErrUnreadable = errors.New("this balancer can't read the stored schedule; use a newer balancer, or put the schedule again")
 )

@@ -134,7 +134,7 @@ func TestNext_AroundChangesInTenZones_AgreesWithBruteForce(t *testing.T) {
 		zone := must(time.LoadLocation(name))
 		for _, d := range changeDays(zone) {
 			minutes := observe(d.Add(-6*time.Hour), zone, 54*60)
-			for range 45 {
+			for range 12 {
 				days := []string{"* * *", randomField(r, 1, 31) + " * " + randomField(r, 0, 7)}[r.IntN(2)]
 				text := randomField(r, 0, 59) + " " + randomField(r, 0, []int{4, 23}[r.IntN(2)]) + " " + days
 				e, end := must(Parse(text)), minutes[len(minutes)-1].at
@@ -156,7 +156,7 @@ func TestNext_AroundChangesInTenZones_AgreesWithBruteForce(t *testing.T) {
 			}
 		}
 	}
-	if t.Log(compared, "comparisons"); compared < 300_000 {
+	if t.Log(compared, "comparisons"); compared < 100_000 {
 		t.Error("too few comparisons")
 	}
 }

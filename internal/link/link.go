@@ -54,8 +54,8 @@ type Link struct {
 	stopped  bool
 	reported time.Time
 	offers   offers
-	ignored  int64  // messages that were not understood
-	encoded  []byte // reused by send
+	ignored  int64 // messages that were not understood
+	buffers
 	// As an owner of tasks:
 	peers         map[string]*peer // by address
 	journals      []task.Journal
@@ -64,8 +64,13 @@ type Link struct {
 	owners  map[string]*owner // by address
 	epochs  map[uint32]uint32 // the highest that was seen of each journal
 	running table.Of[*foreign]
-	numbers uint64                // the last one in running
-	batch   []dispatch.Submission // reused, like results and unused
+	numbers uint64 // the last one in running
+}
+
+// buffers are the slices that a Link reuses to avoid allocations.
+type buffers struct {
+	encoded []byte
+	batch   []dispatch.Submission
 	results []*linkpb.Result
 	unused  []*foreign
 }

@@ -31,7 +31,7 @@ func (b *balancer) fill() {
 
 // pages are all pages, each as people meet it.
 var pages = []string{
-	"", "functions", "function?name=sum", "limits?name=sum", "workers", "worker?id=worker-1", "tasks", "tasks?state=FAILED&owner=nobody", "tasks/done-1", "tasks/nasty-1", "tasks/runs-1",
+	"", "functions", "function?name=sum", "limits?name=sleep", "workers", "worker?id=worker-1", "tasks", "tasks?state=FAILED&owner=nobody", "tasks/done-1", "tasks/nasty-1", "tasks/runs-1",
 	"bulk?do=retry&state=FAILED", "failures", "try?task=done-1", "moving", "cluster", "settings", "tasks/missing", "signin",
 	"schedules", "schedule?id=nightly",
 }

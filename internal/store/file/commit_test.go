@@ -63,6 +63,9 @@ func TestCheckpoint_WritesOvertakeTheCopy_CanBeOpened(t *testing.T) {
 			}
 		}
 	}))
+	if err := s.current.Load().db.Flush(); err != nil { // Pebble does not look for holes in its first log
+		t.Fatal(err)
+	}
 	storetest.Write(t, s, storetest.New(queued("old")))
 	dir, err := s.Checkpoint(t.Context())
 	if err != nil || !overtaken.Load() {

@@ -30,7 +30,7 @@ func TestFunctionLimits_AfterARestart_ReleaseTasksAtTheirRate(t *testing.T) {
 				t.Fatalf("%d tasks run, want %d", d.Info().Running, want)
 			}
 			assigned(t, ses)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 		}
 		if err := d.SetFunctionLimits(t.Context(), "f", task.FunctionLimits{}); err != nil {
 			t.Fatal(err)

@@ -79,7 +79,11 @@ func newPostgres(t T, fill func(*Postgres) error) *Postgres {
 
 // init creates the data of a new server.
 func (p *Postgres) init() error {
-	return p.run("initdb", "-D", p.data(), "-A", "trust", "-U", "reparto", "--no-sync", "--locale=C", "-E", "UTF8")
+	if err := p.run("initdb", "-D", p.data(), "-A", "trust", "-U", "reparto", "--no-sync", "--locale=C", "-E", "UTF8"); err != nil {
+		return err
+	}
+	// On the command line, this would override ALTER SYSTEM.
+	return os.WriteFile(filepath.Join(p.data(), "postgresql.auto.conf"), []byte("fsync = off\n"), 0o600)
 }
 
 // needPostgres skips the test if PostgreSQL is not installed.
@@ -198,7 +202,7 @@ func (p *Postgres) Close() error {
 
 func (p *Postgres) start() error {
 	err := p.run("pg_ctl", "start", "-w", "-t", "120", "-D", p.data(), "-l", filepath.Join(p.Dir, "log"),
-		"-o", fmt.Sprintf("-p %s -c listen_addresses=127.0.0.1 -c unix_socket_directories='%s' -c fsync=off -c max_connections=200", p.Port, p.Dir))
+		"-o", fmt.Sprintf("-p %s -c listen_addresses=127.0.0.1 -c unix_socket_directories='%s' -c max_connections=200", p.Port, p.Dir))
 	if err != nil {
 		log, _ := os.ReadFile(filepath.Join(p.Dir, "log"))
 		return fmt.Errorf("%w%s", err, log)

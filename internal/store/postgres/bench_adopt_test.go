@@ -13,8 +13,8 @@ import (
 	"reparto/internal/testkit"
 )
 
-// BenchmarkAdoption lets a balancer adopt 500,000 tasks while a client submits one task
-// after another. The bare program selects the same rows beside the same client. Run it with
+// BenchmarkAdoption lets a balancer adopt 500,000 tasks while a client submits a task
+// every 2 ms. The bare program selects the same rows beside the same client. Run it with
 // -benchtime 1x.
 func BenchmarkAdoption(b *testing.B) {
 	const tasks, group = 500_000, 5000
@@ -68,7 +68,7 @@ func submitDuring(b *testing.B, c *client.Client, f func()) (times []time.Durati
 	var done atomic.Bool
 	var submitting sync.WaitGroup
 	submitting.Go(func() {
-		for !done.Load() && !b.Failed() {
+		for tick := time.Tick(2 * time.Millisecond); !done.Load() && !b.Failed(); <-tick {
 			times = append(times, submit())
 		}
 	})

@@ -16,6 +16,7 @@ import (
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
+	"reparto/internal/testkit"
 )
 
 // The benchmarks compare the Store with a bare program that runs the same statements on
@@ -223,6 +224,10 @@ func openBesideAt(b *testing.B, server *services.Postgres) (*Store, *pgx.Conn, *
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = conn.Close(context.WithoutCancel(b.Context())) })
+	testkit.Eventually(b, "the server waits for its disk", func() bool {
+		var fsync string
+		return conn.QueryRow(b.Context(), "SHOW fsync").Scan(&fsync) == nil && fsync == "on"
+	})
 	return s, conn, &comparison{pids: []uint32{writerOf(b, s), conn.PgConn().PID()}}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -41,13 +42,14 @@ type collector struct {
 // pays to wait until nothing has to be moved. The caller holds the token.
 func (s *Store) collectable(in *instance) (best uint64) {
 	var total usage
+	room := s.roomToMove()
 	least, full := 1.0, s.Full() != nil
 	for n, u := range in.segments.all {
 		if n == in.segments.head && !full || slices.Contains(s.collector.damaged, n) {
 			continue
 		}
 		total = usage{total.size + u.size, total.live + u.live}
-		if part := float64(u.live) / float64(u.size); part < least {
+		if part := float64(u.live) / float64(u.size); part < least && u.live <= room {
 			best, least = n, part
 		}
 	}
@@ -58,8 +60,19 @@ func (s *Store) collectable(in *instance) (best uint64) {
 	return 0
 }
 
-// startCollector starts the collector if it has work. It does not block. The caller holds
-// the token.
+// roomToMove returns the bytes that the collector may copy. A move frees space only at its
+// end, and none if a checkpoint links the segment. So it leaves a quarter of the space between
+// StopFree and MinFree to outcomes and deletions.
+func (s *Store) roomToMove() int64 {
+	room, err := s.space()
+	if err != nil {
+		return 0
+	}
+	return max(room, room+(s.o.MinFree-s.o.StopFree)/4*3, 0) // the sum overflows if room is unlimited
+}
+
+// startCollector starts the collector if it has work. It may block for the disk. The caller
+// holds the token.
 func (s *Store) startCollector(in *instance) {
 	c, pause := &s.collector, collectEvery
 	if s.Full() != nil {
@@ -86,7 +99,7 @@ func (s *Store) collect(in *instance) error {
 	for {
 		number, err := s.emptyNext(in)
 		switch {
-		case number != 0 && !in.dead() && (errors.Is(err, errDamaged) || pebble.IsCorruptionError(err)):
+		case number != 0 && !in.dead() && (errors.Is(err, errDamaged) || errors.Is(err, syscall.EIO) || pebble.IsCorruptionError(err)):
 			s.report(fmt.Errorf("collect %s: %w", segmentName(number), err))
 			s.collector.damaged = append(s.collector.damaged, number)
 			continue

@@ -143,7 +143,7 @@ func (w *writer) run() error {
 	if err == nil {
 		s.room.deleted(w.changes)
 		s.reclaim(w.in)
-		s.startCollector(w.in)
+		_ = w.blocking(func() error { s.startCollector(w.in); return nil }) // the changes are stored in any case
 	}
 	if err == nil && len(s.unsure) == 0 {
 		return nil
@@ -252,6 +252,11 @@ func (w *writer) record(c *task.Change) error {
 			return err
 		}
 		if err := w.deleteKeys(r.ID); err != nil {
+			return err
+		}
+	} else if apart && !c.New { // the caller may repeat a Write that has succeeded
+		w.s.key = appendKey(w.s.key[:0], resultPrefix, r.ID)
+		if err := w.release(w.s.key); err != nil {
 			return err
 		}
 	}

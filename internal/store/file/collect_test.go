@@ -1,0 +1,51 @@
+package file
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"reparto/internal/store/storetest"
+	"reparto/internal/task"
+)
+
+// The dispatcher repeats all parts of a large group if a later part fails.
+func TestCollector_OutcomeWrittenTwice_FreesBothCopies(t *testing.T) {
+	s := segmented(t, vfs.NewMem())
+	r := member(0)
+	r.Outcome.Result = make([]byte, 256<<10)
+	storetest.Write(t, s, storetest.New(queued(r.ID)))
+	for range 2 {
+		storetest.Write(t, s, task.Change{Record: r, Was: task.Queued})
+	}
+	wantSegments(t, s, "[1 2]")
+	forget(t, s, 0)
+	collectNow(t, s)
+	wantSegments(t, s, "[]")
+}
+
+// Below StopFree, the store could neither finish the move nor delete a task.
+func TestCollector_NoRoomToMove_RemovesOnlyUnusedSegments(t *testing.T) {
+	mem := vfs.NewMem()
+	s := sparse(t, mem)
+	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: uint64(s.o.StopFree) + 32<<10, TotalBytes: 1 << 40})
+	forget(t, s, 8)
+	collectNow(t, s)
+	wantSegments(t, s, "[1 2]")
+}
+
+func TestCollector_UnreadableSegment_CollectsTheOthers(t *testing.T) {
+	f := &faults{fails: syscall.EIO, hits: func(op errorfs.Op) bool {
+		return op.Kind == errorfs.OpFileReadAt && has(op.Path, segmentName(1))
+	}}
+	mem := vfs.NewMem()
+	s := sparse(t, f.wrap(mem))
+	nearlyFull(mem)
+	forget(t, s, 0)
+	f.on.Store(true)
+	collectNow(t, s)
+	wantSegments(t, s, "[1 4]")
+	wantMembers(t, s, 4, 5, 8)
+}

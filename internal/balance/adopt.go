@@ -43,42 +43,6 @@ func (s *State) Adopt(claimUntil time.Time) *Adoption {
 	return s.adoption
 }
 
-// Room is memory for the tables of a State. Allocating it takes tens of milliseconds if
-// there are very many tasks, so Adoption gets it from a caller that blocks nothing
-// meanwhile.
-type Room struct {
-	timers  []timer
-	entries []*entry
-}
-
-// NewRoom returns memory for n tasks.
-func NewRoom(n int) *Room {
-	r := &Room{make([]timer, n), make([]*entry, n)}
-	clear(r.timers) // so that the system provides the memory now
-	clear(r.entries)
-	return r
-}
-
-// Needs returns for how many tasks there must be a Room before n are added; 0 if they fit
-// into the present one.
-func (a *Adoption) Needs(n int) int {
-	all := max(len(a.s.timers.heap), len(a.s.entries)) + n
-	if all <= min(cap(a.s.timers.heap), cap(a.s.entries)) {
-		return 0
-	}
-	return 2 * all
-}
-
-// Use moves the tables into r, unless they have outgrown it since.
-func (a *Adoption) Use(r *Room) {
-	if t := &a.s.timers; len(t.heap) < len(r.timers) {
-		t.heap = r.timers[:copy(r.timers, t.heap)]
-	}
-	if len(a.s.entries) < len(r.entries) {
-		a.s.entries = r.entries[:copy(r.entries, a.s.entries)]
-	}
-}
-
 // End ends the Adoption.
 func (a *Adoption) End() {
 	if a.s.adoption == a {
@@ -128,6 +92,10 @@ func (s *State) TakeMissing() (missing bool) {
 // sort moves e from the end of its queue to its place in order of rank.
 func (a *Adoption) sort(e *entry) {
 	f := e.fn
+	if a.added%16 != 0 && e.prev != nil && e.prev.before(e) { // it is in its place, and needs no mark
+		a.added++
+		return
+	}
 	f.queue.remove(e)
 	at := queuePlace{f, e.task.Owner, e.task.Key, e.queueIndex()}
 	marks := a.marks[at]

@@ -41,9 +41,9 @@ func BenchmarkAdoption(b *testing.B) {
 			for k := range records { // in an order that has nothing to do with the IDs
 				records[k] = stored(fmt.Sprintf("t%06d", i+k), start.Add(time.Duration((i+k)*7919%tasks)*time.Millisecond))
 			}
-			if n := a.Needs(page); n > 0 {
+			if n := s.Needs(page); n.Tasks > 0 {
 				room := NewRoom(n)
-				blocked(func() { a.Use(room) })
+				blocked(func() { s.Use(room) })
 			}
 			blocked(func() { a.Add(start, records); s.Take() })
 		}

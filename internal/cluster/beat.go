@@ -140,6 +140,9 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 		}
 		for _, id := range c.toLoad() {
 			began := time.Now()
+			if _, again := failed[id]; !again {
+				c.local.MakeRoom(c.expectedTasks(id))
+			}
 			tasks, err := c.local.Adopt(ctx, id)
 			if err == nil {
 				delete(failed, id)
@@ -176,6 +179,14 @@ func (c *Cluster) toLoad() (ids []uint32) {
 		}
 	}
 	return ids
+}
+
+// expectedTasks returns how many tasks the previous holder last counted in a journal; 0 or
+// less if that is unknown.
+func (c *Cluster) expectedTasks(journal uint32) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return int(c.previous[journal].Tasks)
 }
 
 // loaded records that the tasks of an adopted journal are loaded.

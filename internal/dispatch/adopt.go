@@ -36,12 +36,12 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 		d.mu.Unlock()
 	}()
 	l, left := loading{began: began}, 0
-	for after := ""; ; {
-		page, next, err := d.loadPage(ctx, task.Page{After: after, Limit: loadPage, Journal: journal})
+	for p := (task.Page{Limit: loadPage, Journal: journal}); ; {
+		page, next, err := d.loadPage(ctx, p)
 		if err != nil {
 			return tasks, err
 		}
-		d.makeRoom(adoption, len(page))
+		d.MakeRoom(len(page))
 		for part := range slices.Chunk(page, adoptStep) {
 			d.mu.Lock()
 			if d.closed {
@@ -57,7 +57,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 			runtime.Gosched() // else this loop takes the lock again before a waiting call runs
 			tasks, left = tasks+added, left+skipped
 		}
-		if after = next; after == "" {
+		if p.After, p.Reuse = next, page; next == "" {
 			break
 		}
 	}
@@ -67,17 +67,18 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	return tasks, nil
 }
 
-// makeRoom makes room for n more tasks.
-func (d *Dispatcher) makeRoom(a *balance.Adoption, n int) {
+// MakeRoom allocates memory for n more tasks, while all other work goes on. Adopt is faster
+// if the room for all of its tasks was made before.
+func (d *Dispatcher) MakeRoom(n int) {
 	d.mu.Lock()
-	needs := a.Needs(n)
+	needs := d.state.Needs(n)
 	d.mu.Unlock()
-	if needs == 0 {
+	if needs.Tasks == 0 {
 		return
 	}
 	room := balance.NewRoom(needs)
 	d.mu.Lock()
-	a.Use(room)
+	d.state.Use(room)
 	d.mu.Unlock()
 }
 

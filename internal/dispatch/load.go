@@ -18,13 +18,13 @@ func (d *Dispatcher) load() error {
 		return nil
 	}
 	l := loading{began: d.now()}
-	for after := ""; ; {
-		page, next, err := d.opt.Store.Load(d.readCtx, task.Page{After: after, Limit: loadPage})
+	for p := (task.Page{Limit: loadPage}); ; {
+		page, next, err := d.opt.Store.Load(d.readCtx, p)
 		if err != nil {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
 		d.restore(page, &l)
-		if after = next; after == "" {
+		if p.After, p.Reuse = next, page; next == "" {
 			break
 		}
 	}

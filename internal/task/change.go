@@ -127,6 +127,8 @@ type Page struct {
 	// Journal selects the tasks of one journal, in a store that several balancers share.
 	// 0: those of all journals that the balancer holds.
 	Journal uint32
+	// Reuse is an earlier page, whose memory the store may use for this one.
+	Reuse []Record
 }
 
 // Setting is a fact that a balancer stores beside its tasks. Stores do not interpret it,

@@ -30,6 +30,9 @@ func BenchmarkAdoption(b *testing.B) {
 			}
 			storetest.Write(b, s, changes...)
 		}
+		if err := s.countTasks(b.Context()); err != nil { // as a balancer does each minute
+			b.Fatal(err)
+		}
 		url := bare.Config().ConnString()
 		execute(b, url, "VACUUM ANALYZE reparto.task", "CHECKPOINT")
 		sdk, balancer := startBalancer(b, programs, url, true)

@@ -180,7 +180,7 @@ func BenchmarkLoad(b *testing.B) {
 				b.Fatal(err)
 			}
 			loaded += len(page)
-			if p.After = next; next == "" {
+			if p.After, p.Reuse = next, page; next == "" {
 				break
 			}
 		}

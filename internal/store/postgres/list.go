@@ -45,7 +45,7 @@ func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, nex
 	}
 	var read int
 	var lowest *string // ID of those read
-	page, err = s.query(ctx, found, want,
+	page, err = s.query(ctx, nil, want,
 		func(w *row) []any {
 			return []any{&w.id, &w.journal, &w.record, &w.messages, &w.metadata, &read, &lowest}
 		},

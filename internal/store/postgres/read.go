@@ -50,17 +50,17 @@ func (w *row) task(s *Store, d *record.Decoder, want record.Parts) (task.Record,
 	return r, nil
 }
 
-// query runs a statement that selects at most limit rows into the destinations that fields
-// returns, and returns the tasks.
-func (s *Store) query(ctx context.Context, limit int, want record.Parts, fields func(*row) []any, sql string, args ...any) (found []task.Record, err error) {
+// query runs a statement that selects rows into the destinations that fields returns, and
+// appends the tasks to page.
+func (s *Store) query(ctx context.Context, page []task.Record, want record.Parts, fields func(*row) []any, sql string, args ...any) (found []task.Record, err error) {
 	err = retryBroken(ctx, s.reads, func() error {
-		found, err = s.queryOnce(ctx, limit, want, fields, sql, args...)
+		found, err = s.queryOnce(ctx, page, want, fields, sql, args...)
 		return err
 	})
 	return found, err
 }
 
-func (s *Store) queryOnce(ctx context.Context, limit int, want record.Parts, fields func(*row) []any, sql string, args ...any) (found []task.Record, err error) {
+func (s *Store) queryOnce(ctx context.Context, page []task.Record, want record.Parts, fields func(*row) []any, sql string, args ...any) ([]task.Record, error) {
 	rows, err := s.reads.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, err
@@ -81,12 +81,9 @@ func (s *Store) queryOnce(ctx context.Context, limit int, want record.Parts, fie
 		if err != nil {
 			return nil, err
 		}
-		if found == nil { // records are large to copy
-			found = make([]task.Record, 0, min(limit, 5000))
-		}
-		found = append(found, r)
+		page = append(page, r)
 	}
-	return found, rows.Err()
+	return page, rows.Err()
 }
 
 func listed(w *row) []any { return []any{&w.id, &w.journal, &w.record} }
@@ -98,7 +95,7 @@ func (s *Store) GetMany(ctx context.Context, ids []string) ([]task.Record, error
 		return nil, err
 	}
 	defer end()
-	found, err := s.query(ctx, len(ids), record.Listed, listed,
+	found, err := s.query(ctx, nil, record.Listed, listed,
 		`SELECT id, journal, record FROM reparto.task WHERE id = ANY($1::text[])
 UNION ALL SELECT id, journal, record FROM reparto.outcome WHERE id = ANY($1::text[])`, ids)
 	return found, s.explain(ctx, "get tasks", err)
@@ -131,20 +128,16 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 		}
 	}
 	limit := max(p.Limit, 1)
+	page = p.Reuse[:0]
 	for _, journal := range journals {
-		tasks, err := s.query(ctx, limit-len(page), record.All,
+		page, err = s.query(ctx, page, record.All,
 			func(w *row) []any { return []any{&w.id, &w.journal, &w.record, &w.messages, &w.size} },
 			`SELECT id, journal, record, messages, coalesce(octet_length(payload), 0) FROM reparto.task
 WHERE journal = $1 AND id COLLATE "POSIX" > $2 ORDER BY id COLLATE "POSIX" LIMIT $3`, journal, after, limit-len(page))
 		if err != nil {
 			return nil, "", s.explain(ctx, "load tasks", err)
 		}
-		if after = ""; page == nil {
-			page = tasks
-		} else {
-			page = append(page, tasks...)
-		}
-		if len(page) == limit {
+		if after = ""; len(page) == limit {
 			return page, fmt.Sprintf("%d/%s", journal, page[len(page)-1].ID), nil
 		}
 	}

@@ -246,7 +246,12 @@ func selectBare(b *testing.B, bare *pgx.Conn, journal uint32, tasks int64) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	var w row
+	var w struct {
+		id               string
+		journal          uint32
+		record, messages []byte
+		size             *int
+	}
 	if tag, err := pgx.ForEachRow(rows, []any{&w.id, &w.journal, &w.record, &w.messages, &w.size}, func() error { return nil }); err != nil || tag.RowsAffected() != tasks {
 		b.Fatalf("%v, error %v", tag, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"reparto/internal/store/record"
 	"reparto/internal/task"
@@ -17,12 +18,12 @@ import (
 type row struct {
 	id       string
 	journal  uint32
-	record   []byte
+	record   pgtype.DriverBytes // valid until the next row
 	messages []byte
 	payload  []byte
 	metadata []byte
 	result   []byte
-	size     *int // of the payload
+	size     pgtype.Int4 // of the payload
 }
 
 // task decodes the row.
@@ -39,8 +40,8 @@ func (w *row) task(s *Store, d *record.Decoder, want record.Parts) (task.Record,
 		return r, fmt.Errorf("task %s: %w", w.id, err)
 	}
 	r.Payload, r.Outcome.Result = w.payload, w.result
-	if w.size != nil {
-		r.PayloadBytes = *w.size
+	if w.size.Valid {
+		r.PayloadBytes = int(w.size.Int32)
 	}
 	if !r.State.Terminal() { // a finished task is no longer anybody's
 		s.mu.Lock()

@@ -37,8 +37,6 @@ type Enqueuing struct {
 	// Swap, if set, is written together with the task: both or neither. If the task exists
 	// or the setting has changed, Existed is set or Err is ErrIDConflict.
 	Swap *task.Swap
-
-	repeated bool // the store had this task, unfinished
 }
 
 // Explanation is why a task is in its current state. For a task with an outcome, only

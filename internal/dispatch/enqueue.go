@@ -27,10 +27,10 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 			candidates = append(candidates, b)
 		}
 	}
-	d.findStored(ctx, candidates)
+	repeated := d.findStored(ctx, candidates)
 	g, pending := d.accept(batch)
-	for _, b := range candidates {
-		if b.repeated && overLimit(b.Err) { // another balancer holds it, or it has just finished
+	for _, b := range repeated {
+		if overLimit(b.Err) { // another balancer holds it, or it has just finished
 			d.findConflicting(ctx, b)
 		}
 	}
@@ -69,23 +69,28 @@ func (d *Dispatcher) isFresh(id string) bool {
 }
 
 // findStored finds the tasks of the batch that are already stored with an outcome, and
-// sets their results.
-func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) {
+// sets their results. It returns those that are stored and have no outcome yet.
+func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) (unfinished []*Enqueuing) {
 	if len(batch) == 0 {
-		return
+		return nil
 	}
 	stored, err := d.loadRecords(ctx, batch)
 	if err != nil && len(batch) > 1 && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 		for i := range batch { // perhaps only one can't be read
-			d.findStored(ctx, batch[i:i+1])
+			unfinished = append(unfinished, d.findStored(ctx, batch[i:i+1])...)
 		}
-		return
+		return unfinished
 	}
 	for _, b := range batch {
-		if b.Err = err; err == nil {
-			d.compare(b, stored[b.Task.ID])
+		if b.Err = err; err != nil {
+			continue
+		}
+		r := stored[b.Task.ID]
+		if d.compare(b, r); r != nil && !r.State.Terminal() && sameTask(r, &b.Task) {
+			unfinished = append(unfinished, b)
 		}
 	}
+	return unfinished
 }
 
 // findConflicting sets the result of a task that was not accepted, if the store has
@@ -118,9 +123,7 @@ func sameTask(r *task.Record, t *task.Task) bool {
 // is none.
 func (d *Dispatcher) compare(b *Enqueuing, r *task.Record) {
 	switch {
-	case r == nil:
-	case !r.State.Terminal(): // the state has it, or another balancer
-		b.repeated = sameTask(r, &b.Task)
+	case r == nil || !r.State.Terminal(): // if it exists, the state or another balancer has it
 	case d.lapsed(r):
 		d.mu.Lock()
 		if d.state.MayForget(b.Task.ID) {

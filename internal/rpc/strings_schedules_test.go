@@ -8,7 +8,7 @@ import (
 )
 
 func (b *border) addSchedules() {
-	valid := &pb.Schedule{ScheduleId: "s", Cron: []string{"@daily"}, Task: &pb.EnqueueTask{Function: "f"}}
+	valid := &pb.Schedule{ScheduleId: "s", Cron: []string{"@daily"}, Task: withCallback()}
 	for method, req := range map[string]proto.Message{
 		"PutSchedule": &pb.PutScheduleRequest{Schedule: valid}, "PreviewSchedule": &pb.PreviewScheduleRequest{Schedule: valid},
 		"GetSchedule": &pb.GetScheduleRequest{}, "ListSchedules": &pb.ListSchedulesRequest{}, "DeleteSchedule": &pb.DeleteScheduleRequest{},

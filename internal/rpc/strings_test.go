@@ -90,6 +90,11 @@ func newBorder(t *testing.T) *border {
 	return b
 }
 
+// withCallback returns a task that is valid with all its nested messages.
+func withCallback() *pb.EnqueueTask {
+	return &pb.EnqueueTask{Function: "f", OnFinish: &pb.Callback{Function: "g"}}
+}
+
 func (b *border) addTasks() {
 	h := b.h
 	unary(b, "Submit", func(r *pb.SubmitRequest) (*pb.SubmitResponse, error) { return h.tasks.Submit(h.ctx, r) },
@@ -109,7 +114,7 @@ func (b *border) addTasks() {
 			err = inFrame(resp.Results[0])
 		}
 		return resp, err
-	}, func() *pb.EnqueueRequest { return &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f"}}} })
+	}, func() *pb.EnqueueRequest { return &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{withCallback()}} })
 	unary(b, "GetTask", func(r *pb.GetTaskRequest) (*pb.GetTaskResponse, error) { return h.tasks.GetTask(h.ctx, r) },
 		func() *pb.GetTaskRequest { return &pb.GetTaskRequest{} })
 	unary(b, "WaitTask", func(r *pb.WaitTaskRequest) (*pb.WaitTaskResponse, error) { return h.tasks.WaitTask(h.ctx, r) },
@@ -123,7 +128,7 @@ func (b *border) addTasks() {
 	unary(b, "ExplainTask", func(r *pb.ExplainTaskRequest) (*pb.ExplainTaskResponse, error) { return h.tasks.ExplainTask(h.ctx, r) },
 		func() *pb.ExplainTaskRequest { return &pb.ExplainTaskRequest{} })
 	unary(b, "RunTask", func(r *pb.RunTaskRequest) (*pb.RunTaskResponse, error) { return h.tasks.RunTask(h.ctx, r) },
-		func() *pb.RunTaskRequest { return &pb.RunTaskRequest{Task: &pb.EnqueueTask{Function: "f"}} })
+		func() *pb.RunTaskRequest { return &pb.RunTaskRequest{Task: withCallback()} })
 	unary(b, "CancelTasks", func(r *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) { return h.tasks.CancelTasks(h.ctx, r) },
 		func() *pb.CancelTasksRequest { return &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}} })
 	unary(b, "RetryTasks", func(r *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) { return h.tasks.RetryTasks(h.ctx, r) },
@@ -232,7 +237,7 @@ func inFrame(m interface {
 	if e == nil {
 		return nil
 	}
-	field := strings.ToLower(e.GetReason())
+	field := strings.Replace(strings.ToLower(e.GetReason()), "on_finish_", "on_finish.", 1)
 	st, err := status.New(codes.Code(e.GetCode()), e.GetMessage()).WithDetails(
 		&errdetails.BadRequest{FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field}}})
 	if err != nil {

@@ -97,3 +97,20 @@ func TestAdoption_TaskCompletesAfterTheRead_IsNotRestored(t *testing.T) {
 		t.Errorf("%d added by a later adoption, want 1", added)
 	}
 }
+
+// The peer has answered a Hello that did not name the adopted journal yet.
+func TestAdoption_PeerJoinsWithoutClaim_TaskKeepsWaiting(t *testing.T) {
+	s := New(Options{})
+	r := stored("a", start)
+	r.State, r.Attempts = task.Running, []task.Attempt{{Number: 1, Token: 7, WorkerID: "b:1", Started: start}}
+	until := start.Add(5 * time.Second)
+	s.Adopt(until).Add(start, []task.Record{r})
+	s.Join(start, Registration{WorkerID: "b:1", Node: "b", Functions: []string{"f"}, Slots: 1})
+	if err := s.Check(); err != nil || s.Changed() {
+		t.Fatalf("the attempt has ended before the claim window; check: %v", err)
+	}
+	s.Tick(until)
+	if a := assignedTo(t, s, until); a.Attempt != 2 {
+		t.Errorf("attempt %d is assigned after the claim window, want 2", a.Attempt)
+	}
+}

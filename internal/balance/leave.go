@@ -163,10 +163,16 @@ func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
 }
 
 // loseUnclaimed counts tasks as lost if their worker has reconnected without reclaiming
-// them.
-func (s *State) loseUnclaimed(now time.Time, worker string) {
-	for _, ref := range s.disconnected.take(worker) {
-		if e := s.entry(ref); e != nil && e.awaitedAttempt > 0 && e.past()[e.awaitedAttempt-1].worker == worker {
+// them. Restored tasks keep waiting for a peer: it claims them only after it has learned
+// that this balancer holds their journal.
+func (s *State) loseUnclaimed(now time.Time, ses *Session) {
+	for _, ref := range s.disconnected.take(ses.WorkerID) {
+		e := s.entry(ref)
+		if e == nil || e.awaitedAttempt == 0 {
+			continue
+		}
+		p := &e.past()[e.awaitedAttempt-1]
+		if restored := p.lastHeard.IsZero(); p.worker == ses.WorkerID && !(restored && ses.remote()) {
 			s.loseAwaited(now, e)
 		}
 	}

@@ -59,13 +59,12 @@ func infoOf(w *pb.Schedule) Info {
 
 func taskOf(w *pb.EnqueueTask) Task {
 	b := w.GetBackoff()
-	t := Task{
+	return Task{
 		Function: w.GetFunction(), Payload: w.GetPayload(), Key: w.GetKey(), Metadata: w.GetMetadata(), Priority: int(w.GetPriority()), MaxAttempts: int(w.GetMaxAttempts()),
 		Backoff:        client.Backoff{Initial: b.GetInitial().AsDuration(), Multiplier: b.GetMultiplier(), Maximum: b.GetMaximum().AsDuration(), Jitter: b.GetJitter()},
 		AttemptTimeout: w.GetAttemptTimeout().AsDuration(), TTL: w.GetTimeToLive().AsDuration(), Retention: w.GetRetention().AsDuration(),
 		OnFinish: client.Callback{Function: w.GetOnFinish().GetFunction(), Metadata: w.GetOnFinish().GetMetadata()},
 	}
-	return t
 }
 
 func runOf(w *pb.ScheduleRun) Run {

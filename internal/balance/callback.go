@@ -49,9 +49,7 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 		r.Payload = []byte{} // nil would mean that it must be read from the store
 	}
 	e := s.entry(s.Restore(now, &r, now))
-	e.fn.totals.Submitted++
-	s.measures.all.Submitted++
-	e.fn.submitted.add(now)
+	s.countSubmitted(now, e.fn)
 	s.makeAbsent(e)
 	s.assignWaiting(now, e.fn)
 	return true

@@ -88,12 +88,17 @@ func (s *State) Revive(now time.Time, r *task.Record) Ref {
 	e := s.entry(ref)
 	e.d.stored = was
 	e.rank = s.rankOf(&e.task, now)
-	e.fn.totals.Submitted++
-	s.measures.all.Submitted++
-	e.fn.submitted.add(now)
+	s.countSubmitted(now, e.fn)
 	s.touch(e)
 	s.assignWaiting(now, e.fn)
 	return ref
+}
+
+// countSubmitted counts a restored task as a new one.
+func (s *State) countSubmitted(now time.Time, f *function) {
+	f.totals.Submitted++
+	s.measures.all.Submitted++
+	f.submitted.add(now)
 }
 
 func later(a, b time.Time) time.Time {

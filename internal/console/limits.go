@@ -43,7 +43,7 @@ type keyRow struct {
 func limitsPath(name string) string { return "/console/limits?name=" + url.QueryEscape(name) }
 
 // limits shows the limits and the keys of a function. The page is not live, because a reload
-// would discard what was typed into its form.
+// would discard the input in its form.
 func (p *page) limits() (any, error) {
 	name := p.r.FormValue("name")
 	resp, err := p.admin.GetFunctionLimits(p.r.Context(), &pb.GetFunctionLimitsRequest{Function: name})

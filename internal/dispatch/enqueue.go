@@ -143,17 +143,14 @@ func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.checkWallClock() // so that scheduled times are compared with the current wall clock
-	storeErr := d.storeErr
-	if d.opt.Store == nil {
-		storeErr = errNoStore
-	}
+	storeErr := d.storeProblem()
 	for i := range batch {
 		b := &batch[i]
 		if b.Err != nil || b.Existed {
 			continue
 		}
 		if storeErr != nil {
-			b.Err = &StoreError{storeErr}
+			b.Err = storeErr
 			continue
 		}
 		b.Task.Deadline = d.deadline(b.Task.Deadline)

@@ -12,7 +12,7 @@ import (
 const tableBuffer = 128 << 10
 
 // tableFile is a new table with buffered writes. Pebble syncs a table before it uses it.
-// Close discards what was not synced. Its methods must not be called concurrently.
+// Close discards unsynced data. Its methods must not be called concurrently.
 type tableFile struct {
 	vfs.File
 	buffer *bufio.Writer

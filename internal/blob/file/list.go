@@ -116,5 +116,8 @@ func (s *Store) entries(dir string) ([]fs.DirEntry, error) {
 	}
 	defer f.Close()
 	entries, err := f.ReadDir(-1)
+	if errors.Is(err, fs.ErrNotExist) { // the directory was removed after it was opened
+		return nil, nil
+	}
 	return entries, s.explain(err)
 }

@@ -34,7 +34,11 @@ func TestCallback_ResultInTheBlobStore_OutlivesItsTask(t *testing.T) {
 	if err := b.dispatch.DeleteTask(ctx, r); err != nil {
 		t.Fatal(err)
 	}
-	listed, err := pb.NewPayloadServiceClient(b.conn).ListBlobs(ctx, &pb.ListBlobsRequest{})
+	var listed *pb.ListBlobsResponse
+	testkit.Eventually(t, "the balancer has deleted the object with which it checks the store", func() bool {
+		listed, err = pb.NewPayloadServiceClient(b.conn).ListBlobs(ctx, &pb.ListBlobsRequest{})
+		return len(listed.GetBlobs()) <= 1
+	})
 	if err != nil || len(listed.GetBlobs()) != 1 || !listed.GetBlobs()[0].GetUsed() {
 		t.Errorf("the object is not kept for the callback: %v, %v", listed, err)
 	}

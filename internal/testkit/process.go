@@ -33,8 +33,8 @@ type Process struct {
 	arrive chan struct{} // closed and replaced at each line
 }
 
-// Start starts a program in a process group of its own. At the end of the test it kills
-// the group and, if the test has failed, logs the output.
+// Start starts a program in a process group of its own. It kills the group when the program
+// or the test ends. If the test has failed, it logs the output.
 func Start(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -58,6 +58,7 @@ func Start(t testing.TB, cmd *exec.Cmd) *Process {
 		reading.Wait()
 		_ = cmd.Wait() // the exit code is in cmd.ProcessState
 		p.ended = time.Now()
+		p.killGroup() // now, because the system may soon give its ID to another group
 		close(done)
 	}()
 	t.Cleanup(func() {
@@ -191,6 +192,12 @@ func (p *Process) Ended() time.Time { return p.ended }
 
 // Kill kills the process and its children, and waits for their end.
 func (p *Process) Kill() {
-	_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // it may have ended
+	if !p.hasEnded() {
+		p.killGroup()
+	}
 	<-p.Done
+}
+
+func (p *Process) killGroup() {
+	_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // the group may be empty
 }

@@ -63,7 +63,7 @@ var rules = []rule{
 		"the owner of the state knows no border and no backend"},
 	{"internal/cluster", []string{"internal/dispatch", "internal/task"}, append([]string{"net/...", "os", "github.com/..."}, grpcAndGen...),
 		"it connects balancers through any store that they share, and knows neither its technology nor a border"},
-	{"internal/link", []string{"internal/method", "gen/reparto/link/v1", "internal/dispatch", "internal/table", "internal/task", "internal/wire"}, []string{"net/...", "os", "github.com/...", "google.golang.org/grpc/..."},
+	{"internal/link", []string{"gen/reparto/link/v1", "internal/dispatch", "internal/table", "internal/task", "internal/wire"}, []string{"net/...", "os", "github.com/...", "google.golang.org/grpc/..."},
 		"it hands tasks over by any transport, and knows neither its technology nor a border"},
 	{"internal/link/rabbit", []string{"internal/link"}, append([]string{"os"}, grpcAndGen...),
 		"it carries messages, and does not know what they mean"},

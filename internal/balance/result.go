@@ -45,7 +45,9 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	worker := ses.WorkerID
 	if ses.remote() {
 		worker = cmp.Or(r.WorkerID, a.answeredByPeer())
-		e.ranAt(worker, r.Token)
+		if current || r.Failure == nil { // a late failure changes nothing
+			e.ranAt(worker, r.Token)
+		}
 	}
 	if a.timedOut && r.Failure != nil { // the owner may not have noticed the timeout yet
 		r = &Result{TaskID: r.TaskID, Token: r.Token, Failure: &task.Failure{

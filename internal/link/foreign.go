@@ -6,7 +6,6 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/dispatch"
-	"reparto/internal/method"
 	"reparto/internal/task"
 )
 
@@ -16,7 +15,6 @@ type foreign struct {
 	share    *share
 	id       string
 	attempt  int32
-	call     bool // of a gRPC method, which may have to run at most once
 	token    uint64
 	journal  uint32 // 0: not of a durable task that other balancers can adopt
 	claimed  bool   // it was assigned in an earlier conversation
@@ -74,7 +72,6 @@ func (o *owner) run(m *linkpb.Assign) {
 		}
 		f := l.newForeign()
 		f.owner, f.share, f.id, f.attempt, f.token, f.journal = o, share, t.TaskId, t.Attempt, t.Token, t.Journal
-		_, f.call = method.Service(t.Function)
 		o.tasks[t.Token] = f
 		if !valid(t) {
 			o.ended = append(o.ended, f)
@@ -184,9 +181,12 @@ func (f *foreign) finish(o *task.Outcome) {
 	case o.State == task.Succeeded:
 		f.answer.Output, f.answer.OutputBlob = o.Result, blobToWire(o.Blob)
 		f.end(&f.answer)
-	case o.State != task.Failed && (!f.call || o.Attempt == 0):
-		f.end(nil) // the owner decides whether there is time for another attempt
-	case o.State != task.Failed, x.Reason == task.ReasonWorkerLost: // a call that has begun must not count as returned
+	case o.State != task.Failed && o.Attempt == 0: // no worker has had it
+		f.end(nil)
+	case o.State != task.Failed: // the owner decides whether another attempt follows
+		f.answer.Failure = &linkpb.Failure{Reason: task.ReasonCancelled, Message: "the balancer that ran the attempt has ended it early", Retry: true}
+		f.end(&f.answer)
+	case x.Reason == task.ReasonWorkerLost:
 		f.lost = &linkpb.Lost{Token: f.token, Offer: f.share.offer.Id, WorkerId: o.WorkerID, Counted: o.LossCounted}
 		f.end(nil)
 	default:

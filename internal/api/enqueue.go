@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,13 +40,20 @@ func (e *enqueues) hold(bytes, most int) error {
 
 func (e *enqueues) release(bytes int) { e.bytes.Add(-int64(bytes)) }
 
+// batches holds empty slices for Enqueue.
+var batches = sync.Pool{New: func() any { return new([]dispatch.Enqueuing) }}
+
+// Enqueue implements TaskService. It does not keep req or the messages in it.
 func (s *Services) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.EnqueueResponse, error) {
 	n := len(req.GetTasks())
 	if n == 0 || n > maxEnqueue {
 		return nil, Invalid("tasks", fmt.Sprintf("has %d tasks; give 1 to %d", n, maxEnqueue))
 	}
 	all, resp := make([]pb.Enqueued, n), &pb.EnqueueResponse{Results: make([]*pb.Enqueued, n)}
-	batch, places := make([]dispatch.Enqueuing, 0, n), make([]*pb.Enqueued, 0, n)
+	buffer := batches.Get().(*[]dispatch.Enqueuing)
+	*buffer = slices.Grow(*buffer, n)
+	defer func() { clear((*buffer)[:n]); batches.Put(buffer) }()
+	batch, places := *buffer, make([]*pb.Enqueued, 0, n)
 	size := 0
 	uploads := map[int]*task.Upload{} // payloads in the blob store, by place in batch
 	in := enqueuing{limits: &s.limits, now: time.Now()}

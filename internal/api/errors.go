@@ -124,6 +124,9 @@ func invalid(field, problem string) *refusal {
 // Refuse maps errors of the backend and the admission to errors for a peer, with their
 // code and reason. It returns other errors, and nil, unchanged.
 func Refuse(err error) error {
+	if err == nil {
+		return nil
+	}
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r
 	}

@@ -17,12 +17,13 @@ var errNoStore = errors.New("the balancer was started without a store")
 // have been stored.
 func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	var candidates []*Enqueuing // tasks that may exist already
+	now := d.opt.wallClock()
 	for i := range batch {
 		b := &batch[i]
 		if b.Task.ID == "" {
 			b.Task.ID = newID()
 		}
-		b.Task.FreshID = b.Task.FreshID && d.isFresh(b.Task.ID)
+		b.Task.FreshID = b.Task.FreshID && isFresh(b.Task.ID, now)
 		if b.Task.OwnID && !b.Task.FreshID && d.opt.Store != nil {
 			candidates = append(candidates, b)
 		}
@@ -63,9 +64,9 @@ const maxFreshAge = 5 * time.Minute
 // isFresh reports whether a client can have made the ID just now: it is a UUIDv7 of the
 // last minutes. Other IDs are looked up even if the client calls them fresh: otherwise
 // the store would find the conflict only during a write, which delays other tasks.
-func (d *Dispatcher) isFresh(id string) bool {
+func isFresh(id string, now time.Time) bool {
 	created, ok := creationTime(id)
-	return ok && d.opt.wallClock().Sub(created).Abs() <= maxFreshAge
+	return ok && now.Sub(created).Abs() <= maxFreshAge
 }
 
 // findStored finds the tasks of the batch that are already stored with an outcome, and
@@ -140,6 +141,7 @@ func (d *Dispatcher) compare(b *Enqueuing, r *task.Record) {
 // accept submits the batch to the state. It returns the group of their write, and the
 // indices of the tasks that wait for it.
 func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
+	pending = make([]int, 0, len(batch))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.checkWallClock() // so that scheduled times are compared with the current wall clock

@@ -93,25 +93,21 @@ func checkName(field, s string, limit int, punctuation string) error {
 		return &InvalidError{field, fmt.Sprintf("is %d characters long (%q…); at most %d are allowed", len(s), s[:32], limit)}
 	}
 	for i := range len(s) {
-		if !nameByte(s[i], punctuation) {
+		if !alphanumeric[s[i]] && strings.IndexByte(punctuation, s[i]) < 0 {
 			return &InvalidError{field, fmt.Sprintf("%q has %q at position %d; allowed are letters, digits and %s", s, s[i:i+1], i, punctuation)}
 		}
 	}
 	return nil
 }
 
-func nameByte(c byte, punctuation string) bool {
-	switch {
-	case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
-		return true
+// alphanumeric is true for ASCII letters and digits. Comparisons would be slower: the processor
+// can't predict them in a random ID.
+var alphanumeric = func() (is [256]bool) {
+	for c := range is {
+		is[c] = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 	}
-	for i := range len(punctuation) {
-		if c == punctuation[i] {
-			return true
-		}
-	}
-	return false
-}
+	return is
+}()
 
 // reservedMetadata begins the keys that only the balancer sets, so that a gRPC service can
 // trust them.

@@ -13,13 +13,18 @@ import (
 
 // The dispatcher repeats all parts of a large group if a later part fails.
 func TestCollector_OutcomeWrittenTwice_FreesBothCopies(t *testing.T) {
-	s := segmented(t, vfs.NewMem())
+	mem := vfs.NewMem()
+	s := segmented(t, mem)
 	r := member(0)
 	r.Outcome.Result = make([]byte, 256<<10)
 	storetest.Write(t, s, storetest.New(queued(r.ID)))
-	for range 2 {
-		storetest.Write(t, s, task.Change{Record: r, Was: task.Queued})
+	storetest.Write(t, s, task.Change{Record: r, Was: task.Queued})
+	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40})
+	if _, err := s.Write(t.Context(), nil); err == nil {
+		t.Fatal("a full disk accepts the later part")
 	}
+	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 39, TotalBytes: 1 << 40})
+	storetest.Write(t, s, task.Change{Record: r, Was: task.Queued})
 	wantSegments(t, s, "[1 2]")
 	forget(t, s, 0)
 	collectNow(t, s)

@@ -95,6 +95,7 @@ type Store struct {
 	once    sync.Once
 
 	checkpointing atomic.Bool // a Checkpoint is running
+	failed        atomic.Bool // any Write since Open has failed
 
 	// writing contains a token while no write is running. The goroutine that holds the
 	// token may use the fields below. A mutex would not do, because a caller must stop

@@ -27,7 +27,12 @@ const maxBatch = 512 << 20
 // Write, which reopens the database. A Write without changes writes a few bytes, to
 // test whether the store works. Write blocks for the disk until ctx ends. The changes
 // may then still be written, and the next Write waits for that.
-func (s *Store) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+func (s *Store) Write(ctx context.Context, changes []task.Change) (_ []task.Verdict, err error) {
+	defer func() {
+		if err != nil {
+			s.failed.Store(true)
+		}
+	}()
 	if err := s.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -254,7 +259,7 @@ func (w *writer) record(c *task.Change) error {
 		if err := w.deleteKeys(r.ID); err != nil {
 			return err
 		}
-	} else if apart && !c.New { // the caller may repeat a Write that has succeeded
+	} else if apart && !c.New && w.s.failed.Load() { // the caller may repeat a Write that has succeeded
 		w.s.key = appendKey(w.s.key[:0], resultPrefix, r.ID)
 		if err := w.release(w.s.key); err != nil {
 			return err

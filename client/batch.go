@@ -45,7 +45,13 @@ type enqueuing struct {
 	first bool // of the tasks that its caller added together
 }
 
-var enqueuings = sync.Pool{New: func() any { return &enqueuing{done: make(chan struct{}, 1)} }}
+// spare returns an empty task.
+func (b *batches) spare() *enqueuing {
+	if k, ok := b.pool.Get().(*enqueuing); ok {
+		return k
+	}
+	return &enqueuing{done: make(chan struct{}, 1)}
+}
 
 // settle stores the result and wakes the caller, which owns the task from then on.
 func (k *enqueuing) settle(r *pb.Enqueued, err error) {
@@ -54,17 +60,18 @@ func (k *enqueuing) settle(r *pb.Enqueued, err error) {
 }
 
 // recycle returns a settled task to the pool.
-func (k *enqueuing) recycle() {
+func (b *batches) recycle(k *enqueuing) {
 	k.wire.Reset()
 	k.size, k.span, k.taken, k.left, k.first = 0, nil, false, false, false
 	k.existed, k.state, k.runAt, k.err = false, "", time.Time{}, nil
-	enqueuings.Put(k)
+	b.pool.Put(k)
 }
 
 // batches collects the tasks of concurrent calls. Its senders make requests of them.
 type batches struct {
 	sending sync.WaitGroup
 	wake    chan struct{} // one token for each sender to wake
+	pool    sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
 
 	mu      sync.Mutex
 	pending []*enqueuing
@@ -187,11 +194,12 @@ func (b *batches) close(c *Client) {
 
 // sender makes one request after another.
 type sender struct {
-	c     *Client
-	batch []*enqueuing // tasks of the current request that have no answer yet
-	req   pb.EnqueueRequest
-	tries int
-	lost  bool // the balancer may have received a try, although no answer came
+	c      *Client
+	batch  []*enqueuing // tasks of the current request that have no answer yet
+	req    pb.EnqueueRequest
+	stream enqueueStream
+	tries  int
+	lost   bool // the balancer may have received a try, although no answer came
 }
 
 func (s *sender) run() {
@@ -250,22 +258,13 @@ func (s *sender) fill() {
 // try makes the request and settles the tasks that the balancer accepted or rejected.
 // Tasks that it rejected because it is stopping remain for the next try.
 func (s *sender) try(ctx context.Context, req *pb.EnqueueRequest, o ...grpc.CallOption) (*pb.EnqueueResponse, error) {
-	if s.tries++; s.tries > 1 {
-		for _, t := range req.Tasks {
-			t.FreshId = false // the balancer may have stored it already
-		}
-	}
-	var to peer.Peer
-	resp, err := s.c.tasks.Enqueue(ctx, req, append(o, grpc.Peer(&to), grpc.ForceCodecV2(wire.Codec{}))...)
-	if err == nil && len(resp.GetResults()) != len(s.batch) {
-		err = &Error{Code: codes.Internal, Reason: "INTERNAL", Message: "the balancer did not say what became of each task"}
-	}
+	resp, err := s.request(ctx, req, o)
 	if err != nil {
-		// Only a grpc.ClientConn is known to report whether it had a connection.
-		_, reports := s.c.conn.(*grpc.ClientConn)
-		reached := to.Addr != nil || !reports
-		s.lost = s.lost || reached && !storedNothing(fromStatus(err))
 		return nil, err
+	}
+	if len(resp.GetResults()) != len(s.batch) {
+		s.lost = true
+		return nil, &Error{Code: codes.Internal, Reason: "INTERNAL", Message: "the balancer did not say what became of each task"}
 	}
 	var draining *Error
 	again := s.batch[:0]
@@ -286,6 +285,31 @@ func (s *sender) try(ctx context.Context, req *pb.EnqueueRequest, o ...grpc.Call
 	}
 	s.fill()
 	return nil, draining
+}
+
+// request sends the request on the stream if that works, and otherwise in a unary call.
+func (s *sender) request(ctx context.Context, req *pb.EnqueueRequest, o []grpc.CallOption) (resp *pb.EnqueueResponse, err error) {
+	if s.tries++; s.tries == 1 {
+		if resp, s.lost = s.stream.request(ctx, req.Tasks); resp != nil {
+			return resp, nil
+		}
+	}
+	if s.tries > 1 || s.lost {
+		for _, t := range req.Tasks {
+			t.FreshId = false // the balancer may have stored it already
+		}
+	}
+	// Only a grpc.ClientConn is known to report whether it has sent a request.
+	_, reports := s.c.conn.(*grpc.ClientConn)
+	var to peer.Peer
+	resp, err = s.c.tasks.Enqueue(ctx, req, append(o, grpc.Peer(&to), grpc.ForceCodecV2(wire.Codec{}))...)
+	if err != nil {
+		reached := to.Addr != nil || !reports
+		s.lost = s.lost || reached && !storedNothing(fromStatus(err))
+	} else if reports {
+		s.stream.countUnary(s.c)
+	}
+	return resp, err
 }
 
 // storedNothing reports whether the error means that the balancer stored no task of the

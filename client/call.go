@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"sync"
 	"time"
 )
 
@@ -29,9 +28,14 @@ type call struct {
 	prev, next *call  // in watch's list
 }
 
-// calls is the pool for Submit. SubmitFunc has a free list under Client.mu instead, which
-// it locks anyway: see callbacks.spare.
-var calls = sync.Pool{New: func() any { return &call{done: make(chan struct{}, 1)} }}
+// spare returns an empty call for Submit. SubmitFunc has a free list under Client.mu instead,
+// which it locks anyway: see callbacks.spare.
+func (c *Client) spare() *call {
+	if k, ok := c.calls.Get().(*call); ok {
+		return k
+	}
+	return &call{done: make(chan struct{}, 1)}
+}
 
 // begin gives a task that may be submitted again an ID if it has none, and returns the
 // task's deadline; zero for none.
@@ -48,7 +52,7 @@ func (t *Task) begin(ctx context.Context) time.Time {
 	return deadline
 }
 
-func (k *call) recycle() {
+func (c *Client) recycle(k *call) {
 	*k = call{done: k.done}
-	calls.Put(k)
+	c.calls.Put(k)
 }

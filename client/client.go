@@ -39,6 +39,7 @@ type Client struct {
 	life    context.Context    // ends with Close; the context of requests that serve several callers
 	end     context.CancelFunc // ends life
 	closing sync.Once
+	calls   sync.Pool                   // of Submit; not global, like batches.pool
 	batches batches                     // of Enqueue
 	limits  atomic.Pointer[knownLimits] // for large payloads; nil: ask the balancer
 

@@ -89,7 +89,8 @@ type Enqueued struct {
 }
 
 // Enqueue stores a task and returns its ID. It blocks until the balancer has the task on
-// disk, or ctx ends. Concurrent calls share requests.
+// disk, or ctx ends. Concurrent calls share requests. A busy Client sends them on
+// EnqueueStream, where unary interceptors do not see them.
 //
 // If the balancer already has a task with this ID, it does not run that task again, even
 // if the task was cancelled, failed or expired. EnqueueAll returns the task's state;
@@ -174,7 +175,7 @@ func (c *Client) enqueued(ctx context.Context, k *enqueuing) Enqueued {
 	if k.span != nil {
 		endSpan(k.span, r.Err)
 	}
-	k.recycle()
+	c.batches.recycle(k)
 	return r
 }
 
@@ -193,7 +194,7 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 			return nil, err
 		}
 	}
-	k := enqueuings.Get().(*enqueuing)
+	k := c.batches.spare()
 	w := &k.wire
 	w.Function, w.Payload, w.TaskId, w.Metadata = t.Function, t.Payload, t.ID, t.Metadata
 	w.Key, w.RunAt, w.Delay = t.Key, optionalTime(t.RunAt), optionalDuration(t.Delay)

@@ -28,7 +28,7 @@ func (c *Client) Submit(ctx context.Context, t Task) (Outcome, error) {
 	if ctx.Err() != nil {
 		return Outcome{}, errContext(ctx, t.ID)
 	}
-	k := calls.Get().(*call)
+	k := c.spare()
 	k.deadline = t.begin(ctx)
 	k.task = t
 	if c.opt.tracer != nil {
@@ -40,7 +40,7 @@ func (c *Client) Submit(ctx context.Context, t Task) (Outcome, error) {
 func (c *Client) submit(ctx context.Context, k *call) (Outcome, error) {
 	end, err := c.admit(ctx, k)
 	if err != nil {
-		k.recycle()
+		c.recycle(k)
 		return Outcome{}, err
 	}
 	select {
@@ -53,7 +53,7 @@ func (c *Client) submit(ctx context.Context, k *call) (Outcome, error) {
 	}
 	out, err := k.out, k.err
 	if k.sent { // else it may still be in pending
-		k.recycle()
+		c.recycle(k)
 	}
 	return out, err
 }

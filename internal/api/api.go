@@ -76,7 +76,7 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Services implements AdminService and TaskService, except SubmitStream. All methods may
+// Services implements AdminService and TaskService, except the streams. All methods may
 // be called concurrently.
 type Services struct {
 	pb.UnimplementedTaskServiceServer

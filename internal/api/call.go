@@ -19,6 +19,7 @@ var rightTo = map[string]admission.Right{
 	pb.TaskService_Submit_FullMethodName:         admission.Submit,
 	pb.TaskService_SubmitStream_FullMethodName:   admission.Submit,
 	pb.TaskService_Enqueue_FullMethodName:        admission.Submit,
+	pb.TaskService_EnqueueStream_FullMethodName:  admission.Submit,
 	pb.TaskService_RunTask_FullMethodName:        admission.Submit,
 	pb.TaskService_WatchTasks_FullMethodName:     admission.Read,
 	pb.TaskService_GetTask_FullMethodName:        admission.Read,

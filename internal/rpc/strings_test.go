@@ -115,6 +115,15 @@ func (b *border) addTasks() {
 		}
 		return resp, err
 	}, func() *pb.EnqueueRequest { return &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{withCallback()}} })
+	unary(b, "EnqueueStream", func(r *pb.EnqueueStreamRequest) (*pb.EnqueueStreamResponse, error) {
+		resp, err := h.enqueueStream(r.Tasks).Recv()
+		if err == nil {
+			err = inFrame(resp.Results[0])
+		}
+		return resp, err
+	}, func() *pb.EnqueueStreamRequest {
+		return &pb.EnqueueStreamRequest{Tasks: []*pb.EnqueueTask{withCallback()}}
+	})
 	unary(b, "GetTask", func(r *pb.GetTaskRequest) (*pb.GetTaskResponse, error) { return h.tasks.GetTask(h.ctx, r) },
 		func() *pb.GetTaskRequest { return &pb.GetTaskRequest{} })
 	unary(b, "WaitTask", func(r *pb.WaitTaskRequest) (*pb.WaitTaskResponse, error) { return h.tasks.WaitTask(h.ctx, r) },

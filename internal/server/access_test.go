@@ -206,6 +206,21 @@ func (w *town) calls(theirs string) []row {
 			}
 			return framed(resp.Results[0].Error)
 		}},
+		{"TaskService.EnqueueStream", func(ctx context.Context) error {
+			stream, err := tasks.EnqueueStream(ctx)
+			if err != nil {
+				return err
+			}
+			_ = stream.Send(&pb.EnqueueStreamRequest{Tasks: []*pb.EnqueueTask{{Function: "sum"}}})
+			_ = stream.CloseSend()
+			for {
+				if resp, err := stream.Recv(); err != nil {
+					return err
+				} else if len(resp.Results) > 0 {
+					return framed(resp.Results[0].Error)
+				}
+			}
+		}},
 		{"TaskService.Enqueue, fresh_id with the id of that task", func(ctx context.Context) error {
 			return w.overwrite(ctx, theirs)
 		}},

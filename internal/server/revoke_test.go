@@ -55,6 +55,19 @@ func (w *town) openCalls(ctx context.Context, id string) []struct {
 				return err
 			}
 		}},
+		{"TaskService.EnqueueStream", func() func() error {
+			stream, err := tasks.EnqueueStream(ctx)
+			if err == nil {
+				_, err = stream.Recv() // the stream is open
+			}
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			return func() error {
+				_, err := stream.Recv()
+				return err
+			}
+		}},
 		{"TaskService.WaitTask", func() func() error {
 			return later(func() bool { return true }, func() error {
 				_, err := tasks.WaitTask(ctx, &pb.WaitTaskRequest{TaskId: id})

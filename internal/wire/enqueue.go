@@ -2,16 +2,16 @@ package wire
 
 import pb "reparto/gen/reparto/v1"
 
-func hintOfEnqueueRequest(m *pb.EnqueueRequest) int {
+func hintOfEnqueueRequest(tasks []*pb.EnqueueTask) int {
 	n := baseHint
-	for _, t := range m.Tasks {
+	for _, t := range tasks {
 		n += taskHint + hintOfEnqueueTask(t)
 	}
 	return n
 }
 
-func (w *writer) enqueueRequest(m *pb.EnqueueRequest) {
-	for _, t := range m.Tasks {
+func (w *writer) enqueueRequest(tasks []*pb.EnqueueTask) {
+	for _, t := range tasks {
 		hint := hintOfEnqueueTask(t)
 		at := w.open(1, hint)
 		w.enqueueTask(t)
@@ -19,22 +19,23 @@ func (w *writer) enqueueRequest(m *pb.EnqueueRequest) {
 	}
 }
 
-func (d *decoder) enqueueRequest(m *pb.EnqueueRequest) {
-	m.Tasks = nil
+func (d *decoder) enqueueRequest(previous []*pb.EnqueueTask) []*pb.EnqueueTask {
+	tasks := previous[:0]
 	var fresh slab[pb.EnqueueTask]
 	for d.more() {
 		tag, _, v := d.field()
 		switch tag {
 		case 1<<3 | bytes:
-			t := fresh.next()
+			t := fresh.reuse(previous[:cap(previous)], len(tasks))
 			d.setTaskSize(v)
 			d.enqueueTask(t, v)
-			m.Tasks = append(m.Tasks, t)
+			tasks = append(tasks, t)
 		default:
 			d.useLibrary = true
-			return
+			return nil
 		}
 	}
+	return tasks
 }
 
 func hintOfEnqueueTask(t *pb.EnqueueTask) int {
@@ -107,18 +108,18 @@ func (d *decoder) enqueueTask(t *pb.EnqueueTask, b []byte) {
 	}
 }
 
-func hintOfEnqueueResponse(m *pb.EnqueueResponse) int {
+func hintOfEnqueueResponse(results []*pb.Enqueued) int {
 	n := baseHint
 	var errors errorHints
-	for _, e := range m.Results {
+	for _, e := range results {
 		n += taskHint + len(e.TaskId) + errors.of(e.Error)
 	}
 	return n
 }
 
-func (w *writer) enqueueResponse(m *pb.EnqueueResponse) {
+func (w *writer) enqueueResponse(results []*pb.Enqueued) {
 	var errors errorHints
-	for _, e := range m.Results {
+	for _, e := range results {
 		hint := 4 + len(e.TaskId) + errors.of(e.Error)
 		at := w.open(1, hint)
 		w.string(1, e.TaskId)
@@ -130,8 +131,7 @@ func (w *writer) enqueueResponse(m *pb.EnqueueResponse) {
 	}
 }
 
-func (d *decoder) enqueueResponse(m *pb.EnqueueResponse) {
-	m.Results = nil
+func (d *decoder) enqueueResponse() (results []*pb.Enqueued) {
 	var fresh slab[pb.Enqueued]
 	for d.more() {
 		tag, _, v := d.field()
@@ -140,12 +140,13 @@ func (d *decoder) enqueueResponse(m *pb.EnqueueResponse) {
 			e := fresh.next()
 			d.setTaskSize(v)
 			d.enqueued(e, v)
-			m.Results = append(m.Results, e)
+			results = append(results, e)
 		default:
 			d.useLibrary = true
-			return
+			return nil
 		}
 	}
+	return results
 }
 
 func (d *decoder) enqueued(e *pb.Enqueued, b []byte) {

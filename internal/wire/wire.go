@@ -83,9 +83,13 @@ func hintOf(v any) int {
 	case *pb.WorkResponse:
 		return hintOfWorkResponse(m)
 	case *pb.EnqueueRequest:
-		return hintOfEnqueueRequest(m)
+		return hintOfEnqueueRequest(m.Tasks)
+	case *pb.EnqueueStreamRequest:
+		return hintOfEnqueueRequest(m.Tasks)
 	case *pb.EnqueueResponse:
-		return hintOfEnqueueResponse(m)
+		return hintOfEnqueueResponse(m.Results)
+	case *pb.EnqueueStreamResponse:
+		return hintOfEnqueueResponse(m.Results)
 	}
 	return encodedByLibrary
 }
@@ -122,9 +126,13 @@ func (w *writer) write(v any) {
 	case *pb.WorkResponse:
 		w.workResponse(m)
 	case *pb.EnqueueRequest:
-		w.enqueueRequest(m)
+		w.enqueueRequest(m.Tasks)
+	case *pb.EnqueueStreamRequest:
+		w.enqueueRequest(m.Tasks)
 	case *pb.EnqueueResponse:
-		w.enqueueResponse(m)
+		w.enqueueResponse(m.Results)
+	case *pb.EnqueueStreamResponse:
+		w.enqueueResponse(m.Results)
 	}
 }
 
@@ -152,9 +160,13 @@ func (d *decoder) read(v any) {
 	case *pb.WorkResponse:
 		d.workResponse(m)
 	case *pb.EnqueueRequest:
-		d.enqueueRequest(m)
+		m.Tasks = d.enqueueRequest(nil)
+	case *pb.EnqueueStreamRequest:
+		m.Tasks = d.enqueueRequest(m.Tasks)
 	case *pb.EnqueueResponse:
-		d.enqueueResponse(m)
+		m.Results = d.enqueueResponse()
+	case *pb.EnqueueStreamResponse:
+		m.Results = d.enqueueResponse()
 	default:
 		d.useLibrary = true
 	}

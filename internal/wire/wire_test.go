@@ -26,6 +26,8 @@ var kinds = []func() proto.Message{
 	func() proto.Message { return &pb.WorkResponse{} },
 	func() proto.Message { return &pb.EnqueueRequest{} },
 	func() proto.Message { return &pb.EnqueueResponse{} },
+	func() proto.Message { return &pb.EnqueueStreamRequest{} },
+	func() proto.Message { return &pb.EnqueueStreamResponse{} },
 }
 
 // samples returns messages that together have every field, set and unset, small and
@@ -74,6 +76,8 @@ func samples() []proto.Message {
 				ExpireTime: &timestamppb.Timestamp{}, TimeToLive: durationpb.New(time.Hour), Retention: durationpb.New(2), FreshId: true},
 			{OptionalText: &pb.EnqueueTask_Text{Text: "t"}, Function: "f"},
 		}},
+		&pb.EnqueueStreamRequest{Tasks: []*pb.EnqueueTask{{Function: "f", Metadata: map[string]string{"k": "v"}}, {TaskId: "t"}}},
+		&pb.EnqueueStreamResponse{Results: []*pb.Enqueued{{TaskId: "t"}, {Error: problem}}},
 		&pb.EnqueueResponse{Results: []*pb.Enqueued{{}, {TaskId: "t", Existed: true}, {Error: problem}, {Error: problem}}},
 	}
 }

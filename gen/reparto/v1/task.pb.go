@@ -1609,6 +1609,98 @@ func (x *EnqueueResponse) GetResults() []*Enqueued {
 	return nil
 }
 
+// EnqueueStreamRequest is a batch of tasks, like EnqueueRequest.
+type EnqueueStreamRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 1,000.
+	Tasks         []*EnqueueTask `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnqueueStreamRequest) Reset() {
+	*x = EnqueueStreamRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnqueueStreamRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnqueueStreamRequest) ProtoMessage() {}
+
+func (x *EnqueueStreamRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnqueueStreamRequest.ProtoReflect.Descriptor instead.
+func (*EnqueueStreamRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *EnqueueStreamRequest) GetTasks() []*EnqueueTask {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+// EnqueueStreamResponse answers one request, like EnqueueResponse.
+type EnqueueStreamResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each task of the request, in its order.
+	Results       []*Enqueued `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnqueueStreamResponse) Reset() {
+	*x = EnqueueStreamResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnqueueStreamResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnqueueStreamResponse) ProtoMessage() {}
+
+func (x *EnqueueStreamResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnqueueStreamResponse.ProtoReflect.Descriptor instead.
+func (*EnqueueStreamResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *EnqueueStreamResponse) GetResults() []*Enqueued {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 // Enqueued is the result for one task of a batch.
 type Enqueued struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1630,7 +1722,7 @@ type Enqueued struct {
 
 func (x *Enqueued) Reset() {
 	*x = Enqueued{}
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1734,7 @@ func (x *Enqueued) String() string {
 func (*Enqueued) ProtoMessage() {}
 
 func (x *Enqueued) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1747,7 @@ func (x *Enqueued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enqueued.ProtoReflect.Descriptor instead.
 func (*Enqueued) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Enqueued) GetTaskId() string {
@@ -1743,7 +1835,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1847,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1860,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Task) GetTaskId() string {
@@ -1955,7 +2047,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2059,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2072,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2032,7 +2124,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2136,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2149,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -2090,7 +2182,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2194,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2207,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2140,7 +2232,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2244,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2257,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -2207,7 +2299,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2311,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2324,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -2267,7 +2359,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2371,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2384,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -2358,7 +2450,7 @@ type TaskFilter struct {
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +2462,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +2475,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -2461,7 +2553,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2565,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2578,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -2513,7 +2605,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2617,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2630,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -2557,7 +2649,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2661,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2674,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -2602,7 +2694,7 @@ type RetryTaskRequest struct {
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2706,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2719,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -2646,7 +2738,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2750,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2763,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -2695,7 +2787,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2799,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2812,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -2758,7 +2850,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2770,7 +2862,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2783,7 +2875,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -2821,7 +2913,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2925,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2938,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -2885,7 +2977,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +2989,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +3002,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -2949,7 +3041,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3053,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3066,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -3013,7 +3105,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +3117,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +3130,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -3074,7 +3166,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3178,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3191,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -3129,7 +3221,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3233,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3246,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -3195,7 +3287,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3299,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3312,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -3275,7 +3367,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3379,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3392,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -3348,7 +3440,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3452,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3465,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -3502,7 +3594,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3606,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3619,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -3559,7 +3651,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3663,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3676,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -3623,7 +3715,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3727,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3740,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -3686,7 +3778,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3698,7 +3790,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3711,7 +3803,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -3871,6 +3963,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\amaximum\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\amaximum\x12\x16\n" +
 	"\x06jitter\x18\x04 \x01(\x01R\x06jitter\"A\n" +
 	"\x0fEnqueueResponse\x12.\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"E\n" +
+	"\x14EnqueueStreamRequest\x12-\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"G\n" +
+	"\x15EnqueueStreamResponse\x12.\n" +
 	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"\xc6\x01\n" +
 	"\bEnqueued\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -4056,11 +4152,12 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x12TASK_STATE_EXPIRED\x10\a*9\n" +
 	"\bTaskView\x12\x19\n" +
 	"\x15TASK_VIEW_UNSPECIFIED\x10\x00\x12\x12\n" +
-	"\x0eTASK_VIEW_FULL\x10\x012\xa3\t\n" +
+	"\x0eTASK_VIEW_FULL\x10\x012\xfd\t\n" +
 	"\vTaskService\x12?\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\x12U\n" +
 	"\fSubmitStream\x12\x1f.reparto.v1.SubmitStreamRequest\x1a .reparto.v1.SubmitStreamResponse(\x010\x01\x12B\n" +
-	"\aEnqueue\x12\x1a.reparto.v1.EnqueueRequest\x1a\x1b.reparto.v1.EnqueueResponse\x12G\n" +
+	"\aEnqueue\x12\x1a.reparto.v1.EnqueueRequest\x1a\x1b.reparto.v1.EnqueueResponse\x12X\n" +
+	"\rEnqueueStream\x12 .reparto.v1.EnqueueStreamRequest\x1a!.reparto.v1.EnqueueStreamResponse(\x010\x01\x12G\n" +
 	"\aGetTask\x12\x1a.reparto.v1.GetTaskRequest\x1a\x1b.reparto.v1.GetTaskResponse\"\x03\x90\x02\x01\x12J\n" +
 	"\bWaitTask\x12\x1b.reparto.v1.WaitTaskRequest\x1a\x1c.reparto.v1.WaitTaskResponse\"\x03\x90\x02\x01\x12M\n" +
 	"\tListTasks\x12\x1c.reparto.v1.ListTasksRequest\x1a\x1d.reparto.v1.ListTasksResponse\"\x03\x90\x02\x01\x12K\n" +
@@ -4090,7 +4187,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(TaskView)(0),                      // 1: reparto.v1.TaskView
@@ -4108,159 +4205,165 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*Callback)(nil),                   // 13: reparto.v1.Callback
 	(*Backoff)(nil),                    // 14: reparto.v1.Backoff
 	(*EnqueueResponse)(nil),            // 15: reparto.v1.EnqueueResponse
-	(*Enqueued)(nil),                   // 16: reparto.v1.Enqueued
-	(*Task)(nil),                       // 17: reparto.v1.Task
-	(*Attempt)(nil),                    // 18: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 19: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 20: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 21: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 22: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 23: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 24: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 25: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 26: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 27: reparto.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),           // 28: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 29: reparto.v1.RetryTaskResponse
-	(*CancelTasksRequest)(nil),         // 30: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 31: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 32: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 33: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 34: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 35: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 36: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 37: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 38: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 39: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 40: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 41: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 42: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 43: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 44: reparto.v1.WatchTasksResponse
-	nil,                                // 45: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 46: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 47: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 48: reparto.v1.Error.MetadataEntry
-	nil,                                // 49: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 50: reparto.v1.Callback.MetadataEntry
-	nil,                                // 51: reparto.v1.Task.MetadataEntry
-	nil,                                // 52: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
-	(*Download)(nil),                   // 54: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 56: reparto.v1.Blob
+	(*EnqueueStreamRequest)(nil),       // 16: reparto.v1.EnqueueStreamRequest
+	(*EnqueueStreamResponse)(nil),      // 17: reparto.v1.EnqueueStreamResponse
+	(*Enqueued)(nil),                   // 18: reparto.v1.Enqueued
+	(*Task)(nil),                       // 19: reparto.v1.Task
+	(*Attempt)(nil),                    // 20: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 21: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 22: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 23: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 24: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 25: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 26: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 27: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 28: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 29: reparto.v1.CancelTaskResponse
+	(*RetryTaskRequest)(nil),           // 30: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 31: reparto.v1.RetryTaskResponse
+	(*CancelTasksRequest)(nil),         // 32: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 33: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 34: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 35: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 36: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 37: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 38: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 39: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 40: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 41: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 42: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 43: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 44: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 45: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 46: reparto.v1.WatchTasksResponse
+	nil,                                // 47: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 48: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 49: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 50: reparto.v1.Error.MetadataEntry
+	nil,                                // 51: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 52: reparto.v1.Callback.MetadataEntry
+	nil,                                // 53: reparto.v1.Task.MetadataEntry
+	nil,                                // 54: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 55: google.protobuf.Duration
+	(*Download)(nil),                   // 56: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 57: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 58: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	45, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	53, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	53, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	53, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	47, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	55, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	55, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	55, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	4,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	54, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	46, // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	56, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	48, // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	6,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	47, // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	49, // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	8,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	9,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	4,  // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	10, // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	48, // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	50, // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	12, // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	49, // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	55, // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	53, // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	51, // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	57, // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	55, // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	14, // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	53, // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	55, // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	53, // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	53, // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	55, // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	57, // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	55, // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	55, // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
 	13, // 23: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	50, // 24: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	53, // 25: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	53, // 26: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	16, // 27: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	10, // 28: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,  // 29: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	55, // 30: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,  // 31: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	55, // 32: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	55, // 33: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	55, // 34: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	55, // 35: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	55, // 36: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	18, // 37: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	51, // 38: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	4,  // 39: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	56, // 40: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	56, // 41: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	13, // 42: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	55, // 43: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	55, // 44: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	4,  // 45: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	1,  // 46: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	17, // 47: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	53, // 48: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	1,  // 49: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	17, // 50: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,  // 51: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	24, // 52: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	0,  // 53: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	55, // 54: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	55, // 55: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	52, // 56: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	17, // 57: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	17, // 58: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	17, // 59: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	24, // 60: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	24, // 61: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	24, // 62: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	24, // 63: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	38, // 64: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	55, // 65: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 66: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	55, // 67: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	53, // 68: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	53, // 69: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	55, // 70: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	12, // 71: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	53, // 72: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	17, // 73: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	17, // 74: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,  // 75: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,  // 76: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11, // 77: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	19, // 78: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	21, // 79: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	23, // 80: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	26, // 81: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	28, // 82: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	30, // 83: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	32, // 84: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	34, // 85: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	36, // 86: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	39, // 87: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	41, // 88: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	43, // 89: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,  // 90: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,  // 91: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	15, // 92: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	20, // 93: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	22, // 94: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	25, // 95: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	27, // 96: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	29, // 97: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	31, // 98: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	33, // 99: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	35, // 100: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	37, // 101: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	40, // 102: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	42, // 103: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	44, // 104: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	90, // [90:105] is the sub-list for method output_type
-	75, // [75:90] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	52, // 24: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	55, // 25: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	55, // 26: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	18, // 27: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	12, // 28: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	18, // 29: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	10, // 30: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,  // 31: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	57, // 32: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,  // 33: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	57, // 34: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	57, // 35: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	57, // 36: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	57, // 37: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	57, // 38: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	20, // 39: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	53, // 40: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	4,  // 41: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	58, // 42: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	58, // 43: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	13, // 44: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	57, // 45: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	57, // 46: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	4,  // 47: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	1,  // 48: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	19, // 49: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	55, // 50: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	1,  // 51: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	19, // 52: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,  // 53: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	26, // 54: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	0,  // 55: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	57, // 56: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	57, // 57: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	54, // 58: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	19, // 59: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	19, // 60: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	19, // 61: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	26, // 62: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	26, // 63: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	26, // 64: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	26, // 65: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	40, // 66: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	57, // 67: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,  // 68: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	57, // 69: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	55, // 70: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	55, // 71: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	57, // 72: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	12, // 73: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	55, // 74: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	19, // 75: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	19, // 76: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	2,  // 77: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	5,  // 78: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	11, // 79: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	16, // 80: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	21, // 81: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	23, // 82: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	25, // 83: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	28, // 84: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	30, // 85: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	32, // 86: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	34, // 87: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	36, // 88: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	38, // 89: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	41, // 90: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	43, // 91: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	45, // 92: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	3,  // 93: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	7,  // 94: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	15, // 95: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	17, // 96: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	22, // 97: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	24, // 98: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	27, // 99: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	29, // 100: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	31, // 101: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	33, // 102: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	35, // 103: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	37, // 104: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	39, // 105: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	42, // 106: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	44, // 107: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	46, // 108: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	93, // [93:109] is the sub-list for method output_type
+	77, // [77:93] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -4290,7 +4393,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   51,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

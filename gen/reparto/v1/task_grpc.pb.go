@@ -22,6 +22,7 @@ const (
 	TaskService_Submit_FullMethodName             = "/reparto.v1.TaskService/Submit"
 	TaskService_SubmitStream_FullMethodName       = "/reparto.v1.TaskService/SubmitStream"
 	TaskService_Enqueue_FullMethodName            = "/reparto.v1.TaskService/Enqueue"
+	TaskService_EnqueueStream_FullMethodName      = "/reparto.v1.TaskService/EnqueueStream"
 	TaskService_GetTask_FullMethodName            = "/reparto.v1.TaskService/GetTask"
 	TaskService_WaitTask_FullMethodName           = "/reparto.v1.TaskService/WaitTask"
 	TaskService_ListTasks_FullMethodName          = "/reparto.v1.TaskService/ListTasks"
@@ -120,6 +121,20 @@ type TaskServiceClient interface {
 	// task is never lost. Each task has a result of its own, in the order of the request;
 	// a refused task does not affect the others.
 	Enqueue(ctx context.Context, in *EnqueueRequest, opts ...grpc.CallOption) (*EnqueueResponse, error)
+	// EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
+	// cost of a call for each batch.
+	//
+	//  1. The first response has no results. It confirms that the stream is open.
+	//  2. Each request gets one response, when its tasks are on disk. The balancer handles one
+	//     request of a stream at a time.
+	//  3. The client closes its side. The balancer ends the call with OK after the last response.
+	//
+	// An error that would fail a call of Enqueue ends the stream. So does a client that does not
+	// read (ABORTED · SEND_BLOCKED). A balancer that is stopping answers its current request and
+	// ends the stream with UNAVAILABLE · DRAINING; it has stored nothing of later ones. If the
+	// stream breaks, send unanswered requests again, with the same ids and without `fresh_id`.
+	// There are no heartbeats, so close a stream that is idle.
+	EnqueueStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[EnqueueStreamRequest, EnqueueStreamResponse], error)
 	// GetTask returns an enqueued task with its attempts and its outcome.
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
 	// WaitTask waits until an enqueued task has its outcome, but no longer than `timeout`.
@@ -222,6 +237,19 @@ func (c *taskServiceClient) Enqueue(ctx context.Context, in *EnqueueRequest, opt
 	}
 	return out, nil
 }
+
+func (c *taskServiceClient) EnqueueStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[EnqueueStreamRequest, EnqueueStreamResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[1], TaskService_EnqueueStream_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[EnqueueStreamRequest, EnqueueStreamResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TaskService_EnqueueStreamClient = grpc.BidiStreamingClient[EnqueueStreamRequest, EnqueueStreamResponse]
 
 func (c *taskServiceClient) GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -335,7 +363,7 @@ func (c *taskServiceClient) RunTask(ctx context.Context, in *RunTaskRequest, opt
 
 func (c *taskServiceClient) WatchTasks(ctx context.Context, in *WatchTasksRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTasksResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[1], TaskService_WatchTasks_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[2], TaskService_WatchTasks_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -436,6 +464,20 @@ type TaskServiceServer interface {
 	// task is never lost. Each task has a result of its own, in the order of the request;
 	// a refused task does not affect the others.
 	Enqueue(context.Context, *EnqueueRequest) (*EnqueueResponse, error)
+	// EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
+	// cost of a call for each batch.
+	//
+	//  1. The first response has no results. It confirms that the stream is open.
+	//  2. Each request gets one response, when its tasks are on disk. The balancer handles one
+	//     request of a stream at a time.
+	//  3. The client closes its side. The balancer ends the call with OK after the last response.
+	//
+	// An error that would fail a call of Enqueue ends the stream. So does a client that does not
+	// read (ABORTED · SEND_BLOCKED). A balancer that is stopping answers its current request and
+	// ends the stream with UNAVAILABLE · DRAINING; it has stored nothing of later ones. If the
+	// stream breaks, send unanswered requests again, with the same ids and without `fresh_id`.
+	// There are no heartbeats, so close a stream that is idle.
+	EnqueueStream(grpc.BidiStreamingServer[EnqueueStreamRequest, EnqueueStreamResponse]) error
 	// GetTask returns an enqueued task with its attempts and its outcome.
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
 	// WaitTask waits until an enqueued task has its outcome, but no longer than `timeout`.
@@ -514,6 +556,9 @@ func (UnimplementedTaskServiceServer) SubmitStream(grpc.BidiStreamingServer[Subm
 }
 func (UnimplementedTaskServiceServer) Enqueue(context.Context, *EnqueueRequest) (*EnqueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enqueue not implemented")
+}
+func (UnimplementedTaskServiceServer) EnqueueStream(grpc.BidiStreamingServer[EnqueueStreamRequest, EnqueueStreamResponse]) error {
+	return status.Error(codes.Unimplemented, "method EnqueueStream not implemented")
 }
 func (UnimplementedTaskServiceServer) GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTask not implemented")
@@ -614,6 +659,13 @@ func _TaskService_Enqueue_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _TaskService_EnqueueStream_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(TaskServiceServer).EnqueueStream(&grpc.GenericServerStream[EnqueueStreamRequest, EnqueueStreamResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TaskService_EnqueueStreamServer = grpc.BidiStreamingServer[EnqueueStreamRequest, EnqueueStreamResponse]
 
 func _TaskService_GetTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetTaskRequest)
@@ -888,6 +940,12 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "SubmitStream",
 			Handler:       _TaskService_SubmitStream_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "EnqueueStream",
+			Handler:       _TaskService_EnqueueStream_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

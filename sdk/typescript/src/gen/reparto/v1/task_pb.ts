@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/task.proto.
  */
 export const file_reparto_v1_task: GenFile = /*@__PURE__*/
-  fileDesc("ChVyZXBhcnRvL3YxL3Rhc2sucHJvdG8SCnJlcGFydG8udjEi0QMKDVN1Ym1pdFJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSDwoHcGF5bG9hZBgCIAEoDBIOCgR0ZXh0GAMgASgJSAASDwoHdGFza19pZBgEIAEoCRI5CghtZXRhZGF0YRgFIAMoCzInLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdC5NZXRhZGF0YUVudHJ5EioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMgoPYXR0ZW1wdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIRCglmYWlsX2Zhc3QYCSABKAgSEAoIcHJpb3JpdHkYCiABKAUSEwoLcGF5bG9hZF9yZWYYCyABKAkSFwoPZG93bmxvYWRfcmVzdWx0GAwgASgIEikKBmxpbmdlchgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiuAIKDlN1Ym1pdFJlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSDgoGcmVzdWx0GAIgASgMEg4KBHRleHQYAyABKAlIABIkCgdmYWlsdXJlGAQgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEg8KB2F0dGVtcHQYBSABKAUSEQoJd29ya2VyX2lkGAYgASgJEi0KD3Jlc3VsdF9kb3dubG9hZBgHIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSOgoIbWV0YWRhdGEYIyADKAsyKC5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiYQoHRmFpbHVyZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRINCgVyZXRyeRgDIAEoCBIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIOCgZzdGF0dXMYIyABKAwiVAoTU3VibWl0U3RyZWFtUmVxdWVzdBIlCgV0YXNrcxgBIAMoCzIWLnJlcGFydG8udjEuU3RyZWFtVGFzaxIWCg5jYW5jZWxfbnVtYmVycxgCIAMoBCLlAgoKU3RyZWFtVGFzaxIOCgZudW1iZXIYASABKAQSEAoIZnVuY3Rpb24YAiABKAkSDwoHcGF5bG9hZBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASDwoHdGFza19pZBgFIAEoCRI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuU3RyZWFtVGFzay5NZXRhZGF0YUVudHJ5EhIKCnRpbWVvdXRfbXMYByABKAMSGgoSYXR0ZW1wdF90aW1lb3V0X21zGAggASgDEhQKDG1heF9hdHRlbXB0cxgJIAEoBRIRCglmYWlsX2Zhc3QYCiABKAgSEAoIcHJpb3JpdHkYCyABKAUSEQoJbGluZ2VyX21zGA8gASgDEgsKA2tleRgeIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJtChRTdWJtaXRTdHJlYW1SZXNwb25zZRIoCgZsaW1pdHMYASABKAsyGC5yZXBhcnRvLnYxLkNsaWVudExpbWl0cxIrCghvdXRjb21lcxgCIAMoCzIZLnJlcGFydG8udjEuU3RyZWFtT3V0Y29tZSK+AQoMQ2xpZW50TGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIVCg1tYXhfaW5fZmxpZ2h0GAQgASgFEhEKCXNlcnZlcl9pZBgFIAEoCRIWCg5tYXhfdGltZW91dF9tcxgGIAEoAxIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYByABKAMizQEKDVN0cmVhbU91dGNvbWUSDgoGbnVtYmVyGAEgASgEEg8KB3Rhc2tfaWQYAiABKAkSDgoGcmVzdWx0GAMgASgMEg4KBHRleHQYBCABKAlIABIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEiAKBWVycm9yGAYgASgLMhEucmVwYXJ0by52MS5FcnJvchIPCgdhdHRlbXB0GAcgASgFEhEKCXdvcmtlcl9pZBgIIAEoCUIPCg1vcHRpb25hbF90ZXh0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgFEg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhYKDnJldHJ5X2FmdGVyX21zGAQgASgDEjEKCG1ldGFkYXRhGAUgAygLMh8ucmVwYXJ0by52MS5FcnJvci5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI4Cg5FbnF1ZXVlUmVxdWVzdBImCgV0YXNrcxgBIAMoCzIXLnJlcGFydG8udjEuRW5xdWV1ZVRhc2sikQUKC0VucXVldWVUYXNrEhAKCGZ1bmN0aW9uGAEgASgJEg8KB3BheWxvYWQYAiABKAwSDgoEdGV4dBgDIAEoCUgAEg8KB3Rhc2tfaWQYBCABKAkSNwoIbWV0YWRhdGEYBSADKAsyJS5yZXBhcnRvLnYxLkVucXVldWVUYXNrLk1ldGFkYXRhRW50cnkSKgoGcnVuX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCgVkZWxheRgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghwcmlvcml0eRgIIAEoBRIUCgxtYXhfYXR0ZW1wdHMYCSABKAUSJAoHYmFja29mZhgKIAEoCzITLnJlcGFydG8udjEuQmFja29mZhIyCg9hdHRlbXB0X3RpbWVvdXQYCyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoLZXhwaXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KDHRpbWVfdG9fbGl2ZRgNIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIsCglyZXRlbnRpb24YDiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIZnJlc2hfaWQYDyABKAgSEwoLcGF5bG9hZF9yZWYYECABKAkSCwoDa2V5GB4gASgJEicKCW9uX2ZpbmlzaBgoIAEoCzIULnJlcGFydG8udjEuQ2FsbGJhY2saLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQigwEKCENhbGxiYWNrEhAKCGZ1bmN0aW9uGAEgASgJEjQKCG1ldGFkYXRhGAIgAygLMiIucmVwYXJ0by52MS5DYWxsYmFjay5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoHQmFja29mZhIqCgdpbml0aWFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhIKCm11bHRpcGxpZXIYAiABKAESKgoHbWF4aW11bRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZqaXR0ZXIYBCABKAEiOAoPRW5xdWV1ZVJlc3BvbnNlEiUKB3Jlc3VsdHMYASADKAsyFC5yZXBhcnRvLnYxLkVucXVldWVkIqABCghFbnF1ZXVlZBIPCgd0YXNrX2lkGAEgASgJEg8KB2V4aXN0ZWQYAiABKAgSIAoFZXJyb3IYAyABKAsyES5yZXBhcnRvLnYxLkVycm9yEiQKBXN0YXRlGAQgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSKgoGcnVuX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKxBgoEVGFzaxIPCgd0YXNrX2lkGAEgASgJEhAKCGZ1bmN0aW9uGAIgASgJEiQKBXN0YXRlGAMgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIcHJpb3JpdHkYBCABKAUSMAoMZW5xdWV1ZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIqCgZydW5fYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZm9yZ2V0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhQKDG1heF9hdHRlbXB0cxgKIAEoBRIXCg9mYWlsZWRfYXR0ZW1wdHMYCyABKAUSFQoNbG9zdF9hdHRlbXB0cxgMIAEoBRIlCghhdHRlbXB0cxgNIAMoCzITLnJlcGFydG8udjEuQXR0ZW1wdBIwCghtZXRhZGF0YRgOIAMoCzIeLnJlcGFydG8udjEuVGFzay5NZXRhZGF0YUVudHJ5Eg8KB3BheWxvYWQYDyABKAwSDgoGcmVzdWx0GBAgASgMEiQKB2ZhaWx1cmUYESABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSDQoFb3duZXIYEiABKAkSGAoQY29udGVudF93aXRoaGVsZBgTIAEoCBImCgxwYXlsb2FkX2Jsb2IYFCABKAsyEC5yZXBhcnRvLnYxLkJsb2ISJQoLcmVzdWx0X2Jsb2IYFSABKAsyEC5yZXBhcnRvLnYxLkJsb2ISCwoDa2V5GB4gASgJEicKCW9uX2ZpbmlzaBgoIAEoCzIULnJlcGFydG8udjEuQ2FsbGJhY2sSGAoQY2FsbGJhY2tfdGFza19pZBgpIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEisQEKB0F0dGVtcHQSDwoHYXR0ZW1wdBgBIAEoBRIRCgl3b3JrZXJfaWQYAiABKAkSLgoKc3RhcnRfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUiVAoOR2V0VGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCRIiCgR2aWV3GAIgASgOMhQucmVwYXJ0by52MS5UYXNrVmlldxINCgVibG9icxgDIAEoCCIxCg9HZXRUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzayKBAQoPV2FpdFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkSKgoHdGltZW91dBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIiCgR2aWV3GAMgASgOMhQucmVwYXJ0by52MS5UYXNrVmlldxINCgVibG9icxgEIAEoCCJAChBXYWl0VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2sSDAoEZG9uZRgCIAEoCCKZAQoQTGlzdFRhc2tzUmVxdWVzdBIkCgVzdGF0ZRgBIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEhAKCGZ1bmN0aW9uGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoBRISCgpwYWdlX3Rva2VuGAQgASgJEiYKBmZpbHRlchgFIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlciLaAgoKVGFza0ZpbHRlchIkCgVzdGF0ZRgBIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEhAKCGZ1bmN0aW9uGAIgASgJEg0KBW93bmVyGAMgASgJEhEKCXdvcmtlcl9pZBgEIAEoCRIOCgZyZWFzb24YBSABKAkSEQoJaWRfcHJlZml4GAYgASgJEjEKDWVucXVldWVkX2Zyb20YByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKD2VucXVldWVkX2JlZm9yZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNgoIbWV0YWRhdGEYCSADKAsyJC5yZXBhcnRvLnYxLlRhc2tGaWx0ZXIuTWV0YWRhdGFFbnRyeRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTQoRTGlzdFRhc2tzUmVzcG9uc2USHwoFdGFza3MYASADKAsyEC5yZXBhcnRvLnYxLlRhc2sSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiQKEUNhbmNlbFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkiNAoSQ2FuY2VsVGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2siIwoQUmV0cnlUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJIjMKEVJldHJ5VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2siYQoSQ2FuY2VsVGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiUAoTQ2FuY2VsVGFza3NSZXNwb25zZRIPCgdtYXRjaGVkGAEgASgDEg8KB2NoYW5nZWQYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJImAKEVJldHJ5VGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoSUmV0cnlUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkiYQoSRGVsZXRlVGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiUAoTRGVsZXRlVGFza3NSZXNwb25zZRIPCgdtYXRjaGVkGAEgASgDEg8KB2NoYW5nZWQYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJIlcKGUxpc3RGYWlsdXJlUmVhc29uc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEhIKCnBhZ2VfdG9rZW4YAiABKAkidgoaTGlzdEZhaWx1cmVSZWFzb25zUmVzcG9uc2USKgoHcmVhc29ucxgBIAMoCzIZLnJlcGFydG8udjEuRmFpbHVyZVJlYXNvbhITCgtvdGhlcl90YXNrcxgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkimwEKDUZhaWx1cmVSZWFzb24SEAoIZnVuY3Rpb24YASABKAkSDgoGcmVhc29uGAIgASgJEg0KBXRhc2tzGAMgASgDEi0KCWxhc3RfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMbGFzdF90YXNrX2lkGAUgASgJEhQKDGxhc3RfbWVzc2FnZRgGIAEoCSIlChJFeHBsYWluVGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCSLEAwoTRXhwbGFpblRhc2tSZXNwb25zZRIPCgd0YXNrX2lkGAEgASgJEiQKBXN0YXRlGAIgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEwoLZXhwbGFuYXRpb24YAyABKAkSDwoHd29ya2VycxgEIAEoBRINCgVzbG90cxgFIAEoBRISCgpmcmVlX3Nsb3RzGAYgASgFEg4KBnBhdXNlZBgHIAEoCBIQCghwb3NpdGlvbhgIIAEoAxIqCgZydW5fYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXdvcmtlcl9pZBgKIAEoCRIuCgtydW5uaW5nX2ZvchgLIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIxCg5sYXN0X2hlYXJkX2FnbxgMIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIPCgdhdHRlbXB0GA0gASgFEg8KB2xpbWl0ZWQYHiABKAgSEwoLc2NoZWR1bGVfaWQYKyABKAkSMgoOc2NoZWR1bGVkX3RpbWUYLCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImAKDlJ1blRhc2tSZXF1ZXN0EiUKBHRhc2sYASABKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrEicKBHdhaXQYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iUAoPUnVuVGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2sSDAoEZG9uZRgCIAEoCBIPCgdleGlzdGVkGAMgASgIIkUKEVdhdGNoVGFza3NSZXF1ZXN0EhAKCHRhc2tfaWRzGAEgAygJEgsKA2FsbBgCIAEoCBIRCglhZnRlcl9zZXEYAyABKAQiQQoSV2F0Y2hUYXNrc1Jlc3BvbnNlEgsKA3NlcRgBIAEoBBIeCgR0YXNrGAIgASgLMhAucmVwYXJ0by52MS5UYXNrKtMBCglUYXNrU3RhdGUSGgoWVEFTS19TVEFURV9VTlNQRUNJRklFRBAAEhgKFFRBU0tfU1RBVEVfU0NIRURVTEVEEAESFQoRVEFTS19TVEFURV9RVUVVRUQQAhIWChJUQVNLX1NUQVRFX1JVTk5JTkcQAxIYChRUQVNLX1NUQVRFX1NVQ0NFRURFRBAEEhUKEVRBU0tfU1RBVEVfRkFJTEVEEAUSGAoUVEFTS19TVEFURV9DQU5DRUxMRUQQBhIWChJUQVNLX1NUQVRFX0VYUElSRUQQByo5CghUYXNrVmlldxIZChVUQVNLX1ZJRVdfVU5TUEVDSUZJRUQQABISCg5UQVNLX1ZJRVdfRlVMTBABMqMJCgtUYXNrU2VydmljZRI/CgZTdWJtaXQSGS5yZXBhcnRvLnYxLlN1Ym1pdFJlcXVlc3QaGi5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlElUKDFN1Ym1pdFN0cmVhbRIfLnJlcGFydG8udjEuU3VibWl0U3RyZWFtUmVxdWVzdBogLnJlcGFydG8udjEuU3VibWl0U3RyZWFtUmVzcG9uc2UoATABEkIKB0VucXVldWUSGi5yZXBhcnRvLnYxLkVucXVldWVSZXF1ZXN0GhsucmVwYXJ0by52MS5FbnF1ZXVlUmVzcG9uc2USRwoHR2V0VGFzaxIaLnJlcGFydG8udjEuR2V0VGFza1JlcXVlc3QaGy5yZXBhcnRvLnYxLkdldFRhc2tSZXNwb25zZSIDkAIBEkoKCFdhaXRUYXNrEhsucmVwYXJ0by52MS5XYWl0VGFza1JlcXVlc3QaHC5yZXBhcnRvLnYxLldhaXRUYXNrUmVzcG9uc2UiA5ACARJNCglMaXN0VGFza3MSHC5yZXBhcnRvLnYxLkxpc3RUYXNrc1JlcXVlc3QaHS5yZXBhcnRvLnYxLkxpc3RUYXNrc1Jlc3BvbnNlIgOQAgESSwoKQ2FuY2VsVGFzaxIdLnJlcGFydG8udjEuQ2FuY2VsVGFza1JlcXVlc3QaHi5yZXBhcnRvLnYxLkNhbmNlbFRhc2tSZXNwb25zZRJICglSZXRyeVRhc2sSHC5yZXBhcnRvLnYxLlJldHJ5VGFza1JlcXVlc3QaHS5yZXBhcnRvLnYxLlJldHJ5VGFza1Jlc3BvbnNlEk4KC0NhbmNlbFRhc2tzEh4ucmVwYXJ0by52MS5DYW5jZWxUYXNrc1JlcXVlc3QaHy5yZXBhcnRvLnYxLkNhbmNlbFRhc2tzUmVzcG9uc2USSwoKUmV0cnlUYXNrcxIdLnJlcGFydG8udjEuUmV0cnlUYXNrc1JlcXVlc3QaHi5yZXBhcnRvLnYxLlJldHJ5VGFza3NSZXNwb25zZRJOCgtEZWxldGVUYXNrcxIeLnJlcGFydG8udjEuRGVsZXRlVGFza3NSZXF1ZXN0Gh8ucmVwYXJ0by52MS5EZWxldGVUYXNrc1Jlc3BvbnNlEmgKEkxpc3RGYWlsdXJlUmVhc29ucxIlLnJlcGFydG8udjEuTGlzdEZhaWx1cmVSZWFzb25zUmVxdWVzdBomLnJlcGFydG8udjEuTGlzdEZhaWx1cmVSZWFzb25zUmVzcG9uc2UiA5ACARJTCgtFeHBsYWluVGFzaxIeLnJlcGFydG8udjEuRXhwbGFpblRhc2tSZXF1ZXN0Gh8ucmVwYXJ0by52MS5FeHBsYWluVGFza1Jlc3BvbnNlIgOQAgESQgoHUnVuVGFzaxIaLnJlcGFydG8udjEuUnVuVGFza1JlcXVlc3QaGy5yZXBhcnRvLnYxLlJ1blRhc2tSZXNwb25zZRJNCgpXYXRjaFRhc2tzEh0ucmVwYXJ0by52MS5XYXRjaFRhc2tzUmVxdWVzdBoeLnJlcGFydG8udjEuV2F0Y2hUYXNrc1Jlc3BvbnNlMAFCIlogcmVwYXJ0by9nZW4vcmVwYXJ0by92MTtyZXBhcnRvdjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_reparto_v1_payload]);
+  fileDesc("ChVyZXBhcnRvL3YxL3Rhc2sucHJvdG8SCnJlcGFydG8udjEi0QMKDVN1Ym1pdFJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSDwoHcGF5bG9hZBgCIAEoDBIOCgR0ZXh0GAMgASgJSAASDwoHdGFza19pZBgEIAEoCRI5CghtZXRhZGF0YRgFIAMoCzInLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdC5NZXRhZGF0YUVudHJ5EioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMgoPYXR0ZW1wdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIRCglmYWlsX2Zhc3QYCSABKAgSEAoIcHJpb3JpdHkYCiABKAUSEwoLcGF5bG9hZF9yZWYYCyABKAkSFwoPZG93bmxvYWRfcmVzdWx0GAwgASgIEikKBmxpbmdlchgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiuAIKDlN1Ym1pdFJlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSDgoGcmVzdWx0GAIgASgMEg4KBHRleHQYAyABKAlIABIkCgdmYWlsdXJlGAQgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEg8KB2F0dGVtcHQYBSABKAUSEQoJd29ya2VyX2lkGAYgASgJEi0KD3Jlc3VsdF9kb3dubG9hZBgHIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSOgoIbWV0YWRhdGEYIyADKAsyKC5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiYQoHRmFpbHVyZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRINCgVyZXRyeRgDIAEoCBIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIOCgZzdGF0dXMYIyABKAwiVAoTU3VibWl0U3RyZWFtUmVxdWVzdBIlCgV0YXNrcxgBIAMoCzIWLnJlcGFydG8udjEuU3RyZWFtVGFzaxIWCg5jYW5jZWxfbnVtYmVycxgCIAMoBCLlAgoKU3RyZWFtVGFzaxIOCgZudW1iZXIYASABKAQSEAoIZnVuY3Rpb24YAiABKAkSDwoHcGF5bG9hZBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASDwoHdGFza19pZBgFIAEoCRI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuU3RyZWFtVGFzay5NZXRhZGF0YUVudHJ5EhIKCnRpbWVvdXRfbXMYByABKAMSGgoSYXR0ZW1wdF90aW1lb3V0X21zGAggASgDEhQKDG1heF9hdHRlbXB0cxgJIAEoBRIRCglmYWlsX2Zhc3QYCiABKAgSEAoIcHJpb3JpdHkYCyABKAUSEQoJbGluZ2VyX21zGA8gASgDEgsKA2tleRgeIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJtChRTdWJtaXRTdHJlYW1SZXNwb25zZRIoCgZsaW1pdHMYASABKAsyGC5yZXBhcnRvLnYxLkNsaWVudExpbWl0cxIrCghvdXRjb21lcxgCIAMoCzIZLnJlcGFydG8udjEuU3RyZWFtT3V0Y29tZSK+AQoMQ2xpZW50TGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIVCg1tYXhfaW5fZmxpZ2h0GAQgASgFEhEKCXNlcnZlcl9pZBgFIAEoCRIWCg5tYXhfdGltZW91dF9tcxgGIAEoAxIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYByABKAMizQEKDVN0cmVhbU91dGNvbWUSDgoGbnVtYmVyGAEgASgEEg8KB3Rhc2tfaWQYAiABKAkSDgoGcmVzdWx0GAMgASgMEg4KBHRleHQYBCABKAlIABIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEiAKBWVycm9yGAYgASgLMhEucmVwYXJ0by52MS5FcnJvchIPCgdhdHRlbXB0GAcgASgFEhEKCXdvcmtlcl9pZBgIIAEoCUIPCg1vcHRpb25hbF90ZXh0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgFEg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhYKDnJldHJ5X2FmdGVyX21zGAQgASgDEjEKCG1ldGFkYXRhGAUgAygLMh8ucmVwYXJ0by52MS5FcnJvci5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI4Cg5FbnF1ZXVlUmVxdWVzdBImCgV0YXNrcxgBIAMoCzIXLnJlcGFydG8udjEuRW5xdWV1ZVRhc2sikQUKC0VucXVldWVUYXNrEhAKCGZ1bmN0aW9uGAEgASgJEg8KB3BheWxvYWQYAiABKAwSDgoEdGV4dBgDIAEoCUgAEg8KB3Rhc2tfaWQYBCABKAkSNwoIbWV0YWRhdGEYBSADKAsyJS5yZXBhcnRvLnYxLkVucXVldWVUYXNrLk1ldGFkYXRhRW50cnkSKgoGcnVuX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCgVkZWxheRgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghwcmlvcml0eRgIIAEoBRIUCgxtYXhfYXR0ZW1wdHMYCSABKAUSJAoHYmFja29mZhgKIAEoCzITLnJlcGFydG8udjEuQmFja29mZhIyCg9hdHRlbXB0X3RpbWVvdXQYCyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLwoLZXhwaXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KDHRpbWVfdG9fbGl2ZRgNIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIsCglyZXRlbnRpb24YDiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIZnJlc2hfaWQYDyABKAgSEwoLcGF5bG9hZF9yZWYYECABKAkSCwoDa2V5GB4gASgJEicKCW9uX2ZpbmlzaBgoIAEoCzIULnJlcGFydG8udjEuQ2FsbGJhY2saLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQigwEKCENhbGxiYWNrEhAKCGZ1bmN0aW9uGAEgASgJEjQKCG1ldGFkYXRhGAIgAygLMiIucmVwYXJ0by52MS5DYWxsYmFjay5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoHQmFja29mZhIqCgdpbml0aWFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhIKCm11bHRpcGxpZXIYAiABKAESKgoHbWF4aW11bRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZqaXR0ZXIYBCABKAEiOAoPRW5xdWV1ZVJlc3BvbnNlEiUKB3Jlc3VsdHMYASADKAsyFC5yZXBhcnRvLnYxLkVucXVldWVkIj4KFEVucXVldWVTdHJlYW1SZXF1ZXN0EiYKBXRhc2tzGAEgAygLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzayI+ChVFbnF1ZXVlU3RyZWFtUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQioAEKCEVucXVldWVkEg8KB3Rhc2tfaWQYASABKAkSDwoHZXhpc3RlZBgCIAEoCBIgCgVlcnJvchgDIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISJAoFc3RhdGUYBCABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIqCgZydW5fYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrEGCgRUYXNrEg8KB3Rhc2tfaWQYASABKAkSEAoIZnVuY3Rpb24YAiABKAkSJAoFc3RhdGUYAyABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghwcmlvcml0eRgEIAEoBRIwCgxlbnF1ZXVlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBnJ1bl9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmb3JnZXRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMbWF4X2F0dGVtcHRzGAogASgFEhcKD2ZhaWxlZF9hdHRlbXB0cxgLIAEoBRIVCg1sb3N0X2F0dGVtcHRzGAwgASgFEiUKCGF0dGVtcHRzGA0gAygLMhMucmVwYXJ0by52MS5BdHRlbXB0EjAKCG1ldGFkYXRhGA4gAygLMh4ucmVwYXJ0by52MS5UYXNrLk1ldGFkYXRhRW50cnkSDwoHcGF5bG9hZBgPIAEoDBIOCgZyZXN1bHQYECABKAwSJAoHZmFpbHVyZRgRIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRINCgVvd25lchgSIAEoCRIYChBjb250ZW50X3dpdGhoZWxkGBMgASgIEiYKDHBheWxvYWRfYmxvYhgUIAEoCzIQLnJlcGFydG8udjEuQmxvYhIlCgtyZXN1bHRfYmxvYhgVIAEoCzIQLnJlcGFydG8udjEuQmxvYhILCgNrZXkYHiABKAkSJwoJb25fZmluaXNoGCggASgLMhQucmVwYXJ0by52MS5DYWxsYmFjaxIYChBjYWxsYmFja190YXNrX2lkGCkgASgJGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKxAQoHQXR0ZW1wdBIPCgdhdHRlbXB0GAEgASgFEhEKCXdvcmtlcl9pZBgCIAEoCRIuCgpzdGFydF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZSJUCg5HZXRUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJEiIKBHZpZXcYAiABKA4yFC5yZXBhcnRvLnYxLlRhc2tWaWV3Eg0KBWJsb2JzGAMgASgIIjEKD0dldFRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrIoEBCg9XYWl0VGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCRIqCgd0aW1lb3V0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiIKBHZpZXcYAyABKA4yFC5yZXBhcnRvLnYxLlRhc2tWaWV3Eg0KBWJsb2JzGAQgASgIIkAKEFdhaXRUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzaxIMCgRkb25lGAIgASgIIpkBChBMaXN0VGFza3NSZXF1ZXN0EiQKBXN0YXRlGAEgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIZnVuY3Rpb24YAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSJgoGZmlsdGVyGAUgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyItoCCgpUYXNrRmlsdGVyEiQKBXN0YXRlGAEgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIZnVuY3Rpb24YAiABKAkSDQoFb3duZXIYAyABKAkSEQoJd29ya2VyX2lkGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIRCglpZF9wcmVmaXgYBiABKAkSMQoNZW5xdWV1ZWRfZnJvbRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMwoPZW5xdWV1ZWRfYmVmb3JlGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI2CghtZXRhZGF0YRgJIAMoCzIkLnJlcGFydG8udjEuVGFza0ZpbHRlci5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJNChFMaXN0VGFza3NSZXNwb25zZRIfCgV0YXNrcxgBIAMoCzIQLnJlcGFydG8udjEuVGFzaxIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJAoRQ2FuY2VsVGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCSI0ChJDYW5jZWxUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzayIjChBSZXRyeVRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkiMwoRUmV0cnlUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzayJhChJDYW5jZWxUYXNrc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEg8KB2RyeV9ydW4YAiABKAgSEgoKcGFnZV90b2tlbhgDIAEoCSJQChNDYW5jZWxUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkiYAoRUmV0cnlUYXNrc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEg8KB2RyeV9ydW4YAiABKAgSEgoKcGFnZV90b2tlbhgDIAEoCSJPChJSZXRyeVRhc2tzUmVzcG9uc2USDwoHbWF0Y2hlZBgBIAEoAxIPCgdjaGFuZ2VkGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSJhChJEZWxldGVUYXNrc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEg8KB2RyeV9ydW4YAiABKAgSEgoKcGFnZV90b2tlbhgDIAEoCSJQChNEZWxldGVUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkiVwoZTGlzdEZhaWx1cmVSZWFzb25zUmVxdWVzdBImCgZmaWx0ZXIYASABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXISEgoKcGFnZV90b2tlbhgCIAEoCSJ2ChpMaXN0RmFpbHVyZVJlYXNvbnNSZXNwb25zZRIqCgdyZWFzb25zGAEgAygLMhkucmVwYXJ0by52MS5GYWlsdXJlUmVhc29uEhMKC290aGVyX3Rhc2tzGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSKbAQoNRmFpbHVyZVJlYXNvbhIQCghmdW5jdGlvbhgBIAEoCRIOCgZyZWFzb24YAiABKAkSDQoFdGFza3MYAyABKAMSLQoJbGFzdF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxsYXN0X3Rhc2tfaWQYBSABKAkSFAoMbGFzdF9tZXNzYWdlGAYgASgJIiUKEkV4cGxhaW5UYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJIsQDChNFeHBsYWluVGFza1Jlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRITCgtleHBsYW5hdGlvbhgDIAEoCRIPCgd3b3JrZXJzGAQgASgFEg0KBXNsb3RzGAUgASgFEhIKCmZyZWVfc2xvdHMYBiABKAUSDgoGcGF1c2VkGAcgASgIEhAKCHBvc2l0aW9uGAggASgDEioKBnJ1bl9hdBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJd29ya2VyX2lkGAogASgJEi4KC3J1bm5pbmdfZm9yGAsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjEKDmxhc3RfaGVhcmRfYWdvGAwgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB2F0dGVtcHQYDSABKAUSDwoHbGltaXRlZBgeIAEoCBITCgtzY2hlZHVsZV9pZBgrIAEoCRIyCg5zY2hlZHVsZWRfdGltZRgsIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYAoOUnVuVGFza1JlcXVlc3QSJQoEdGFzaxgBIAEoCzIXLnJlcGFydG8udjEuRW5xdWV1ZVRhc2sSJwoEd2FpdBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJQCg9SdW5UYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzaxIMCgRkb25lGAIgASgIEg8KB2V4aXN0ZWQYAyABKAgiRQoRV2F0Y2hUYXNrc1JlcXVlc3QSEAoIdGFza19pZHMYASADKAkSCwoDYWxsGAIgASgIEhEKCWFmdGVyX3NlcRgDIAEoBCJBChJXYXRjaFRhc2tzUmVzcG9uc2USCwoDc2VxGAEgASgEEh4KBHRhc2sYAiABKAsyEC5yZXBhcnRvLnYxLlRhc2sq0wEKCVRhc2tTdGF0ZRIaChZUQVNLX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUVEFTS19TVEFURV9TQ0hFRFVMRUQQARIVChFUQVNLX1NUQVRFX1FVRVVFRBACEhYKElRBU0tfU1RBVEVfUlVOTklORxADEhgKFFRBU0tfU1RBVEVfU1VDQ0VFREVEEAQSFQoRVEFTS19TVEFURV9GQUlMRUQQBRIYChRUQVNLX1NUQVRFX0NBTkNFTExFRBAGEhYKElRBU0tfU1RBVEVfRVhQSVJFRBAHKjkKCFRhc2tWaWV3EhkKFVRBU0tfVklFV19VTlNQRUNJRklFRBAAEhIKDlRBU0tfVklFV19GVUxMEAEy/QkKC1Rhc2tTZXJ2aWNlEj8KBlN1Ym1pdBIZLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdBoaLnJlcGFydG8udjEuU3VibWl0UmVzcG9uc2USVQoMU3VibWl0U3RyZWFtEh8ucmVwYXJ0by52MS5TdWJtaXRTdHJlYW1SZXF1ZXN0GiAucmVwYXJ0by52MS5TdWJtaXRTdHJlYW1SZXNwb25zZSgBMAESQgoHRW5xdWV1ZRIaLnJlcGFydG8udjEuRW5xdWV1ZVJlcXVlc3QaGy5yZXBhcnRvLnYxLkVucXVldWVSZXNwb25zZRJYCg1FbnF1ZXVlU3RyZWFtEiAucmVwYXJ0by52MS5FbnF1ZXVlU3RyZWFtUmVxdWVzdBohLnJlcGFydG8udjEuRW5xdWV1ZVN0cmVhbVJlc3BvbnNlKAEwARJHCgdHZXRUYXNrEhoucmVwYXJ0by52MS5HZXRUYXNrUmVxdWVzdBobLnJlcGFydG8udjEuR2V0VGFza1Jlc3BvbnNlIgOQAgESSgoIV2FpdFRhc2sSGy5yZXBhcnRvLnYxLldhaXRUYXNrUmVxdWVzdBocLnJlcGFydG8udjEuV2FpdFRhc2tSZXNwb25zZSIDkAIBEk0KCUxpc3RUYXNrcxIcLnJlcGFydG8udjEuTGlzdFRhc2tzUmVxdWVzdBodLnJlcGFydG8udjEuTGlzdFRhc2tzUmVzcG9uc2UiA5ACARJLCgpDYW5jZWxUYXNrEh0ucmVwYXJ0by52MS5DYW5jZWxUYXNrUmVxdWVzdBoeLnJlcGFydG8udjEuQ2FuY2VsVGFza1Jlc3BvbnNlEkgKCVJldHJ5VGFzaxIcLnJlcGFydG8udjEuUmV0cnlUYXNrUmVxdWVzdBodLnJlcGFydG8udjEuUmV0cnlUYXNrUmVzcG9uc2USTgoLQ2FuY2VsVGFza3MSHi5yZXBhcnRvLnYxLkNhbmNlbFRhc2tzUmVxdWVzdBofLnJlcGFydG8udjEuQ2FuY2VsVGFza3NSZXNwb25zZRJLCgpSZXRyeVRhc2tzEh0ucmVwYXJ0by52MS5SZXRyeVRhc2tzUmVxdWVzdBoeLnJlcGFydG8udjEuUmV0cnlUYXNrc1Jlc3BvbnNlEk4KC0RlbGV0ZVRhc2tzEh4ucmVwYXJ0by52MS5EZWxldGVUYXNrc1JlcXVlc3QaHy5yZXBhcnRvLnYxLkRlbGV0ZVRhc2tzUmVzcG9uc2USaAoSTGlzdEZhaWx1cmVSZWFzb25zEiUucmVwYXJ0by52MS5MaXN0RmFpbHVyZVJlYXNvbnNSZXF1ZXN0GiYucmVwYXJ0by52MS5MaXN0RmFpbHVyZVJlYXNvbnNSZXNwb25zZSIDkAIBElMKC0V4cGxhaW5UYXNrEh4ucmVwYXJ0by52MS5FeHBsYWluVGFza1JlcXVlc3QaHy5yZXBhcnRvLnYxLkV4cGxhaW5UYXNrUmVzcG9uc2UiA5ACARJCCgdSdW5UYXNrEhoucmVwYXJ0by52MS5SdW5UYXNrUmVxdWVzdBobLnJlcGFydG8udjEuUnVuVGFza1Jlc3BvbnNlEk0KCldhdGNoVGFza3MSHS5yZXBhcnRvLnYxLldhdGNoVGFza3NSZXF1ZXN0Gh4ucmVwYXJ0by52MS5XYXRjaFRhc2tzUmVzcG9uc2UwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_reparto_v1_payload]);
 
 /**
  * SubmitRequest is one task.
@@ -873,6 +873,48 @@ export const EnqueueResponseSchema: GenMessage<EnqueueResponse> = /*@__PURE__*/
   messageDesc(file_reparto_v1_task, 13);
 
 /**
+ * EnqueueStreamRequest is a batch of tasks, like EnqueueRequest.
+ *
+ * @generated from message reparto.v1.EnqueueStreamRequest
+ */
+export type EnqueueStreamRequest = Message<"reparto.v1.EnqueueStreamRequest"> & {
+  /**
+   * 1 to 1,000.
+   *
+   * @generated from field: repeated reparto.v1.EnqueueTask tasks = 1;
+   */
+  tasks: EnqueueTask[];
+};
+
+/**
+ * Describes the message reparto.v1.EnqueueStreamRequest.
+ * Use `create(EnqueueStreamRequestSchema)` to create a new message.
+ */
+export const EnqueueStreamRequestSchema: GenMessage<EnqueueStreamRequest> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 14);
+
+/**
+ * EnqueueStreamResponse answers one request, like EnqueueResponse.
+ *
+ * @generated from message reparto.v1.EnqueueStreamResponse
+ */
+export type EnqueueStreamResponse = Message<"reparto.v1.EnqueueStreamResponse"> & {
+  /**
+   * One for each task of the request, in its order.
+   *
+   * @generated from field: repeated reparto.v1.Enqueued results = 1;
+   */
+  results: Enqueued[];
+};
+
+/**
+ * Describes the message reparto.v1.EnqueueStreamResponse.
+ * Use `create(EnqueueStreamResponseSchema)` to create a new message.
+ */
+export const EnqueueStreamResponseSchema: GenMessage<EnqueueStreamResponse> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 15);
+
+/**
  * Enqueued is the result for one task of a batch.
  *
  * @generated from message reparto.v1.Enqueued
@@ -921,7 +963,7 @@ export type Enqueued = Message<"reparto.v1.Enqueued"> & {
  * Use `create(EnqueuedSchema)` to create a new message.
  */
 export const EnqueuedSchema: GenMessage<Enqueued> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 14);
+  messageDesc(file_reparto_v1_task, 16);
 
 /**
  * Task is an enqueued task.
@@ -1088,7 +1130,7 @@ export type Task = Message<"reparto.v1.Task"> & {
  * Use `create(TaskSchema)` to create a new message.
  */
 export const TaskSchema: GenMessage<Task> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 15);
+  messageDesc(file_reparto_v1_task, 17);
 
 /**
  * Attempt is one assignment of a task to a worker.
@@ -1131,7 +1173,7 @@ export type Attempt = Message<"reparto.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 16);
+  messageDesc(file_reparto_v1_task, 18);
 
 /**
  * @generated from message reparto.v1.GetTaskRequest
@@ -1163,7 +1205,7 @@ export type GetTaskRequest = Message<"reparto.v1.GetTaskRequest"> & {
  * Use `create(GetTaskRequestSchema)` to create a new message.
  */
 export const GetTaskRequestSchema: GenMessage<GetTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 17);
+  messageDesc(file_reparto_v1_task, 19);
 
 /**
  * @generated from message reparto.v1.GetTaskResponse
@@ -1180,7 +1222,7 @@ export type GetTaskResponse = Message<"reparto.v1.GetTaskResponse"> & {
  * Use `create(GetTaskResponseSchema)` to create a new message.
  */
 export const GetTaskResponseSchema: GenMessage<GetTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 18);
+  messageDesc(file_reparto_v1_task, 20);
 
 /**
  * @generated from message reparto.v1.WaitTaskRequest
@@ -1218,7 +1260,7 @@ export type WaitTaskRequest = Message<"reparto.v1.WaitTaskRequest"> & {
  * Use `create(WaitTaskRequestSchema)` to create a new message.
  */
 export const WaitTaskRequestSchema: GenMessage<WaitTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 19);
+  messageDesc(file_reparto_v1_task, 21);
 
 /**
  * @generated from message reparto.v1.WaitTaskResponse
@@ -1242,7 +1284,7 @@ export type WaitTaskResponse = Message<"reparto.v1.WaitTaskResponse"> & {
  * Use `create(WaitTaskResponseSchema)` to create a new message.
  */
 export const WaitTaskResponseSchema: GenMessage<WaitTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 20);
+  messageDesc(file_reparto_v1_task, 22);
 
 /**
  * @generated from message reparto.v1.ListTasksRequest
@@ -1289,7 +1331,7 @@ export type ListTasksRequest = Message<"reparto.v1.ListTasksRequest"> & {
  * Use `create(ListTasksRequestSchema)` to create a new message.
  */
 export const ListTasksRequestSchema: GenMessage<ListTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 21);
+  messageDesc(file_reparto_v1_task, 23);
 
 /**
  * TaskFilter selects enqueued tasks that match all its fields. A field that is not set
@@ -1366,7 +1408,7 @@ export type TaskFilter = Message<"reparto.v1.TaskFilter"> & {
  * Use `create(TaskFilterSchema)` to create a new message.
  */
 export const TaskFilterSchema: GenMessage<TaskFilter> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 22);
+  messageDesc(file_reparto_v1_task, 24);
 
 /**
  * @generated from message reparto.v1.ListTasksResponse
@@ -1392,7 +1434,7 @@ export type ListTasksResponse = Message<"reparto.v1.ListTasksResponse"> & {
  * Use `create(ListTasksResponseSchema)` to create a new message.
  */
 export const ListTasksResponseSchema: GenMessage<ListTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 23);
+  messageDesc(file_reparto_v1_task, 25);
 
 /**
  * @generated from message reparto.v1.CancelTaskRequest
@@ -1411,7 +1453,7 @@ export type CancelTaskRequest = Message<"reparto.v1.CancelTaskRequest"> & {
  * Use `create(CancelTaskRequestSchema)` to create a new message.
  */
 export const CancelTaskRequestSchema: GenMessage<CancelTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 24);
+  messageDesc(file_reparto_v1_task, 26);
 
 /**
  * @generated from message reparto.v1.CancelTaskResponse
@@ -1428,7 +1470,7 @@ export type CancelTaskResponse = Message<"reparto.v1.CancelTaskResponse"> & {
  * Use `create(CancelTaskResponseSchema)` to create a new message.
  */
 export const CancelTaskResponseSchema: GenMessage<CancelTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 25);
+  messageDesc(file_reparto_v1_task, 27);
 
 /**
  * @generated from message reparto.v1.RetryTaskRequest
@@ -1447,7 +1489,7 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
  * Use `create(RetryTaskRequestSchema)` to create a new message.
  */
 export const RetryTaskRequestSchema: GenMessage<RetryTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 26);
+  messageDesc(file_reparto_v1_task, 28);
 
 /**
  * @generated from message reparto.v1.RetryTaskResponse
@@ -1464,7 +1506,7 @@ export type RetryTaskResponse = Message<"reparto.v1.RetryTaskResponse"> & {
  * Use `create(RetryTaskResponseSchema)` to create a new message.
  */
 export const RetryTaskResponseSchema: GenMessage<RetryTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 27);
+  messageDesc(file_reparto_v1_task, 29);
 
 /**
  * @generated from message reparto.v1.CancelTasksRequest
@@ -1497,7 +1539,7 @@ export type CancelTasksRequest = Message<"reparto.v1.CancelTasksRequest"> & {
  * Use `create(CancelTasksRequestSchema)` to create a new message.
  */
 export const CancelTasksRequestSchema: GenMessage<CancelTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 28);
+  messageDesc(file_reparto_v1_task, 30);
 
 /**
  * @generated from message reparto.v1.CancelTasksResponse
@@ -1530,7 +1572,7 @@ export type CancelTasksResponse = Message<"reparto.v1.CancelTasksResponse"> & {
  * Use `create(CancelTasksResponseSchema)` to create a new message.
  */
 export const CancelTasksResponseSchema: GenMessage<CancelTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 29);
+  messageDesc(file_reparto_v1_task, 31);
 
 /**
  * @generated from message reparto.v1.RetryTasksRequest
@@ -1563,7 +1605,7 @@ export type RetryTasksRequest = Message<"reparto.v1.RetryTasksRequest"> & {
  * Use `create(RetryTasksRequestSchema)` to create a new message.
  */
 export const RetryTasksRequestSchema: GenMessage<RetryTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 30);
+  messageDesc(file_reparto_v1_task, 32);
 
 /**
  * @generated from message reparto.v1.RetryTasksResponse
@@ -1597,7 +1639,7 @@ export type RetryTasksResponse = Message<"reparto.v1.RetryTasksResponse"> & {
  * Use `create(RetryTasksResponseSchema)` to create a new message.
  */
 export const RetryTasksResponseSchema: GenMessage<RetryTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 31);
+  messageDesc(file_reparto_v1_task, 33);
 
 /**
  * DeleteTasksRequest selects the tasks to delete.
@@ -1632,7 +1674,7 @@ export type DeleteTasksRequest = Message<"reparto.v1.DeleteTasksRequest"> & {
  * Use `create(DeleteTasksRequestSchema)` to create a new message.
  */
 export const DeleteTasksRequestSchema: GenMessage<DeleteTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 32);
+  messageDesc(file_reparto_v1_task, 34);
 
 /**
  * DeleteTasksResponse counts the tasks.
@@ -1667,7 +1709,7 @@ export type DeleteTasksResponse = Message<"reparto.v1.DeleteTasksResponse"> & {
  * Use `create(DeleteTasksResponseSchema)` to create a new message.
  */
 export const DeleteTasksResponseSchema: GenMessage<DeleteTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 33);
+  messageDesc(file_reparto_v1_task, 35);
 
 /**
  * @generated from message reparto.v1.ListFailureReasonsRequest
@@ -1693,7 +1735,7 @@ export type ListFailureReasonsRequest = Message<"reparto.v1.ListFailureReasonsRe
  * Use `create(ListFailureReasonsRequestSchema)` to create a new message.
  */
 export const ListFailureReasonsRequestSchema: GenMessage<ListFailureReasonsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 34);
+  messageDesc(file_reparto_v1_task, 36);
 
 /**
  * @generated from message reparto.v1.ListFailureReasonsResponse
@@ -1724,7 +1766,7 @@ export type ListFailureReasonsResponse = Message<"reparto.v1.ListFailureReasonsR
  * Use `create(ListFailureReasonsResponseSchema)` to create a new message.
  */
 export const ListFailureReasonsResponseSchema: GenMessage<ListFailureReasonsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 35);
+  messageDesc(file_reparto_v1_task, 37);
 
 /**
  * FailureReason is a group of FAILED tasks.
@@ -1772,7 +1814,7 @@ export type FailureReason = Message<"reparto.v1.FailureReason"> & {
  * Use `create(FailureReasonSchema)` to create a new message.
  */
 export const FailureReasonSchema: GenMessage<FailureReason> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 36);
+  messageDesc(file_reparto_v1_task, 38);
 
 /**
  * @generated from message reparto.v1.ExplainTaskRequest
@@ -1791,7 +1833,7 @@ export type ExplainTaskRequest = Message<"reparto.v1.ExplainTaskRequest"> & {
  * Use `create(ExplainTaskRequestSchema)` to create a new message.
  */
 export const ExplainTaskRequestSchema: GenMessage<ExplainTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 37);
+  messageDesc(file_reparto_v1_task, 39);
 
 /**
  * ExplainTaskResponse explains the state of a task, in words and in fields.
@@ -1907,7 +1949,7 @@ export type ExplainTaskResponse = Message<"reparto.v1.ExplainTaskResponse"> & {
  * Use `create(ExplainTaskResponseSchema)` to create a new message.
  */
 export const ExplainTaskResponseSchema: GenMessage<ExplainTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 38);
+  messageDesc(file_reparto_v1_task, 40);
 
 /**
  * @generated from message reparto.v1.RunTaskRequest
@@ -1935,7 +1977,7 @@ export type RunTaskRequest = Message<"reparto.v1.RunTaskRequest"> & {
  * Use `create(RunTaskRequestSchema)` to create a new message.
  */
 export const RunTaskRequestSchema: GenMessage<RunTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 39);
+  messageDesc(file_reparto_v1_task, 41);
 
 /**
  * @generated from message reparto.v1.RunTaskResponse
@@ -1969,7 +2011,7 @@ export type RunTaskResponse = Message<"reparto.v1.RunTaskResponse"> & {
  * Use `create(RunTaskResponseSchema)` to create a new message.
  */
 export const RunTaskResponseSchema: GenMessage<RunTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 40);
+  messageDesc(file_reparto_v1_task, 42);
 
 /**
  * @generated from message reparto.v1.WatchTasksRequest
@@ -2003,7 +2045,7 @@ export type WatchTasksRequest = Message<"reparto.v1.WatchTasksRequest"> & {
  * Use `create(WatchTasksRequestSchema)` to create a new message.
  */
 export const WatchTasksRequestSchema: GenMessage<WatchTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 41);
+  messageDesc(file_reparto_v1_task, 43);
 
 /**
  * @generated from message reparto.v1.WatchTasksResponse
@@ -2031,7 +2073,7 @@ export type WatchTasksResponse = Message<"reparto.v1.WatchTasksResponse"> & {
  * Use `create(WatchTasksResponseSchema)` to create a new message.
  */
 export const WatchTasksResponseSchema: GenMessage<WatchTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 42);
+  messageDesc(file_reparto_v1_task, 44);
 
 /**
  * TaskState is the state of a task. SUCCEEDED, FAILED, CANCELLED and EXPIRED are final:
@@ -2230,6 +2272,28 @@ export const TaskService: GenService<{
     methodKind: "unary";
     input: typeof EnqueueRequestSchema;
     output: typeof EnqueueResponseSchema;
+  },
+  /**
+   * EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
+   * cost of a call for each batch.
+   *
+   * 1. The first response has no results. It confirms that the stream is open.
+   * 2. Each request gets one response, when its tasks are on disk. The balancer handles one
+   *    request of a stream at a time.
+   * 3. The client closes its side. The balancer ends the call with OK after the last response.
+   *
+   * An error that would fail a call of Enqueue ends the stream. So does a client that does not
+   * read (ABORTED · SEND_BLOCKED). A balancer that is stopping answers its current request and
+   * ends the stream with UNAVAILABLE · DRAINING; it has stored nothing of later ones. If the
+   * stream breaks, send unanswered requests again, with the same ids and without `fresh_id`.
+   * There are no heartbeats, so close a stream that is idle.
+   *
+   * @generated from rpc reparto.v1.TaskService.EnqueueStream
+   */
+  enqueueStream: {
+    methodKind: "bidi_streaming";
+    input: typeof EnqueueStreamRequestSchema;
+    output: typeof EnqueueStreamResponseSchema;
   },
   /**
    * GetTask returns an enqueued task with its attempts and its outcome.

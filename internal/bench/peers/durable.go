@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -57,6 +58,7 @@ func loads(scale int) []load {
 func (o options) durable(ctx context.Context) (document, []result, int) {
 	contenders := slices.DeleteFunc(contenders(), func(c contender) bool { return !o.rows.MatchString(c.name) })
 	rows := slices.DeleteFunc(loads(o.scale), func(l load) bool { return !o.points.MatchString(l.name) })
+	debug.SetGCPercent(gcPercent) // this process is the client
 	var results []result
 	failures := 0
 	for round := range o.rounds {

@@ -69,30 +69,24 @@ func (r *reparto) work(ctx context.Context, n, inFlight int, payload func() []by
 		}
 		r.workers = append(r.workers, p)
 	}
-	ids := make(chan string, inFlight)
-	var last sync.WaitGroup
-	var failed error
-	last.Go(func() { // wait for the last tasks; all others are done before them
-		for id := range ids {
-			if _, err := r.client.Wait(ctx, id); err != nil {
-				failed = err
-			}
-		}
-	})
+	last := make([]string, min(n, inFlight)) // the other tasks were queued earlier and run first
 	var count atomic.Int64
 	err := r.each(n, inFlight, func() error {
 		id, err := r.client.Enqueue(ctx, client.DurableTask{Function: "echo", Payload: payload()})
-		if count.Add(1) > int64(n-inFlight) { // earlier tasks were queued earlier and run first
-			ids <- id
+		if left := n - int(count.Add(1)); left < len(last) {
+			last[left] = id
 		}
 		return err
 	})
-	close(ids)
-	last.Wait()
-	if err == nil {
-		err = failed
+	if err != nil {
+		return err
 	}
-	return err
+	for _, err := range r.client.WaitAll(ctx, last) {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *reparto) stop() {

@@ -43,7 +43,7 @@ func namedBalancer(t testing.TB, name string, o Options) *linked {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := grpc.NewClient(s.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(s.Addr().String(), worker.DialOptions(insecure.NewCredentials())...)
 	if err != nil {
 		t.Fatal(err)
 	}

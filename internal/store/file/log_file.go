@@ -13,7 +13,7 @@ const (
 	logAhead = 512 << 10
 	// smallSync is the most bytes between two syncs for which a log is extended. With more,
 	// writing each block twice costs more than it saves.
-	smallSync = 16 << 10
+	smallSync = 48 << 10
 )
 
 // logFile is a write-ahead log that is extended with zeros ahead of its data.

@@ -293,6 +293,7 @@ func (s *Store) Close() (err error) {
 func (s *Store) close() (err error) {
 	<-s.writing
 	close(s.stopped)
+	s.writes.done.Wait()
 	s.collector.done.Wait()
 	if in := s.current.Load(); in.dead() {
 		in.abandon()

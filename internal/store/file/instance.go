@@ -261,7 +261,10 @@ func (in *instance) close() error {
 	in.using.Lock()
 	defer in.using.Unlock()
 	in.setClosed()
-	return in.run(func() error { return errors.Join(in.segments.closeHead(), in.db.Close()) })
+	return in.run(func() error {
+		in.commits.done.Wait()
+		return errors.Join(in.segments.closeHead(), in.db.Close())
+	})
 }
 
 // setClosed rejects further uses of db. The caller holds using.

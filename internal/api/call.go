@@ -82,7 +82,9 @@ func public(method string) bool { return strings.HasPrefix(method, "/grpc.health
 // ends.
 func (s *Services) Admit(ctx context.Context, method string, credentials auth.Credentials, stream bool) (context.Context, *admission.Caller, error) {
 	ctx, caller, err := s.admission.Admit(ctx, admission.Request{
-		Credentials: credentials, Remote: remote(ctx), Right: rightTo[method], Public: public(method), Stream: stream,
+		Credentials: credentials, Remote: remote(ctx), Right: rightTo[method], Public: public(method),
+		// An EnqueueStream only replaces unary calls, so it must not displace other streams.
+		Stream:  stream && method != pb.TaskService_EnqueueStream_FullMethodName,
 		Lasting: stream || lasting[method],
 	})
 	if err = Refuse(err); err != nil {

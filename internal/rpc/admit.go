@@ -57,7 +57,9 @@ func (s *Server) admitStream(service any, stream grpc.ServerStream, info *grpc.S
 	select {
 	case err = <-ended:
 	case <-caller.Ended():
-		err = api.Refuse(caller.Err())
+	}
+	if lost := caller.Err(); lost != nil {
+		err = api.Refuse(lost)
 	}
 	return s.services.Refusals.Call(ctx, err)
 }

@@ -152,6 +152,13 @@ func TestQuota_Streams_AreLimited(t *testing.T) {
 		}
 		return cancel, err
 	}
+	uncounted, err := h.tasks.EnqueueStream(as(h.ctx, "p"))
+	if err == nil {
+		_, err = uncounted.Recv()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	first, err := open("p")
 	if err != nil {
 		t.Fatal(err)

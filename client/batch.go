@@ -115,7 +115,7 @@ func (b *batches) alone(c *Client, k *enqueuing) {
 		return
 	}
 	k.taken = true
-	b.sending.Go(func() { (&sender{c: c}).send([]*enqueuing{k}) })
+	b.sending.Go(func() { (&sender{c: c}).send([]*enqueuing{k}, false) })
 }
 
 // wakeSender wakes a sender if one sleeps. The caller holds b.mu.
@@ -208,16 +208,16 @@ func (s *sender) run() {
 		if taken = s.c.batches.take(taken); len(taken) == 0 {
 			return
 		}
-		s.send(taken)
+		s.send(taken, false)
 		clear(taken)
 		clear(s.req.Tasks)
 	}
 }
 
 // send enqueues a batch and settles all its tasks. If the transport rejects the batch as
-// too large, send splits it in half.
-func (s *sender) send(batch []*enqueuing) {
-	s.batch, s.tries, s.lost = batch, 0, false
+// too large, send splits it in half. lost says that the balancer may have the tasks already.
+func (s *sender) send(batch []*enqueuing, lost bool) {
+	s.batch, s.tries, s.lost = batch, 0, lost
 	s.fill()
 	_, err := callWithRetry(s.c.life, s.c, "", s.try, &s.req)
 	if err == nil {
@@ -228,10 +228,10 @@ func (s *sender) send(batch []*enqueuing) {
 		e = fromStatus(err)
 	}
 	if tooLarge(e) && len(s.batch) > 1 {
-		rest := s.batch
+		rest, lost := s.batch, s.lost
 		half := len(rest) / 2
-		s.send(rest[:half])
-		s.send(rest[half:])
+		s.send(rest[:half], lost)
+		s.send(rest[half:], lost)
 		return
 	}
 	for _, k := range s.batch {
@@ -240,11 +240,17 @@ func (s *sender) send(batch []*enqueuing) {
 		if tooLarge(e) {
 			own.Code, own.Reason = codes.InvalidArgument, "PAYLOAD_TOO_LARGE"
 		}
-		if s.lost {
-			k.settle(nil, withUnknownFate(&own))
-		} else {
-			k.settle(nil, &own)
-		}
+		s.fail(k, &own)
+	}
+}
+
+// fail settles a task with an error. A try whose answer was lost may have stored the task,
+// unless it is invalid or another task has its ID.
+func (s *sender) fail(k *enqueuing, e *Error) {
+	if s.lost && e.Code != codes.InvalidArgument && e.Code != codes.AlreadyExists {
+		k.settle(nil, withUnknownFate(e))
+	} else {
+		k.settle(nil, e)
 	}
 }
 
@@ -277,7 +283,7 @@ func (s *sender) try(ctx context.Context, req *pb.EnqueueRequest, o ...grpc.Call
 			draining = fromFrame(e, k.wire.TaskId)
 			again = append(again, k)
 		default:
-			k.settle(nil, fromFrame(e, k.wire.TaskId))
+			s.fail(k, fromFrame(e, k.wire.TaskId))
 		}
 	}
 	if s.batch = again; draining == nil {
@@ -289,8 +295,8 @@ func (s *sender) try(ctx context.Context, req *pb.EnqueueRequest, o ...grpc.Call
 
 // request sends the request on the stream if that works, and otherwise in a unary call.
 func (s *sender) request(ctx context.Context, req *pb.EnqueueRequest, o []grpc.CallOption) (resp *pb.EnqueueResponse, err error) {
-	if s.tries++; s.tries == 1 {
-		if resp, s.lost = s.stream.request(ctx, req.Tasks); resp != nil {
+	if s.tries++; s.tries == 1 && !s.lost {
+		if resp, s.lost = s.stream.request(ctx, req.Tasks, o); resp != nil {
 			return resp, nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
@@ -36,6 +37,7 @@ type enqueueStream struct {
 
 type openStream struct {
 	pb.TaskService_EnqueueStreamClient
+	peer   *peer.Peer // may be nil
 	cancel context.CancelFunc
 }
 
@@ -67,7 +69,8 @@ func (c *Client) keepStream(idle chan *openStream) {
 		_, err = stream.Recv()
 	}
 	if err == nil && limit.Stop() {
-		idle <- &openStream{stream, cancel}
+		to, _ := peer.FromContext(stream.Context())
+		idle <- &openStream{stream, to, cancel}
 	}
 	select {
 	case <-time.After(streamLife):
@@ -84,8 +87,8 @@ func (c *Client) keepStream(idle chan *openStream) {
 
 // request enqueues tasks on the stream, and blocks until the response arrives or ctx ends. It
 // returns nil if the stream is not open or fails; lost then reports whether the balancer may
-// have stored the tasks.
-func (e *enqueueStream) request(ctx context.Context, tasks []*pb.EnqueueTask) (_ *pb.EnqueueResponse, lost bool) {
+// have stored the tasks. Of the options, only grpc.Peer has an effect.
+func (e *enqueueStream) request(ctx context.Context, tasks []*pb.EnqueueTask, o []grpc.CallOption) (_ *pb.EnqueueResponse, lost bool) {
 	var stream *openStream
 	select {
 	case stream = <-e.idle:
@@ -93,6 +96,12 @@ func (e *enqueueStream) request(ctx context.Context, tasks []*pb.EnqueueTask) (_
 		return nil, false
 	}
 	defer context.AfterFunc(ctx, stream.cancel)()
+	for _, option := range o {
+		// From this, retry.Call knows that the connect timeout begins anew after a break.
+		if to, is := option.(grpc.PeerCallOption); is && stream.peer != nil {
+			*to.PeerAddr = *stream.peer
+		}
+	}
 	if err := stream.Send(&pb.EnqueueStreamRequest{Tasks: tasks}); err != nil {
 		stream.cancel()
 		return nil, err != io.EOF && !tooLarge(fromStatus(err)) // after io.EOF, the stream had ended before

@@ -145,6 +145,19 @@ func TestEnqueue_StreamLosesTheAnswer_StoresTheTaskOnce(t *testing.T) {
 	})
 }
 
+func TestEnqueue_StreamBreaksLate_RetriesForTheConnectTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBusy(t, nil)
+		b.fault.Store(staysSilent())
+		broken := time.Now().Add(b.opt.connectTimeout + time.Second)
+		time.AfterFunc(time.Until(broken), b.server.Close)
+		_, err := b.Enqueue(t.Context(), DurableTask{Function: "f"})
+		if tried := time.Since(broken); tried < b.opt.connectTimeout {
+			t.Errorf("the client gave up %v after the break: %v", tried, err)
+		}
+	})
+}
+
 func TestEnqueue_StreamFails_ReportsWhetherTheFateIsKnown(t *testing.T) {
 	for name, c := range map[string]struct {
 		before  func(*busy)

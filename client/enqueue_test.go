@@ -43,6 +43,12 @@ func startReal(t *testing.T) *real {
 	wg.Go(func() { _ = s.Serve(l) })
 	r.conn, err = grpc.NewClient("passthrough:///real", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }),
+		grpc.WithStreamInterceptor(func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+			if method == pb.TaskService_EnqueueStream_FullMethodName {
+				return nil, status.Error(codes.Unimplemented, "these tests count unary calls")
+			}
+			return open(ctx, d, cc, method, o...)
+		}),
 		grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, o ...grpc.CallOption) error {
 			err := invoke(ctx, method, req, reply, cc, o...)
 			if method != pb.TaskService_Enqueue_FullMethodName {

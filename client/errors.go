@@ -73,7 +73,7 @@ const domain = "reparto"
 // ErrFateUnknown means that a task may or may not have run, or been enqueued. Test for it
 // with errors.Is. There are three causes: the connection broke after a task was sent that
 // is not Idempotent; a task's time limit passed without an outcome from the balancer; or
-// Enqueue ended without the balancer's answer.
+// a request of Enqueue got no answer, and no repeat succeeded.
 var ErrFateUnknown = errors.New("the task's fate is unknown")
 
 func (c *Client) errClosed(id string) error {

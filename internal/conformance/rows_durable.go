@@ -29,6 +29,27 @@ var durableRows = []Row{
 		call.send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{TaskId: id, Existed: true, State: pb.TaskState_TASK_STATE_SCHEDULED}}})
 		equal(x, "the id", x.done(c, "").Task, id)
 	}},
+	{"enqueue/refused-repeat", "If an answer was lost and the repeat is refused, the fate is unknown, unless the task is invalid or its id is taken.", must, func(x *scene) {
+		x.connect()
+		repeated := func() (script.Call, *unary[pb.EnqueueRequest, pb.EnqueueResponse]) {
+			c := x.call("enqueue", "", script.Call{})
+			next(x, "Enqueue", &x.balancer.enqueues)
+			x.cut()
+			return c, next(x, "a second Enqueue", &x.balancer.enqueues)
+		}
+		refusal := func(code codes.Code, reason string) *pb.EnqueueResponse {
+			return &pb.EnqueueResponse{Results: []*pb.Enqueued{{Error: &pb.Error{Code: int32(code), Reason: reason}}}}
+		}
+		c, call := repeated()
+		call.send(refusal(codes.ResourceExhausted, "RATE_LIMIT"))
+		x.done(c, "fate_unknown")
+		c, call = repeated()
+		call.send(refusal(codes.AlreadyExists, "TASK_ID_CONFLICT"))
+		x.refused(c, codes.AlreadyExists, "TASK_ID_CONFLICT")
+		c, call = repeated()
+		call.end(x.refusal(codes.PermissionDenied, "MAY_NOT_SUBMIT"))
+		x.done(c, "fate_unknown")
+	}},
 	{"wait/loop", "A wait continues after an answer without `done`, after DRAINING, and after the balancer was killed.", must, func(x *scene) {
 		x.connect()
 		c := x.call("wait", "a", script.Call{})

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import deque
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from . import _status
 from ._errors import Code, NoVerdict
@@ -17,14 +17,19 @@ _BATCH_BYTES = 1 << 20
 _SENDERS = 2
 
 
-class _Entry(NamedTuple):
+@dataclass(slots=True)
+class _Entry:
     task: pb.EnqueueTask
     stored: asyncio.Future[None]
     since: float
+    may_be_stored: bool = False  # by a request whose answer was lost
 
     def fail(self, error: NoVerdict) -> None:
-        if not self.stored.done():
-            self.stored.set_exception(_status.for_task(error, self.task.task_id))
+        if self.stored.done():
+            return
+        if self.may_be_stored and error.code not in (Code.INVALID_ARGUMENT, Code.ALREADY_EXISTS):
+            error = _status.fate_unknown(error)
+        self.stored.set_exception(_status.for_task(error, self.task.task_id))
 
 
 class Enqueuer:
@@ -75,18 +80,19 @@ class Enqueuer:
 
     async def _send(self, batch: list[_Entry]) -> None:
         """Repeat the call until each task has its answer or its connect timeout has passed."""
-        waits, may_be_stored = backoff(2), False
+        waits = backoff(2)
         while batch := [entry for entry in batch if not entry.stored.done()]:
             if not (error := await self._try(batch)):
                 continue
-            may_be_stored = may_be_stored or _status.may_have_arrived(error)
+            may_be_stored = _status.may_have_arrived(error)
             wait = max(next(waits), min(error.retry_after or 0, 2))
             too_early = time.monotonic() + wait - self._unary.connect_timeout
             error = _status.no_connection(self._unary.endpoint.address, error)
             for entry in batch:
                 entry.task.fresh_id = False
+                entry.may_be_stored |= may_be_stored
                 if max(entry.since, self._answered_at) < too_early:
-                    entry.fail(_status.fate_unknown(error) if may_be_stored else error)
+                    entry.fail(error)
             await asyncio.sleep(wait)
 
     async def _try(self, batch: list[_Entry]) -> NoVerdict | None:

@@ -15,6 +15,8 @@ export interface Policy {
   limitMs?: number;
   /** The call creates a task, and may or may not be repeated if the balancer could have received it. */
   creates?: "repeatable" | "once";
+  /** The task outlives the call, so it may exist although a repeat was refused. */
+  durable?: boolean;
 }
 
 /** Repeats calls while no balancer answers, and ends them when the client is closed. */
@@ -74,7 +76,10 @@ export class Caller {
           renewed = true;
           continue;
         }
-        if (!isTemporary(error) || (creates === "once" && !neverRan(error))) throw error;
+        if (!isTemporary(error) || (creates === "once" && !neverRan(error))) {
+          const impossible = [Code.InvalidArgument, Code.AlreadyExists].includes(error.code);
+          throw mayExist && policy.durable && !impossible ? fateUnknown(error, taskId) : error;
+        }
         mayExist ||= !!creates && (isBreak(error) || !neverRan(error));
         const left = (giveUpAt ??= performance.now() + limitMs) - performance.now();
         if (mayExist && (creates === "once" || left <= 0)) throw fateUnknown(error, taskId);

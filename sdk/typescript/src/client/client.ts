@@ -96,8 +96,8 @@ export class Client {
 
   /**
    * Stores a task, and returns its ID once it is on disk. Concurrent calls share requests. After a
-   * broken connection the client repeats the request, which never makes a second task. If no answer
-   * comes within `connectTimeout`, it rejects with `TaskFateUnknown`: call again with its `taskId`.
+   * broken connection the client repeats the request, which never makes a second task. If no repeat
+   * succeeds within `connectTimeout`, it rejects with `TaskFateUnknown`: call again with its `taskId`.
    */
   async enqueue<In = Data>(
     fn: string | TypedFunction<In, unknown>,
@@ -107,7 +107,7 @@ export class Client {
     const task = enqueueTask(fn, options);
     const { signal } = options;
     await this.#attach(task, payloadOf(fn, input), signal);
-    await this.#caller.repeat({ taskId: task.taskId, signal, creates: "repeatable" }, () =>
+    await this.#caller.repeat({ taskId: task.taskId, signal, creates: "repeatable", durable: true }, () =>
       this.#batcher.add(task, signal),
     );
     return task.taskId;

@@ -48,6 +48,9 @@ func TestHTTP_Proto_PassesThrough(t *testing.T) {
 		h.Get("Tag") != "a" || h.Get("Trailer-Last-Bin") != "AQ" || h.Get("Set-Cookie")+h.Get("Access-Control-Allow-Origin") != "" {
 		t.Errorf("%q with %v", body, h)
 	}
+	if resp, _ = b.request("POST", do, "", "Origin", origin); resp.Header.Get("Access-Control-Expose-Headers") != "*" {
+		t.Errorf("a page of another origin can't read the metadata: %v", resp.Header)
+	}
 	for want, c := range map[int][]string{
 		404: {"POST", do, "\n\x04fail"}, 501: {"POST", "/test.A/Up", ""}, 415: {"POST", do, "{}", "Content-Type", "application/json"},
 		401: {"POST", do, "", "Authorization", ""}, 403: {"POST", do, "", "Authorization", "Bearer other"}, 400: {"POST", do, "", "Key-Bin", "!"},

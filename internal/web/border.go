@@ -115,12 +115,10 @@ func (b *Border) AllowOrigins(next http.Handler, methods ...string) http.Handler
 	}
 	return cors.New(cors.Options{
 		AllowedOrigins: b.o.Origins, AllowedMethods: methods, AllowedHeaders: []string{"*"},
-		ExposedHeaders: exposed, MaxAge: 7200, AllowPrivateNetwork: true,
+		ExposedHeaders: []string{"*"}, // services of workers choose their own
+		MaxAge:         7200, AllowPrivateNetwork: true,
 	}).Handler(next)
 }
-
-// exposed are the response headers that pages of other origins may read.
-var exposed = []string{"Grpc-Status", "Grpc-Message", "Grpc-Status-Details-Bin", "Location", "Retry-After", taskIDHeader}
 
 // Prefixes returns the paths that the Border serves, each with all paths below it.
 func (b *Border) Prefixes() []string {

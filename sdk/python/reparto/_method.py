@@ -1,5 +1,6 @@
 """A unary gRPC method as a handler."""
 
+import contextvars
 import functools
 import logging
 from typing import Any, Awaitable, Callable, Iterable, NamedTuple, Sequence
@@ -53,6 +54,8 @@ class Method(Handler):
         metadata = tuple(request_metadata(ctx.metadata))
         details, response = CallDetails(ctx.function, metadata), b""
         context: BaseContext = SyncContext(ctx, metadata)
+        if self._blocking:  # the method sees the variables that interceptors set
+            in_thread = functools.partial(in_thread, contextvars.copy_context().run)
         try:
             target = await (
                 in_thread(self._find, details) if self._blocking else self._find(details)
@@ -92,7 +95,7 @@ def _convert(
         context._abort(grpc.StatusCode.INTERNAL, f"the service can't {what}")
 
 
-def describe(functions: Iterable[str], register: Register) -> None:
+def describe(functions: Iterable[str], register: Register, max_message: int) -> None:
     """Add descriptors and repeatable functions, for the methods that protobuf knows."""
     files: dict[str, Any] = {}
     for function in functions:
@@ -107,7 +110,8 @@ def describe(functions: Iterable[str], register: Register) -> None:
             continue
         _add_file(found.file, files)
     encoded = descriptor_pb2.FileDescriptorSet(file=files.values()).SerializeToString()
-    if len(encoded) > _MAX_DESCRIPTOR_BYTES or len(files) > _MAX_DESCRIPTOR_FILES:
+    max_bytes = min(_MAX_DESCRIPTOR_BYTES, max_message // 4)
+    if len(encoded) > max_bytes or len(files) > _MAX_DESCRIPTOR_FILES:
         log.warning("the descriptors are too large; the balancer's reflection omits the services")
     else:
         register.descriptors = encoded

@@ -24,6 +24,11 @@ Metadata = Iterable[tuple[str, str | bytes]]
 
 _MAX_BYTES = 16 << 10  # of the response's metadata, and of its status
 _DETAILS = "grpc-status-details-bin"
+# Names that the balancer removes from a call, but not from the metadata of Submit.
+_NOT_FORWARDED = re.compile(
+    r"(proxy-)?(authorization|connection)|content-(type|length|encoding)|user-agent|te|host"
+    r"|keep-alive|trailer|transfer-encoding|upgrade|(grpc|x-accel)-.*|reparto-(?!principal$).*"
+)
 
 
 class Metadatum(NamedTuple):
@@ -194,9 +199,13 @@ def request_metadata(entries: Mapping[str, str]) -> Iterator[Metadatum]:
     """Yield the gRPC metadata in that of a task. Omit invalid entries, which Submit can bring."""
     for key in sorted(entries, key=lambda key: (key.partition("#")[0], len(key), key)):
         value = entries[key]
+        if not (value.isascii() and value.isprintable()):
+            continue
         if key in ("traceparent", "tracestate"):
             yield Metadatum(key, value)
         elif match := re.fullmatch(r"rpc:([a-z0-9_.-]+)(#\d+)?", key):
+            if _NOT_FORWARDED.fullmatch(match[1]):
+                continue
             with contextlib.suppress(ValueError):
                 binary = match[1].endswith("-bin")
                 yield Metadatum(match[1], base64.b64decode(value + "==") if binary else value)

@@ -58,7 +58,7 @@ class Session:
             blobs=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )
-        describe(register.functions, register)
+        describe(register.functions, register, pool.answers.max_message)
         room = pool.answers.max_message - register.ByteSize() - 8
         for claim in itertools.chain(pool.answers.claims(), running):
             room -= claim.ByteSize() + 3

@@ -1,6 +1,7 @@
 """Servicers and stubs from grpcio's own generator, with a real balancer between them."""
 
 import asyncio
+import contextvars
 import importlib
 import shutil
 import subprocess
@@ -234,6 +235,31 @@ async def test_interceptors_run_in_order(worker, stub, add, kind, method):
         await worker.ready()
         for names, text in ("", "a"), ("a", "b"), ("ab", "passed"):
             assert (await call(stub.Once, "passed", [(name, "1") for name in names]))[1] == text
+
+
+async def test_method_sees_the_context_variables_of_its_interceptor(worker, stub, add):
+    tenant = contextvars.ContextVar("tenant", default="none")
+
+    def intercept(proceed, details):
+        if name := dict(details.invocation_metadata).get("tenant"):
+            tenant.set(name)
+        return proceed(details)
+
+    services = Services(worker, interceptors=[SimpleNamespace(intercept_service=intercept)])
+    add(services, lambda *_: StringValue(value=tenant.get()))
+    async with worker:
+        await worker.ready()
+        assert (await call(stub.Once, metadata=[("tenant", "acme")]))[1] == "acme"
+        assert (await call(stub.Once))[1] == "none"
+
+
+async def test_submit_brings_only_the_metadata_that_a_call_can(worker, client, add):
+    seen = []
+    add(Services(worker), lambda r, context: seen.extend(context.invocation_metadata()) or r)
+    metadata = {f"rpc:{name}": "1" for name in ("a", "authorization", "host", "grpc-timeout")}
+    async with worker:
+        await client.submit("/test.Probe/Once", b"", metadata={**metadata, "rpc:b": "1\n2"})
+    assert seen == [("a", "1")]
 
 
 async def test_methods_share_their_threads(worker, stub, add):

@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/task"
 )
@@ -37,10 +36,8 @@ func (s *Store) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 	var all []task.JournalInfo
 	err = retryBroken(ctx, s.session, func() error {
 		var b pgx.Batch
-		b.Queue("UPDATE reparto.journal SET beat = beat + 1 WHERE id = ANY($1) AND holder = $2", held, s.holder).Exec(func(tag pgconn.CommandTag) error {
-			renewed = tag.RowsAffected()
-			return nil
-		})
+		b.Queue(`WITH renewed AS (UPDATE reparto.journal SET beat = beat + 1 WHERE holder = $2 RETURNING id)
+SELECT count(*) FROM renewed WHERE id = ANY($1)`, held, s.holder).QueryRow(func(row pgx.Row) error { return row.Scan(&renewed) })
 		b.Queue(selectJournals).Query(func(rows pgx.Rows) (err error) {
 			all, err = pgx.CollectRows(rows, s.journalInfo)
 			return err
@@ -94,17 +91,19 @@ func (s *Store) deleteJournals(ctx context.Context, ids []int32) ([]uint32, erro
 	const empty = ` FROM reparto.journal j WHERE id = ANY($1) AND holder = $2
 	AND NOT EXISTS (SELECT FROM reparto.task t WHERE t.journal = j.id) AND NOT EXISTS (SELECT FROM reparto.mail m WHERE m.journal = j.id)`
 	var found []uint32
-	if err := s.session.QueryRow(ctx, "SELECT array_agg(id)"+empty, ids, s.holder).Scan(&found); err != nil || len(found) == 0 {
+	var beats []int64
+	if err := s.session.QueryRow(ctx, "SELECT array_agg(id), array_agg(beat)"+empty, ids, s.holder).Scan(&found, &beats); err != nil || len(found) == 0 {
 		return nil, err
 	}
 	// Forget them first, since the answer may be lost, and a held journal that is missing
-	// counts as adopted. The next Beat finds those again that were not deleted.
+	// counts as adopted. The next Beat finds those again that were not deleted. It renews
+	// them first, so a deletion that runs later spares them.
 	s.mu.Lock()
 	for _, id := range found {
 		delete(s.held, id)
 	}
 	s.mu.Unlock()
-	_, err := s.session.Exec(ctx, "DELETE"+empty, found, s.holder)
+	_, err := s.session.Exec(ctx, "DELETE"+empty+" AND beat = ($3::bigint[])[array_position($1::int[], id)]", found, s.holder, beats)
 	return found, err
 }
 

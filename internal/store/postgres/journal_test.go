@@ -288,6 +288,41 @@ func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
 	}
 }
 
+func TestBeat_DeletionOfJournalRunsLate_IsNotFenced(t *testing.T) {
+	url := database(t)
+	relay, through := relayed(t, services.SharedPostgres(t), url)
+	a, b, observer := open(t, url, "a"), open(t, through, "b"), open(t, url, "c")
+	journal := journalOf(t, a, b)
+	crash(t, a)
+	adopt(t, b, journal)
+	if err := b.countTasks(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	proceed := gate(t, url, "DELETE", "journal")
+	defer proceed()
+	// The deletion waits before it locks the row, and ignores a request to cancel it.
+	execute(t, url, "CREATE OR REPLACE TRIGGER gate BEFORE DELETE ON reparto.journal EXECUTE FUNCTION gate()",
+		`CREATE OR REPLACE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN LOOP BEGIN
+			PERFORM pg_advisory_xact_lock(1); RETURN NULL; EXCEPTION WHEN query_canceled THEN END; END LOOP; END $$`)
+	var beat sync.WaitGroup
+	beat.Go(func() { _, _ = b.Beat(t.Context()) })
+	waiting(t, observer, 1)
+	relay.Set(services.Cut)
+	beat.Wait()
+	relay.Set(services.None)
+	b.writing <- struct{}{} // as during a Write, when Beat deletes nothing
+	_, err := b.Beat(t.Context())
+	<-b.writing
+	if err != nil {
+		t.Fatal(err)
+	}
+	proceed()
+	execute(t, url, "DROP TRIGGER gate ON reparto.journal") // waits for the deletion
+	if _, err := b.Beat(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A balancer whose journal was adopted starts again under its name, which no other process
 // has.
 func TestOpen_JournalIsHeldByAnother_LogsNoWarning(t *testing.T) {

@@ -22,8 +22,7 @@ func (w *writer) write() error {
 		if err := w.job(w); err != nil {
 			return err
 		}
-	}
-	if n := bodyBytes(w.changes); n >= minSegmentWrite || w.s.o.alwaysSegments {
+	} else if n := bodyBytes(w.changes); n >= minSegmentWrite || w.s.o.alwaysSegments {
 		w.segments.begin(n)
 	}
 	for i := range w.changes {

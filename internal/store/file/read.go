@@ -81,6 +81,9 @@ func (in *instance) size(r *task.Record) error {
 		r.PayloadBytes = len(t.Payload)
 		return err
 	})
+	if errors.Is(err, errDamaged) { // it is reported when the task is read
+		return nil
+	}
 	return err
 }
 

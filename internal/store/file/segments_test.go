@@ -220,6 +220,20 @@ func TestSegment_Damaged_AffectsOnlyOneTask(t *testing.T) {
 	wantMembers(t, s, 0, 5, 8)
 }
 
+func TestLoad_MetadataInDamagedSegment_LoadsAllTasks(t *testing.T) {
+	mem := vfs.NewMem()
+	s, empty := segmented(t, mem), sized("a", 0)
+	empty.Metadata = map[string]string{"k": strings.Repeat("v", bodyInline)}
+	storetest.Write(t, s, storetest.New(empty), storetest.New(sized("b", minSegmentWrite)))
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	change(t, mem, segmentName(1), flippedEarly)
+	if page, _, err := segmented(t, mem).Load(t.Context(), task.Page{Limit: 9}); err != nil || len(page) != 2 {
+		t.Errorf("got %d tasks, %v", len(page), err)
+	}
+}
+
 func TestOpen_LogLostAfterCollection_KeepsMovedTasks(t *testing.T) {
 	mem := vfs.NewMem()
 	s := sparse(t, mem)
@@ -229,6 +243,18 @@ func TestOpen_LogLostAfterCollection_KeepsMovedTasks(t *testing.T) {
 	}
 	change(t, mem, ".log", emptied)
 	wantMembers(t, segmented(t, mem), 0, 4, 5, 8)
+}
+
+// lockedReuse holds mu during ReuseForWrite, which deadlocks with a concurrent CrashClone.
+type lockedReuse struct {
+	*vfs.MemFS
+	mu *sync.Mutex
+}
+
+func (fs lockedReuse) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.MemFS.ReuseForWrite(from, to, c)
 }
 
 // TestSegments_PowerLostAtAnySync_LosesNothing cuts the power during writes and collection,
@@ -242,7 +268,7 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 	var crashes []crash
 	var acknowledged atomic.Int64
 	mem, chance := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 1))
-	s := segmented(t, before(mem, func(op errorfs.Op) {
+	s := segmented(t, before(lockedReuse{mem, &mu}, func(op errorfs.Op) {
 		mu.Lock()
 		defer mu.Unlock()
 		if n := int(acknowledged.Load()); n > 0 && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) {

@@ -48,7 +48,9 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (_ []task.Verd
 	case err := <-done:
 		return w.verdicts, err
 	case <-ctx.Done():
-		w.abandon()
+		if w.abandon(); len(done) > 0 { // it ended first, and did not mark its tasks as unsure
+			return w.verdicts, <-done
+		}
 		return nil, fmt.Errorf("write to %s: the disk has not answered: %w", s.dir, context.Cause(ctx))
 	}
 }
@@ -148,7 +150,7 @@ func (w *writer) run() error {
 	if err == nil {
 		s.room.deleted(w.changes)
 		s.reclaim(w.in)
-		_ = w.blocking(func() error { s.startCollector(w.in); return nil }) // the changes are stored in any case
+		err = w.blocking(func() error { s.startCollector(w.in); return nil })
 	}
 	if err == nil && len(s.unsure) == 0 {
 		return nil

@@ -56,14 +56,23 @@ var accessRows = []Row{
 	}},
 	{"tls/untrusted-balancer", "A worker does not register with a balancer whose certificate is from another CA.", must, func(x *scene) {
 		x.useTLS(securetest.NewCA("exam"), securetest.NewCA("other").Issue(securetest.Leaf{Name: "balancer"}))
-		x.driver.mayExit = true
-		x.start(script.Worker{})
-		b := &x.balancer
-		x.until("a second connection, or the worker's exit", func() bool {
-			return len(b.workers) > 0 || len(b.conns) > 1 || len(b.conns) == 1 && x.driver.exit != nil
-		})
-		equal(x, "streams", len(b.workers), 0)
+		wantNoRegistration(x)
 	}},
+	{"tls/wrong-name", "A worker does not register with a balancer whose certificate is for another host.", must, func(x *scene) {
+		ca := securetest.NewCA("exam")
+		x.useTLS(ca, ca.Issue(securetest.Leaf{Name: "balancer", DNS: []string{"other.example"}}))
+		wantNoRegistration(x)
+	}},
+}
+
+func wantNoRegistration(x *scene) {
+	x.driver.mayExit = true
+	x.start(script.Worker{})
+	b := &x.balancer
+	x.until("a second connection, or the worker's exit", func() bool {
+		return len(b.workers) > 0 || len(b.conns) > 1 || len(b.conns) == 1 && x.driver.exit != nil
+	})
+	equal(x, "streams", len(b.workers), 0)
 }
 
 func renewWorkerToken(x *scene, end func(*session)) {

@@ -61,15 +61,17 @@ var cancelRows = []Row{
 		s.result(t)
 		s.succeeded(waiting)
 	}},
-	{"cancel/deadline-ends-context", "The worker cancels a handler at the task's time limit (CANCELLED) or the attempt's (ATTEMPT_TIMEOUT with `retry`).", must, func(x *scene) {
+	{"cancel/deadline-ends-context", "The worker cancels a handler at the task's time limit (CANCELLED) or the attempt's (ATTEMPT_TIMEOUT with `retry`).", must | timed, func(x *scene) {
 		s, task, attempt := x.worker(script.Worker{}), x.task(hang), x.task(hang)
-		task.TimeRemainingMs, attempt.AttemptRemainingMs = 200, 200
+		limit := x.millis(200)
+		task.TimeRemainingMs, attempt.AttemptRemainingMs = limit, limit
 		sent := time.Now()
 		s.assign(task, attempt)
 		s.until("an answer", func() bool { return len(s.results) > 0 })
-		x.check(time.Since(sent) > 100*time.Millisecond, "a limit of 200 ms ended a task after %v", time.Since(sent))
+		x.check(time.Since(sent) > duration(limit/2), "a limit of %d ms ended a task after %v", limit, time.Since(sent))
 		s.failed(task, "CANCELLED")
 		equal(x, "retry", s.failed(attempt, "ATTEMPT_TIMEOUT").Retry, true)
+		x.check(time.Since(sent) < duration(3*limit), "a limit of %d ms ended a task after %v", limit, time.Since(sent))
 	}},
 	{"cancel/distant-deadline", "A time limit of a year, which overflows some timers, does not cancel the handler.", must, func(x *scene) {
 		s, t := x.worker(script.Worker{}), x.task(hang)

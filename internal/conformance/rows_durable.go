@@ -26,6 +26,7 @@ var durableRows = []Row{
 		call := next(x, "a second Enqueue", &x.balancer.enqueues)
 		again := call.request.Tasks
 		x.check(len(again) == 1 && again[0].TaskId == id, "want task %s again, got %v", id, again)
+		equal(x, "fresh_id of the repeat", again[0].FreshId, false)
 		call.send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{TaskId: id, Existed: true, State: pb.TaskState_TASK_STATE_SCHEDULED}}})
 		equal(x, "the id", x.done(c, "").Task, id)
 	}},

@@ -19,6 +19,7 @@ var heartbeatRows = []Row{
 		began := time.Now()
 		s.wantHeartbeats(5)
 		x.check(time.Since(began) > s.interval(), "five heartbeats came within one interval")
+		x.check(time.Since(began) < 7*s.interval(), "five heartbeats took %v; the interval is %v", time.Since(began), s.interval())
 	}},
 	{"heartbeat/silent-balancer-left-after-3", "After three intervals without a frame the worker connects again, with its claims.", must | timed, func(x *scene) {
 		s := x.beatingWorker(script.Worker{})
@@ -26,7 +27,7 @@ var heartbeatRows = []Row{
 		t := s.running(hang)
 		x.registration().wantClaim(t, claimedRunning)
 		took := time.Since(last)
-		x.check(took > s.interval()*5/2 && took < 8*s.interval(), "the worker returned after %v; the interval is %v", took, s.interval())
+		x.check(took > s.interval()*5/2 && took < 5*s.interval(), "the worker returned after %v; the interval is %v", took, s.interval())
 	}},
 	{"heartbeat/blocked-loop-is-named", "If a blocking handler holds up other tasks, the log names its function or task while it blocks. Its result arrives.", must | timed, func(x *scene) {
 		s := x.beatingWorker(script.Worker{})

@@ -89,8 +89,7 @@ func cutAtEachFrame(x *scene) {
 }
 
 // backoff refuses a worker that waits at most 400 ms between tries. A busy machine only
-// lengthens the waits, so the bound for them is just below what they would be without the
-// cap.
+// lengthens the waits, so only the shortest of them has a tight bound.
 func backoff(x *scene) {
 	const growing, capped = 4, 7 // numbers of waits
 	x.start(script.Worker{})
@@ -107,5 +106,6 @@ func backoff(x *scene) {
 	}
 	least, most := slices.Min(waits[growing:]), slices.Max(waits[growing:])
 	x.check(least >= 100*time.Millisecond && most >= 180*time.Millisecond, "the waits do not grow: %v", waits)
+	x.check(least < 500*time.Millisecond, "even the shortest wait exceeds the cap of 400 ms: %v", waits)
 	x.check(most-least >= 40*time.Millisecond, "the waits do not vary: %v", waits)
 }

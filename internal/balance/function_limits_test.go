@@ -265,6 +265,41 @@ func TestKeepLatest_OlderTaskBecomesDue_IsReplacedByTheQueuedOne(t *testing.T) {
 	r.wantSuperseded("a/1", "a/2", "a/3", "a/4")
 }
 
+// callback adds a callback for the key a.
+func (r *rig) callback() {
+	r.tasks++
+	t := task.Task{ID: task.CallbackID(fmt.Sprint("a/", r.tasks), ""), Key: "a", Function: "f", Deadline: r.now.Add(time.Hour), MaxAttempts: 3}
+	enqueued(&t)
+	r.s.AddCallback(r.now, &task.Record{Task: t, Seq: uint64(r.tasks), Enqueued: r.now, State: task.Queued})
+	r.settle()
+}
+
+func TestKeepLatest_CallbackAfterItsBackoff_IsNotReplacedByAnother(t *testing.T) {
+	r := newRig(t, Options{}, task.FunctionLimits{KeyRate: task.Rate{Count: 1, Per: time.Minute}, OnLimit: task.KeepLatest})
+	r.join("w", 9)
+	r.callback()
+	r.callback()
+	r.answer(0, &task.Failure{Retry: true})
+	r.pass(2 * time.Minute)
+	r.wantSuperseded()
+	r.wantStarted("a a a")
+}
+
+func TestKeepLatest_CallbackBehindANewerTask_DoesNotHideIt(t *testing.T) {
+	before := newRig(t, Options{}, task.FunctionLimits{})
+	before.join("w", 1)
+	before.submit("a", 1, enqueued)
+	r := newRig(t, Options{}, task.FunctionLimits{OnLimit: task.KeepLatest})
+	r.s.Restore(r.now, before.s.Changes(nil)[0].Record, r.now.Add(time.Minute)) // returns to the head
+	r.tasks++
+	r.pass(time.Second)
+	r.submit("a", 1, enqueued)
+	r.write()
+	r.callback()
+	r.pass(time.Minute)
+	r.wantSuperseded("a/1")
+}
+
 func TestKeepLatest_OlderTaskOfABusierBalancer_ReplacesNoNewerOne(t *testing.T) {
 	other := newRig(t, Options{}, task.FunctionLimits{})
 	other.submit("b", 9)

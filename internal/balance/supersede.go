@@ -11,7 +11,8 @@ func (f *function) keepsLatest() bool {
 }
 
 // replaces reports whether e makes another task of its key unnecessary. Only a task that is on
-// disk replaces durable ones, so that a crash can't lose both.
+// disk replaces durable ones, so that a crash can't lose both. A callback replaces none, because
+// each reports another outcome.
 func (e *entry) replaces(old *entry) bool {
 	if old.seq >= e.seq || old.accepted.After(e.accepted) { // adopted tasks have another balancer's numbers
 		return false
@@ -19,7 +20,7 @@ func (e *entry) replaces(old *entry) bool {
 	if e.d == nil {
 		return old.d == nil
 	}
-	return e.d.stored != task.None
+	return e.d.stored != task.None && !e.isCallback()
 }
 
 // supersede applies task.KeepLatest to a task that has begun to wait or to run.
@@ -51,8 +52,8 @@ func (s *State) cancelOlder(now time.Time, e *entry) {
 func (s *State) assignDue(now time.Time, e *entry) {
 	if e.fn.keepsLatest() {
 		for _, q := range e.key.each {
-			for _, newer := range [...]*entry{q.head, q.tail} { // one of them may be e
-				if newer.replaces(e) {
+			for _, newer := range [...]*entry{q.head, q.tail, e.next} { // the head may be e, and the tail a callback
+				if newer != nil && newer.replaces(e) {
 					s.cancelReplaced(now, e, newer.task.ID)
 					return
 				}

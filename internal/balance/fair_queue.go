@@ -37,6 +37,9 @@ type ownerQueue struct {
 	byKey      map[string]*keyQueue
 	keyless    keyQueue // the tasks without a key
 	turns      keyTurns
+	// usesKeys is set by the first task with a key, even if the queue is too full for it. Until
+	// then, no room is reserved for keys.
+	usesKeys bool
 }
 
 // ready reports whether the owner has a waiting task whose key is not at a limit.
@@ -95,7 +98,7 @@ func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
 	k := h.byKey[e.task.Key]
 	if k == nil {
 		if h.byKey == nil {
-			h.byKey = map[string]*keyQueue{}
+			h.byKey, h.usesKeys = map[string]*keyQueue{}, true
 		}
 		// The name is copied, because that of the task shares its memory with a whole frame.
 		k = &keyQueue{owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key)}

@@ -135,6 +135,28 @@ func TestKeys_AtMaxKeys_NewOnesAreRefusedUntilOneIsIdle(t *testing.T) {
 	}
 }
 
+func TestKeys_KeylessTasksFillTheQueue_LeaveRoomOnceKeysAreUsed(t *testing.T) {
+	for _, owner := range []string{"", "shop"} {
+		for _, keyFirst := range []bool{true, false} {
+			r := newRig(t, Options{MaxFunctionQueuedTasks: 100}, task.FunctionLimits{})
+			fill := func() {
+				for err := error(nil); err == nil; {
+					_, err = r.try("", ownedBy(owner))
+				}
+			}
+			if !keyFirst {
+				fill()
+			}
+			if _, err := r.try("light", ownedBy(owner)); (err == nil) != keyFirst {
+				t.Fatalf("owner %q, key first %v: %v", owner, keyFirst, err)
+			}
+			r.join("w", 20)
+			fill()
+			r.submit("light", 5, ownedBy(owner))
+		}
+	}
+}
+
 func TestKeys_BrieflyDelayedTasks_LeaveRoomForOthers(t *testing.T) {
 	r := newRig(t, Options{MaxKeys: 10}, task.FunctionLimits{KeyRate: task.Rate{Count: 1, Per: time.Minute}})
 	r.takes = always(time.Millisecond)

@@ -161,7 +161,9 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		if h := f.queue.find(t.Owner); h != nil {
 			own = h.backlog
 			if t.Key != "" {
-				key = h.byKey[t.Key]
+				key, h.usesKeys = h.byKey[t.Key], true
+			} else if h.usesKeys {
+				key = &h.keyless
 			}
 		}
 	}

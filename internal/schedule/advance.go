@@ -76,8 +76,9 @@ func (s *Schedule) catchUp(now time.Time, grace time.Duration) {
 	}
 	s.skipTicks(skipUntil, SkippedLate)
 	s.LastTick = newest
+	series := s.CatchUp == CatchUpAll && (len(ticks) > 1 || s.Overlap != CancelRunning)
 	for _, tick := range ticks {
-		if s.CatchUp == CatchUpAll {
+		if series {
 			s.wait(Run{Time: tick, Cause: Tick, Overlap: s.Overlap.forSeries()})
 		} else {
 			s.admit(Run{Time: tick, Cause: Tick, Overlap: s.Overlap})
@@ -106,7 +107,8 @@ func (s *Schedule) admit(r Run) {
 		s.Skip(r, SkippedOverlap, "")
 		return
 	case r.Overlap == CancelRunning:
-		s.discard(SkippedOverlap, func(r Run) bool { return r.Overlap == CancelRunning })
+		// Ticks of a catch-up would otherwise run after the newer one.
+		s.discard(SkippedOverlap, func(old Run) bool { return old.Overlap == CancelRunning || old.Cause == Tick && r.Cause == Tick })
 	}
 	s.wait(r)
 }

@@ -110,6 +110,9 @@ func TestSchedule_Events_FollowThePolicies(t *testing.T) {
 		{"a pause records due ticks", Definition{}, "2h30m! pause 4h pause resume 5h", "1:stopped*2 5"},
 		{"a pause records a tick in its jitter", Definition{Timing: Timing{Jitter: time.Hour}}, "1h pause resume 2h", "1:stopped*1"},
 		{"new times record due ticks", Definition{}, "2h15m! faster 2h30m", "1:stopped*2 2.5"},
+		{"all and cancel, a late tick does not wait", Definition{CatchUp: CatchUpAll, Overlap: CancelRunning}, "1h 2h11s 3h", "1 2 3"},
+		{"all and cancel, a new tick ends the catch-up", Definition{CatchUp: CatchUpAll, Overlap: CancelRunning}, "2h30m 3h cancel ok", "1 2:overlap*1 3"},
+		{"cancel keeps a backfill", Definition{Overlap: CancelRunning}, "backfill 1h cancel ok", "-2 1 -1"},
 		{"new times begin now", Definition{}, "45m faster 1h", "1"},
 	} {
 		if got := play(hourly(c.d), c.events); got != c.want {

@@ -58,6 +58,9 @@ func (s *Schedule) skipTicks(until time.Time, why Status) {
 // catchUp decides about the due ticks after an outage. There is at least one.
 func (s *Schedule) catchUp(now time.Time, grace time.Duration) {
 	most, window := 1, max(s.Window, grace)
+	if now.Sub(s.NextDue()) > window { // age alone would also discard a tick behind a long task
+		s.discard(SkippedLate, func(r Run) bool { return r.Cause == Tick })
+	}
 	switch s.CatchUp {
 	case CatchUpAll:
 		most = MaxCatchUp

@@ -113,6 +113,8 @@ func TestSchedule_Events_FollowThePolicies(t *testing.T) {
 		{"all and cancel, a late tick does not wait", Definition{CatchUp: CatchUpAll, Overlap: CancelRunning}, "1h 2h11s 3h", "1 2 3"},
 		{"all and cancel, a new tick ends the catch-up", Definition{CatchUp: CatchUpAll, Overlap: CancelRunning}, "2h30m 3h cancel ok", "1 2:overlap*1 3"},
 		{"cancel keeps a backfill", Definition{Overlap: CancelRunning}, "backfill 1h cancel ok", "-2 1 -1"},
+		{"a long outage discards waiting ticks", Definition{Overlap: QueueOne, Window: time.Hour}, "1h 2h 9h ok", "1 2:late*1 3:late*6 9"},
+		{"queue one outlasts the window", Definition{Overlap: QueueOne, Window: time.Minute}, "1h 2h 3h 4h11s ok", "1 3:overlap*1 4:overlap*1 2"},
 		{"new times begin now", Definition{}, "45m faster 1h", "1"},
 	} {
 		if got := play(hourly(c.d), c.events); got != c.want {

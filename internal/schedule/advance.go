@@ -197,7 +197,7 @@ func (s *Schedule) record(r Run) {
 
 // Finished records the end of a task of Active. The state is None if the task no longer
 // exists.
-func (s *Schedule) Finished(taskID string, state task.State) {
+func (s *Schedule) Finished(now time.Time, taskID string, state task.State) {
 	s.Active = slices.DeleteFunc(s.Active, func(id string) bool { return id == taskID })
 	for i, r := range slices.Backward(s.History) {
 		if r.Status == Enqueued && s.TaskID(r) == taskID {
@@ -210,7 +210,7 @@ func (s *Schedule) Finished(taskID string, state task.State) {
 		s.Failures = 0
 	case task.Failed, task.Expired:
 		if s.Failures++; s.PauseAfterFailures > 0 && s.Failures >= s.PauseAfterFailures && !s.Paused {
-			s.pause("")
+			s.Pause(now, "")
 			s.PausedByFailures = true
 		}
 	}

@@ -42,10 +42,6 @@ func (s *Schedule) Delete() { *s = Schedule{Definition: Definition{ID: s.ID}} }
 // Pause stops the ticks and discards the waiting runs. An empty note keeps the present one.
 func (s *Schedule) Pause(now time.Time, note string) {
 	s.dropTicks(now)
-	s.pause(note)
-}
-
-func (s *Schedule) pause(note string) {
 	s.discard(SkippedStopped, func(Run) bool { return true })
 	s.setPaused(true, note)
 }

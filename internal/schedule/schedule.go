@@ -2,7 +2,7 @@
 // it reads no clock and does no I/O. Package scheduler stores its results.
 //
 //	s, err := schedule.Decode(id, body, zones)
-//	s.Finished(taskID, state)      // for each task of s.Active that has ended
+//	s.Finished(now, taskID, state) // for each task of s.Active that has ended
 //	s.Advance(now, grace)          // due ticks become waiting or skipped runs
 //	if run, ok := s.Take(); ok {
 //		s.Enqueued(now, run)       // store s.Encode() and the run's task in one write

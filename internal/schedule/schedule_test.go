@@ -41,7 +41,7 @@ func play(s *Schedule, events string) string {
 	for event := range strings.FieldsSeq(events) {
 		switch d := s.Definition; event {
 		case "ok", "fail", "expire", "cancel":
-			s.Finished(s.Active[0], ends[event])
+			s.Finished(now, s.Active[0], ends[event])
 		case "pause":
 			s.Pause(now, "")
 		case "resume":
@@ -115,6 +115,7 @@ func TestSchedule_Events_FollowThePolicies(t *testing.T) {
 		{"cancel keeps a backfill", Definition{Overlap: CancelRunning}, "backfill 1h cancel ok", "-2 1 -1"},
 		{"a long outage discards waiting ticks", Definition{Overlap: QueueOne, Window: time.Hour}, "1h 2h 9h ok", "1 2:late*1 3:late*6 9"},
 		{"queue one outlasts the window", Definition{Overlap: QueueOne, Window: time.Minute}, "1h 2h 3h 4h11s ok", "1 3:overlap*1 4:overlap*1 2"},
+		{"a pause after failures records due ticks", Definition{PauseAfterFailures: 1}, "1h 3h30m! fail resume 4h", "1 2:stopped*2 4"},
 		{"new times begin now", Definition{}, "45m faster 1h", "1"},
 	} {
 		if got := play(hourly(c.d), c.events); got != c.want {
@@ -137,7 +138,7 @@ func TestAdvance_RandomClockAndJitter_DecidesEachTickOnceAndNeverEarly(t *testin
 			if run, ok := s.Take(); ok {
 				s.Enqueued(now, run)
 			} else if len(s.Active) > 0 {
-				s.Finished(s.Active[0], task.Succeeded)
+				s.Finished(now, s.Active[0], task.Succeeded)
 			}
 		}
 		for _, run := range slices.Concat(s.Decided, s.Waiting) {

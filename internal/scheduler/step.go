@@ -114,7 +114,7 @@ func (s *Scheduler) observe(ctx context.Context, of *schedule.Schedule) (foreign
 	}
 	for _, id := range absent {
 		if state := states[id]; state == task.None || state.Terminal() {
-			of.Finished(id, state)
+			of.Finished(s.Now(), id, state)
 		} else {
 			foreign = true
 		}

@@ -57,6 +57,8 @@ func (s *Scheduler) Put(ctx context.Context, d schedule.Definition, ifVersion in
 		switch {
 		case t.FileHash != "":
 			return ErrReadOnly
+		case ifVersion != 0 && t.unreadable != nil:
+			return t.unreadable
 		case ifVersion != 0 && t.Version != max(ifVersion, 0):
 			return ErrVersion
 		case len(t.body) == 0 && !s.reserve(d.ID):

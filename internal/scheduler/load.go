@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -150,6 +151,8 @@ func (s *Scheduler) storeFile(ctx context.Context) error {
 func (s *Scheduler) storeEntry(ctx context.Context, id string, d *schedule.Definition) error {
 	_, err := s.transact(ctx, id, func(t *transaction) error {
 		switch {
+		case t.unreadable != nil:
+			return t.unreadable
 		case d == nil && t.FileHash != "":
 			t.Delete()
 		case d != nil && t.FileHash != d.FileHash:
@@ -157,6 +160,10 @@ func (s *Scheduler) storeEntry(ctx context.Context, id string, d *schedule.Defin
 		}
 		return nil
 	})
+	if errors.Is(err, ErrUnreadable) { // must not block the other entries
+		s.opt.Log.Warn("an entry of the file is not applied, because the stored schedule can't be read", "schedule", id, "error", err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -258,3 +258,19 @@ func TestRun_ScheduleOfANewerBalancer_IsLeftAloneUntilDeleted(t *testing.T) {
 		must(0, n.Delete(t.Context(), "new"))
 	})
 }
+
+func TestPut_UnreadableSchedule_IsReplacedOnlyWithoutACondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, d := memory.New(), complete(schedule.Definition{})
+		must(store.Write(t.Context(), []task.Change{{Swap: &task.Swap{Kind: task.Schedule, Name: "s", To: []byte(`{"format":99}`)}}}))
+		n := start(t, dispatch.Options{Store: store}, Options{})
+		must(0, n.SetFile([]schedule.Definition{d, complete(schedule.Definition{ID: "other"})}))
+		if ran := n.pass(time.Minute); fmt.Sprint(ran) != "[other@2000-01-01T00:01:00Z]" {
+			t.Fatal(ran)
+		}
+		if _, err := n.Put(t.Context(), d, IfNew); !errors.Is(err, ErrUnreadable) {
+			t.Error(err)
+		}
+		n.put(d)
+	})
+}

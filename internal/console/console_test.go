@@ -47,7 +47,8 @@ type site struct {
 func open(t testing.TB, store dispatch.Store, rights map[string]string) *site {
 	t.Helper()
 	s := &site{t: t, tokens: map[string]string{}, log: new(testkit.Output)}
-	o := api.Options{}
+	o, now := api.Options{}, time.Now()
+	o.Scheduler.Now = func() time.Time { return now } // no tick becomes due during a test
 	if rights != nil {
 		var yaml strings.Builder
 		yaml.WriteString("principals:\n")

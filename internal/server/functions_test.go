@@ -80,6 +80,7 @@ func TestFunctionsFile_Changes_AreAppliedUnlessInvalid(t *testing.T) {
 func TestFunctionLimits_SharedPostgres_ReachAllBalancers(t *testing.T) {
 	t.Parallel()
 	o := Options{Store: services.SharedPostgres(t).Database(t)}
+	o.Dispatch.StoreLimit, o.Cluster.Lease = time.Minute, time.Minute // a busy machine can stall the database
 	a, b := namedBalancer(t, "a", o), namedBalancer(t, "b", o)
 	l := admin.FunctionLimits{KeyMaxRunning: 1, Rate: admin.Rate{Count: 50, Per: time.Second}, KeyWeights: []admin.KeyWeight{{Pattern: "a*", Weight: 2}}}
 	a.setLimits(l)

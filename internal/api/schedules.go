@@ -37,6 +37,15 @@ func mayStart(ctx context.Context, of *schedule.Schedule) error {
 	return who.MaySubmit(t.OnFinish.GetFunction())
 }
 
+// mayOverride checks that the caller may trigger a run with the given policy. CancelRunning
+// needs the right to cancel the owner's tasks, unless the owner has chosen that policy.
+func mayOverride(ctx context.Context, of *schedule.Schedule, o schedule.Overlap) error {
+	if o != schedule.CancelRunning || o == of.Overlap {
+		return nil
+	}
+	return admission.From(ctx).MayChange(of.Owner)
+}
+
 func (s *Services) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) (*pb.PutScheduleResponse, error) {
 	if err := maySchedule(ctx, req.GetSchedule().GetScheduleId()); err != nil {
 		return nil, err
@@ -159,8 +168,9 @@ func (s *Services) TriggerSchedule(ctx context.Context, req *pb.TriggerScheduleR
 	}
 	var run schedule.Run
 	stored, err := s.changeSchedule(ctx, req.GetScheduleId(), func(of *schedule.Schedule) (err error) {
-		if err = mayStart(ctx, of); err == nil {
-			run = of.Trigger(s.scheduler.Now(), schedule.Overlap(req.GetOverlap()), req.GetRequestId())
+		overlap := schedule.Overlap(req.GetOverlap())
+		if err = cmp.Or(mayStart(ctx, of), mayOverride(ctx, of, overlap)); err == nil {
+			run = of.Trigger(s.scheduler.Now(), overlap, req.GetRequestId())
 		}
 		return err
 	})

@@ -30,6 +30,7 @@ type Settings interface {
 type Backend interface {
 	Settings
 	Enqueue(ctx context.Context, batch []dispatch.Enqueuing)
+	Task(ctx context.Context, id string) (*task.Record, error)
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	Watch(w dispatch.Waiter, ids []string) (absent []string)
 	StoredStates(ctx context.Context, ids []string) (map[string]task.State, error)

@@ -62,7 +62,7 @@ func (s *Scheduler) start(ctx context.Context, t *transaction, run schedule.Run)
 		return nil
 	}
 	if run.Overlap == schedule.CancelRunning {
-		if err := s.cancelOthers(ctx, t.Active, made.ID); err != nil {
+		if err := s.cancelOthers(ctx, t.Schedule, made.ID); err != nil {
 			return err
 		}
 	}
@@ -89,12 +89,18 @@ func (s *Scheduler) start(ctx context.Context, t *transaction, run schedule.Run)
 	return nil
 }
 
-func (s *Scheduler) cancelOthers(ctx context.Context, ids []string, keep string) error {
-	for _, id := range ids {
+// cancelOthers cancels the unfinished tasks of a schedule, except keep and those of a former
+// owner: putting a schedule gives no right to cancel the tasks of another principal.
+func (s *Scheduler) cancelOthers(ctx context.Context, of *schedule.Schedule, keep string) error {
+	for _, id := range of.Active {
 		if id == keep {
 			continue
 		}
-		if _, err := s.backend.CancelTask(ctx, id); err != nil && !errors.Is(err, dispatch.ErrTaskNotFound) {
+		r, err := s.backend.Task(ctx, id)
+		if err == nil && r.Owner == of.Owner {
+			_, err = s.backend.CancelTask(ctx, id)
+		}
+		if err != nil && !errors.Is(err, dispatch.ErrTaskNotFound) {
 			return err
 		}
 	}

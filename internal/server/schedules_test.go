@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -87,5 +89,38 @@ func TestSchedule_OwnerLosesARight_SkipsItsRuns(t *testing.T) {
 	}
 	if got, err := pb.NewTaskServiceClient(w.conn).GetTask(w.as("owner"), &pb.GetTaskRequest{TaskId: run.TaskId}); err != nil || got.Task.Owner != "owner" {
 		t.Error(got, err)
+	}
+}
+
+func TestSchedule_CancelRunning_SparesTasksOfOtherPrincipals(t *testing.T) {
+	const entry = "  - {name: %s, tokens: [%s], submit: [idle], schedule: [ours]}\n"
+	tokenA, hashA := auth.NewToken()
+	tokenB, hashB := auth.NewToken()
+	w := newTown(t, fmt.Sprintf(entry+entry, "a", hashA, "b", hashB))
+	w.tokens["a"], w.tokens["b"] = tokenA, tokenB
+	schedules := pb.NewScheduleServiceClient(w.conn)
+	put := func(who string) {
+		if _, err := schedules.PutSchedule(w.as(who), &pb.PutScheduleRequest{Schedule: yearly("ours", "idle")}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	trigger := func(who string, want codes.Code) (taskID string) {
+		resp, err := schedules.TriggerSchedule(w.as(who), &pb.TriggerScheduleRequest{ScheduleId: "ours", Overlap: pb.Overlap_OVERLAP_CANCEL_RUNNING})
+		if status.Code(err) != want {
+			t.Errorf("trigger by %s: %v, want %v", who, err, want)
+		}
+		return resp.GetRun().GetTaskId()
+	}
+	put("a")
+	trigger("b", codes.PermissionDenied)
+	ofA := trigger("a", codes.OK)
+	put("b")
+	ofB := trigger("b", codes.OK)
+	trigger("admin", codes.OK)
+	for who, id := range map[string]string{"a": ofA, "b": ofB} {
+		got, err := pb.NewTaskServiceClient(w.conn).GetTask(w.as(who), &pb.GetTaskRequest{TaskId: id})
+		if state := got.GetTask().GetState(); err != nil || (state == pb.TaskState_TASK_STATE_CANCELLED) != (who == "b") {
+			t.Errorf("task of %s: %v, %v", who, state, err)
+		}
 	}
 }

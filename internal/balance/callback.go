@@ -2,7 +2,6 @@ package balance
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"reparto/internal/task"
@@ -26,9 +25,6 @@ func (s *State) nameCallback(now time.Time, e *entry, o *task.Outcome) {
 	}
 	d.OnFinish, e.task.Durable = &c, &d
 }
-
-// isCallback reports whether the ID of e is from task.CallbackID.
-func (e *entry) isCallback() bool { return strings.Contains(e.task.ID, "@finish-") }
 
 // callbackOf returns the callback that must be stored with r, or nil.
 func (s *State) callbackOf(r *task.Record) *task.Record {

@@ -20,7 +20,7 @@ func (e *entry) replaces(old *entry) bool {
 	if e.d == nil {
 		return old.d == nil
 	}
-	return e.d.stored != task.None && !e.isCallback()
+	return e.d.stored != task.None && !task.IsCallbackID(e.task.ID)
 }
 
 // supersede applies task.KeepLatest to a task that has begun to wait or to run.

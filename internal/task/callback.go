@@ -74,9 +74,14 @@ func (c *Callback) Check() error {
 // tasks may need the object. Clients can't choose such an ID.
 func CallbackID(taskID, outcome string) string {
 	digest := sha256.Sum256([]byte(taskID + " " + outcome))
-	suffix := "@finish-" + hex.EncodeToString(digest[:8])
+	suffix := callbackMark + hex.EncodeToString(digest[:8])
 	return taskID[:min(len(taskID), MaxIDLen-len(suffix))] + suffix
 }
+
+const callbackMark = "@finish-"
+
+// IsCallbackID reports whether id is a result of CallbackID.
+func IsCallbackID(id string) bool { return strings.Contains(id, callbackMark) }
 
 // CallbackTask returns the queued callback of a finished task that has one, without a Seq. The
 // result is its payload.

@@ -22,7 +22,7 @@ import (
 	"reparto/internal/task"
 )
 
-var diskDays = flag.Int("disk-days", 4, "days that the kill test simulates on the file store")
+var diskDays = flag.Int("disk-days", 4, "days that the kill tests simulate on the file store")
 
 var errFault = errors.New("a fault of the test")
 
@@ -46,11 +46,9 @@ func (s faulty) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 	return verdicts, err
 }
 
-// liveUntilWrite starts a balancer, and kills it just before or just after its first write. It
-// returns false if the balancer had nothing to write.
-func liveUntilWrite(t *testing.T, store dispatch.Store, now time.Time, after bool) bool {
-	var killed atomic.Bool
-	d := must(dispatch.Open(dispatch.Options{StoreLimit: time.Minute, Store: faulty{store, func() (bool, bool) { return !killed.Swap(true) && after, true }}}))
+// stepOnce starts a balancer, lets each due schedule take a step, and stops the balancer.
+func stepOnce(t *testing.T, store dispatch.Store, now time.Time) {
+	d := must(dispatch.Open(dispatch.Options{StoreLimit: time.Minute, Store: store}))
 	defer d.Close()
 	s := New(d, makeTask, Options{Now: func() time.Time { return now }})
 	must(0, s.load(t.Context()))
@@ -58,15 +56,25 @@ func liveUntilWrite(t *testing.T, store dispatch.Store, now time.Time, after boo
 	for _, id := range due {
 		s.step(t.Context(), id)
 	}
+}
+
+// lifetime starts a balancer, and kills it just before or just after its first write. It returns
+// the store as the next balancer finds it, and false if there was nothing to write.
+type lifetime func(now time.Time, after bool) (_ dispatch.Store, killed bool)
+
+// liveUntilWrite imitates the kill of a lifetime: no later write takes effect.
+func liveUntilWrite(t *testing.T, store dispatch.Store, now time.Time, after bool) bool {
+	var killed atomic.Bool
+	stepOnce(t, faulty{store, func() (bool, bool) { return !killed.Swap(true) && after, true }}, now)
 	return killed.Load()
 }
 
 // killAtEveryWrite simulates days from 7 March 2026. Each write is lost once, and then stored by
 // a balancer that dies before it learns that. Each task is deleted as soon as it is counted, so
 // that its ID can't hide a second run.
-func killAtEveryWrite(t *testing.T, days int, restart func() dispatch.Store) {
+func killAtEveryWrite(t *testing.T, days int, store dispatch.Store, live lifetime) {
 	zone := must(time.LoadLocation("America/New_York"))
-	now, store := time.Date(2026, 3, 7, 0, 0, 0, 0, zone), restart()
+	now := time.Date(2026, 3, 7, 0, 0, 0, 0, zone)
 	first := &schedule.Schedule{}
 	must(0, first.Put(now, complete(schedule.Definition{Timing: schedule.Timing{Cron: []string{"30 1,2 * * *"}, Zone: zone.String()}}), time.LoadLocation))
 	must(store.Write(t.Context(), []task.Change{{Swap: &task.Swap{Kind: task.Schedule, Name: "s", To: must(first.Encode())}}}))
@@ -80,8 +88,12 @@ func killAtEveryWrite(t *testing.T, days int, restart func() dispatch.Store) {
 			now = time.Date(2026, 11, 1, 5, 30, 0, 0, time.UTC)
 		}
 		want["s@"+now.Format(time.RFC3339)] = 1
-		for after := false; liveUntilWrite(t, store, now, after); after = !after {
-			kills, store = kills+1, restart()
+		for after := false; ; after = !after {
+			store, killed := live(now, after)
+			if !killed {
+				break
+			}
+			kills++
 			page, _, err := store.Load(t.Context(), task.Page{Limit: 10})
 			for _, r := range must(page, err) {
 				if got[r.ID]++; got[r.ID] != want[r.ID] {
@@ -98,7 +110,9 @@ func killAtEveryWrite(t *testing.T, days int, restart func() dispatch.Store) {
 
 func TestStep_KilledAtEveryWriteForAYear_EnqueuesEachTickOnce(t *testing.T) {
 	store := memory.New()
-	killAtEveryWrite(t, 365, func() dispatch.Store { return store })
+	killAtEveryWrite(t, 365, store, func(now time.Time, after bool) (dispatch.Store, bool) {
+		return store, liveUntilWrite(t, store, now, after)
+	})
 }
 
 // Here a kill also loses all that the disk has not synced.
@@ -106,11 +120,12 @@ func TestStep_KilledAtEveryWriteToDisk_EnqueuesEachTickOnce(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	store := must(file.Open(t.Context(), "data", file.Options{FS: disk}))
 	defer func() { must(0, store.Close()) }()
-	killAtEveryWrite(t, *diskDays, func() dispatch.Store {
+	killAtEveryWrite(t, *diskDays, store, func(now time.Time, after bool) (dispatch.Store, bool) {
+		killed := liveUntilWrite(t, store, now, after)
 		disk = disk.CrashClone(vfs.CrashCloneCfg{})
 		must(0, store.Close())
 		store = must(file.Open(t.Context(), "data", file.Options{FS: disk}))
-		return store
+		return store, killed
 	})
 }
 

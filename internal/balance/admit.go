@@ -72,15 +72,11 @@ func (s *State) admitDelayed(delay time.Duration, t *task.Task, f *function) err
 
 // admitKey returns an error if an owner may not use one more key.
 func (s *State) admitKey(owner string, f *function) error {
-	own, most := 0, s.opt.MaxKeys
-	if h := f.queue.find(owner); h != nil {
-		own = len(h.byKey)
-	}
-	if f.queue.named < most && !exceedsFairShare(owner, own, f.queue.named, most) {
+	if f.queue.hasRoomForKey(owner) {
 		return nil
 	}
 	return &LimitError{Reason: TooManyKeys, Message: fmt.Sprintf(
-		"function %s has too many keys in use: at most %d, the last for principals with few; try again later", f.name, most)}
+		"function %s has too many keys in use: at most %d, the last for principals with few; try again later", f.name, s.opt.MaxKeys)}
 }
 
 // refuseAtLimit returns an error if a limit would make the task wait. Queued tasks count as

@@ -18,7 +18,7 @@ func (f *function) checkOwnerQueues() error {
 		}
 	}
 	var all backlog
-	ready, named, waiting := 0, 0, 0
+	ready, named, surplus, waiting := 0, 0, 0, 0
 	for _, h := range q.byOwner {
 		var own backlog
 		weights := 0
@@ -27,7 +27,7 @@ func (f *function) checkOwnerQueues() error {
 				return fmt.Errorf("key %q of owner %q: %w", k.name, h.name, err)
 			}
 			weights += btoi(k.classes != 0) * k.weight
-			waiting += btoi(k.len > 0)
+			waiting, surplus = waiting+btoi(k.len > 0), surplus+btoi(k.surplus)
 		}
 		if own != h.backlog || weights != h.turns.weights {
 			return fmt.Errorf("owner %q counts %+v waiting and the weight %d; its queues hold %+v and %d", h.name, h.backlog, h.turns.weights, own, weights)
@@ -40,8 +40,8 @@ func (f *function) checkOwnerQueues() error {
 	if all != q.backlog || turns != ready || turns != q.owners {
 		return fmt.Errorf("counts %+v waiting, its queues hold %+v; %d owners are ready, %d have a turn, %d are counted", q.backlog, all, ready, turns, q.owners)
 	}
-	if named != q.named || waiting != len(q.waiting) {
-		return fmt.Errorf("counts %d keys and %d queues with tasks; there are %d and %d", q.named, len(q.waiting), named, waiting)
+	if named != q.named || surplus != q.surplus || waiting != len(q.waiting) {
+		return fmt.Errorf("counts %d keys, %d surplus ones and %d queues with tasks; there are %d, %d and %d", q.named, q.surplus, len(q.waiting), named, surplus, waiting)
 	}
 	return nil
 }

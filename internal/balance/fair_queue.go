@@ -23,6 +23,8 @@ type fairQueue struct {
 	gate    gate            // of the function as a whole
 	owners  int             // from first to last
 	named   int             // keys in all ownerQueue.byKey
+	surplus int             // those of them with keyQueue.surplus
+	maxKeys *int            // Options.MaxKeys, which may change
 	waiting []*keyQueue     // all that have tasks, ready or not
 }
 
@@ -102,10 +104,21 @@ func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
 		}
 		// The name is copied, because that of the task shares its memory with a whole frame.
 		k = &keyQueue{owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key)}
+		k.surplus = !s.hasRoomForKey(h.name)
 		h.byKey[k.name] = k
-		s.named++
+		s.named, s.surplus = s.named+1, s.surplus+btoi(k.surplus)
 	}
 	return k
+}
+
+// hasRoomForKey reports whether an owner may use one more key. Surplus keys count only against
+// their own owner, who could otherwise use delayed tasks to lock all others out.
+func (s *fairQueue) hasRoomForKey(owner string) bool {
+	own, used, most := 0, s.named-s.surplus, *s.maxKeys
+	if h := s.find(owner); h != nil {
+		own = len(h.byKey)
+	}
+	return max(own, used) < most && !exceedsFairShare(owner, own, used, most)
 }
 
 func (s *fairQueue) addOwner(e *entry) *ownerQueue {
@@ -132,7 +145,7 @@ func (s *fairQueue) weight(key string) int {
 func (s *fairQueue) dropIfIdle(k *keyQueue) {
 	if k.name != "" && k.idle() {
 		delete(k.owner.byKey, k.name)
-		s.named--
+		s.named, s.surplus = s.named-1, s.surplus-btoi(k.surplus)
 	}
 }
 

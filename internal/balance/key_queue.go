@@ -12,6 +12,7 @@ type keyQueue struct {
 	owner *ownerQueue
 	gate
 	classes classSet // the heaps of keyTurns that it is in
+	surplus bool     // there was no room for the key, but its task had been accepted earlier
 	tag     float64
 	arrival uint64 // orders keys with equal tags
 	weight  int

@@ -181,6 +181,26 @@ func TestKeys_OneOwnerUsesMost_OthersHaveRoom(t *testing.T) {
 	r.submit("more", 1, ownedBy("other"))
 }
 
+func TestKeys_DelayedTasksExceedMaxKeys_OnlyTheirOwnerIsRefused(t *testing.T) {
+	r := newRig(t, Options{MaxKeys: 10}, task.FunctionLimits{})
+	for i := range 30 {
+		r.submit(fmt.Sprint(i), 1, ownedBy("many"), r.delayed(time.Second))
+	}
+	r.write()
+	r.pass(time.Second)
+	r.refused("more", TooManyKeys, ownedBy("many"))
+	r.submit("last", 1, ownedBy("other"))
+	r.refused("more", TooManyKeys, ownedBy("third"))
+	r.takes = always(time.Millisecond)
+	r.join("w", 9)
+	r.pass(time.Second)
+	r.write()
+	if len(r.started) != 31 {
+		t.Errorf("%d tasks ran, want 31", len(r.started))
+	}
+	r.submit("more", 1, ownedBy("many"))
+}
+
 func TestKeys_Listing_HasTheBusiestFirst(t *testing.T) {
 	r := newRig(t, Options{}, task.FunctionLimits{KeyMaxRunning: 1, KeyRate: task.Rate{Count: 1, Per: time.Minute}})
 	r.join("w", 9)

@@ -315,7 +315,7 @@ type Totals struct {
 func (s *State) function(name string) *function {
 	f := s.functions[name]
 	if f == nil {
-		f = &function{name: name}
+		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys}}
 		s.measure(f)
 		s.functions[name] = f
 		s.functionsInOrder.add(name)

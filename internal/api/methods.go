@@ -24,6 +24,11 @@ import (
 // names come from peers, so there is no bound on their number.
 const AnyMethod = "/_workers/_call"
 
+// deadlineMargin is how long before the deadline of a call its task expires, so that the client
+// gets a status. At the deadline itself, grpc-go resets the stream. Clients that count time in
+// milliseconds, such as grpcio, report a reset in their last millisecond as CANCELLED.
+const deadlineMargin = 5 * time.Millisecond
+
 // MethodCall is a call to a unary gRPC method of a worker.
 type MethodCall struct {
 	Method   string // "/package.Service/Method"
@@ -82,7 +87,8 @@ func (s *Services) CallMethod(ctx context.Context, m *MethodCall) error {
 		return err
 	}
 	if end, ok := ctx.Deadline(); ok {
-		t.Deadline = now.Add(min(end.Sub(now), s.limits.MaxTimeout))
+		left := end.Sub(now)
+		t.Deadline = now.Add(min(left-min(deadlineMargin, left/10), s.limits.MaxTimeout))
 	}
 	if err := admit(ctx, now, t); err != nil {
 		return err

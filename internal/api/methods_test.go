@@ -1,0 +1,35 @@
+package api
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"reparto/internal/dispatch"
+)
+
+// All calls have the same task ID: one that has timed out must leave no outcome for the next.
+func TestCallMethod_NoAnswer_ReturnsJustBeforeTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, err := dispatch.Open(dispatch.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		s := New(d, Options{})
+		for timeout, want := range map[time.Duration]time.Duration{time.Second: 995 * time.Millisecond, 20 * time.Millisecond: 18 * time.Millisecond} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			began := time.Now()
+			err := s.CallMethod(ctx, &MethodCall{Method: "/a.B/C", Metadata: metadata.Pairs("reparto-task-id", "same")})
+			if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took != want {
+				t.Errorf("timeout %v: %v after %v, want DeadlineExceeded after %v", timeout, err, took, want)
+			}
+		}
+	})
+}

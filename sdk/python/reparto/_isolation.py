@@ -1,5 +1,6 @@
 """Decides whether an asyncio task that has run one handler may run another."""
 
+import asyncio
 import sys
 from contextvars import copy_context
 from typing import Any, Callable
@@ -8,13 +9,15 @@ from weakref import getweakrefcount
 from ._context import current
 
 
-def reuse_check(task: Any) -> Callable[[], bool] | None:
+def reuse_check(loop: asyncio.AbstractEventLoop) -> Callable[[], bool] | None:
     """Return a function that reports whether the running task is still as it is now.
 
     It is not if a handler has set a context variable, cancelled the task, added a callback to it,
     or kept a reference, with which it could do so later. Return None if this interpreter can't
     tell; each handler then needs a new task.
     """
+    # Not an argument: Python 3.10 would count the caller's reference to it, but only at first.
+    task: Any = asyncio.current_task(loop)
     references: Any = getattr(sys, "getrefcount", None)
     if not (references and hasattr(task, "_must_cancel") and hasattr(task, "_callbacks")):
         return None

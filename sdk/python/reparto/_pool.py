@@ -154,7 +154,7 @@ class Pool:
         """Call handlers in order. `only` is set if this asyncio task was made for that one."""
         answers, traced = self.answers, self._settings.tracing
         this = only._task if only else asyncio.current_task(self._loop)
-        reusable = None if only else reuse_check(this)
+        reusable = None if only else reuse_check(self._loop)
         for ctx in batch:
             task = ctx._assignment
             token = task.token

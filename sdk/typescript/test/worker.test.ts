@@ -1,26 +1,33 @@
 // The exam covers the protocol. These tests cover the API, and the worker with a real balancer.
 
-import { defineFunction, Worker, type Task } from "@reparto/sdk/node";
+import { defineFunction, TaskFateUnknown, Worker, type Task } from "@reparto/sdk/node";
 import { call, startBalancer } from "@reparto/sdk/testing";
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { balancer, client, directory, echo, gate, logger, proxy, worker } from "./setup.js";
 
 describe.each([0, 60_000])("with stallTimeout %i", (stallTimeout) => {
-  test("a task survives kill -9 of the balancer, and runs once", async () => {
+  test("after kill -9 of the balancer, a stored task runs once and an idempotent one succeeds", async () => {
     const flags = [`--store=file:${directory()}`, "--claim-window=2m"];
     const first = await balancer(...flags);
     const network = await proxy(first.grpc);
     const g = gate();
-    worker(network.url, { gate: g.handler }, { stallTimeout });
+    const submitted = gate();
+    worker(network.url, { gate: g.handler, submitted: submitted.handler }, { stallTimeout });
     const c = client(network.url);
     const result = c.run("gate", "");
+    const repeated = c.submit("submitted", "", { idempotent: true });
+    const lost = c.submit("submitted", "").catch((error: unknown) => error);
     await g.entered();
+    await submitted.entered(2);
     await c.enqueue("other", ""); // so the assignment before it is on the disk too
     network.target = "http://127.0.0.1:2"; // another test may get the old port
     await first.stop("SIGKILL");
+    expect(await lost).toBeInstanceOf(TaskFateUnknown);
     g.release();
+    submitted.release();
     network.target = (await balancer(...flags)).grpc;
     expect((await result).text()).toBe("released");
+    expect((await repeated).text()).toBe("released");
     expect(g.signals).toHaveLength(1);
   });
 

@@ -1,4 +1,4 @@
-"""Tests of optional packages. Each is skipped if its package is not installed."""
+"""Tests of optional packages. Each is skipped without its package, which fails .ci/python."""
 
 import pytest
 

@@ -28,7 +28,7 @@ from reparto.testing import balancer
 
 TURN = 0.1  # seconds
 
-# The title, the SDK's contender, the other one, and the tasks in flight.
+# The title, two contenders, and the tasks in flight. A control shows what asyncio alone costs.
 ROWS = [
     ("submit, 64 coroutines", "sdk_client", "bare_client", 64),
     ("submit, 1,024 coroutines", "sdk_client", "bare_client", 1024),
@@ -36,6 +36,8 @@ ROWS = [
     ("worker, 1,024 slots", "sdk_worker", "bare_worker", 1024),
     ("suspending handler, 64", "sdk_suspending_worker", "bare_worker", 64),
     ("suspending handler, 1,024", "sdk_suspending_worker", "bare_worker", 1024),
+    ("suspending control, 64", "bare_suspending_worker", "bare_worker", 64),
+    ("suspending control, 1,024", "bare_suspending_worker", "bare_worker", 1024),
     ("both, async def, 64", "sdk_client+sdk_worker", "celery_client+celery_worker", 64),
     ("both, plain def, 64", "sdk_client+sdk_thread_worker", "celery_client+celery_worker", 64),
 ]

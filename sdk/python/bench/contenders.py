@@ -76,6 +76,27 @@ async def bare_worker(address, in_flight):
                 done += len(tasks)
 
 
+async def bare_suspending_worker(address, in_flight):
+    """Like bare_worker, with an asyncio task for each task that suspends once."""
+    global done
+    request, response = worker_pb2.WorkRequest, worker_pb2.WorkResponse
+
+    async def echo(t, add):
+        await asyncio.sleep(0)
+        add(task_id=t.task_id, attempt=t.attempt, token=t.token, result=t.payload)
+
+    async with grpc.aio.insecure_channel(address) as channel:
+        call = stream(channel, "WorkerService/Work", request, response)
+        await call.write(request(register={"functions": ["echo"], "slots": in_flight}))
+        while True:
+            if tasks := (await call.read()).assign_tasks:
+                frame = request()
+                add = frame.task_results.add
+                await [asyncio.Task(echo(t, add)) for t in tasks][-1]  # they end in order
+                await call.write(frame)
+                done += len(tasks)
+
+
 async def sdk_worker(address, in_flight):
     worker = reparto.Worker(address, slots=in_flight)
 

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 	"errors"
-	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,15 +23,16 @@ const (
 	maxBatch      = 1000 // the most that a balancer accepts
 	maxBatchBytes = 8 << 20
 	maxRequests   = 2
-	minShare      = 128 // smaller requests are not divided
+	minShare      = 16 // smaller requests are not divided
 )
 
 // enqueuing is a task that Enqueue or EnqueueAll has yet to store. The sender that took
-// it owns it until it calls settle; then the caller of Enqueue owns it.
+// it owns it until it is settled; then the caller of Enqueue owns it.
 type enqueuing struct {
-	wire pb.EnqueueTask
-	size int
-	span trace.Span // nil: none
+	wire    pb.EnqueueTask
+	size    int
+	span    trace.Span // nil: none
+	awaited bool       // its caller blocks for this task alone
 
 	existed bool
 	state   State
@@ -40,9 +41,10 @@ type enqueuing struct {
 	done    chan struct{} // holds a token once settled
 
 	// Guarded by batches.mu.
-	taken bool // by a sender
-	left  bool // its caller has returned
-	first bool // of the tasks that its caller added together
+	taken  bool // by a sender
+	left   bool // its caller has returned
+	first  bool // of the tasks that its caller added together
+	waking bool // batches.waking counts its caller
 }
 
 // spare returns an empty task.
@@ -53,16 +55,49 @@ func (b *batches) spare() *enqueuing {
 	return &enqueuing{done: make(chan struct{}, 1)}
 }
 
-// settle stores the result and wakes the caller, which owns the task from then on.
-func (k *enqueuing) settle(r *pb.Enqueued, err error) {
-	k.existed, k.state, k.runAt, k.err = r.GetExisted(), stateOf(r.GetState()), timeOf(r.GetRunAt()), err
+// fail settles the task with an error, and wakes its caller.
+func (k *enqueuing) fail(err error) {
+	k.err = err
 	k.done <- struct{}{}
+}
+
+// release settles tasks that the balancer has stored, and wakes their callers.
+func (b *batches) release(stored []*enqueuing) {
+	b.mu.Lock()
+	for _, k := range stored {
+		if k.waking = k.awaited && !k.left; k.waking {
+			b.waking++
+		}
+	}
+	b.mu.Unlock()
+	for _, k := range stored {
+		k.done <- struct{}{}
+	}
+}
+
+// resume must be called by the caller of a settled task as soon as it runs again.
+func (b *batches) resume(k *enqueuing) {
+	if k.waking {
+		b.mu.Lock()
+		b.resumeLocked(k)
+		b.mu.Unlock()
+	}
+}
+
+func (b *batches) resumeLocked(k *enqueuing) {
+	if !k.waking {
+		return
+	}
+	k.waking = false
+	if b.waking--; b.waking == 0 {
+		b.wakeSender()
+	}
 }
 
 // recycle returns a settled task to the pool.
 func (b *batches) recycle(k *enqueuing) {
 	k.wire.Reset()
-	k.size, k.span, k.taken, k.left, k.first = 0, nil, false, false, false
+	k.size, k.span, k.awaited, k.taken, k.left, k.first = 0, nil, false, false, false, false
 	k.existed, k.state, k.runAt, k.err = false, "", time.Time{}, nil
 	b.pool.Put(k)
 }
@@ -76,6 +111,10 @@ type batches struct {
 	mu      sync.Mutex
 	pending []*enqueuing
 	sent    int // tasks in the requests of the senders
+	// waking counts the callers that have their answers and have not run yet. Many of them
+	// enqueue again at once, so the next request waits for them. Otherwise it would leave with
+	// the first few tasks, which costs as much as a request with all.
+	waking  int
 	started bool
 	idle    int // senders that sleep
 	closed  bool
@@ -88,7 +127,7 @@ func (b *batches) add(c *Client, tasks ...*enqueuing) {
 	defer b.mu.Unlock()
 	if b.closed {
 		for _, k := range tasks {
-			k.settle(nil, c.errClosed(k.wire.TaskId))
+			k.fail(c.errClosed(k.wire.TaskId))
 		}
 		return
 	}
@@ -111,16 +150,21 @@ func (b *batches) alone(c *Client, k *enqueuing) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
-		k.settle(nil, c.errClosed(k.wire.TaskId))
+		k.fail(c.errClosed(k.wire.TaskId))
 		return
 	}
 	k.taken = true
 	b.sending.Go(func() { (&sender{c: c}).send([]*enqueuing{k}, false) })
 }
 
-// wakeSender wakes a sender if one sleeps. The caller holds b.mu.
+// ready reports whether a sender should take the pending tasks. The caller holds b.mu.
+func (b *batches) ready() bool {
+	return len(b.pending) > 0 && b.waking == 0
+}
+
+// wakeSender wakes a sender if one sleeps and has something to do. The caller holds b.mu.
 func (b *batches) wakeSender() {
-	if b.idle > 0 {
+	if b.idle > 0 && (b.ready() || b.closed) {
 		b.idle--
 		b.wake <- struct{}{} // never blocks: the channel has room for every sender
 	}
@@ -132,49 +176,49 @@ func (b *batches) leave(k *enqueuing) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	k.left = true
+	b.resumeLocked(k)
 	return !k.taken
 }
 
 // take blocks until there are tasks, and replaces those of the sender's last request in
 // batch with those of the next. It returns none if the Client is closed.
 func (b *batches) take(batch []*enqueuing) []*enqueuing {
-	// Let goroutines that are about to enqueue run first: their tasks join this request.
-	runtime.Gosched()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.sent -= len(batch)
-	batch = batch[:0]
-	for {
-		// With requests of equal size, the store writes one while the other travels. Tasks
-		// of one call are not divided for this, so that they keep their order.
-		share := max((b.sent+len(b.pending)+1)/maxRequests, minShare)
-		n, size := 0, 0
-		for _, k := range b.pending {
-			if !k.left {
-				if size += k.size; len(batch) == maxBatch || len(batch) >= share && k.first || len(batch) > 0 && size > maxBatchBytes {
-					break
-				}
-				k.taken = true
-				batch = append(batch, k)
-			}
-			n++
-		}
-		rest := copy(b.pending, b.pending[n:])
-		clear(b.pending[rest:])
-		b.pending = b.pending[:rest]
-		if rest > 0 {
-			b.wakeSender()
-		}
-		if len(batch) > 0 || b.closed {
-			b.sent += len(batch)
-			return batch
+	for batch = batch[:0]; len(batch) == 0 && !b.closed; {
+		if b.ready() {
+			batch = b.takeShare(batch)
+			continue
 		}
 		b.idle++
 		b.mu.Unlock()
 		<-b.wake
-		runtime.Gosched()
 		b.mu.Lock()
 	}
+	b.sent += len(batch)
+	b.wakeSender() // for the rest
+	return batch
+}
+
+// takeShare moves pending tasks into an empty batch. The caller holds b.mu.
+func (b *batches) takeShare(batch []*enqueuing) []*enqueuing {
+	// With requests of equal size, the store writes one while the other travels. Tasks
+	// of one call are not divided for this, so that they keep their order.
+	share := max((b.sent+len(b.pending)+1)/maxRequests, minShare)
+	n, size := 0, 0
+	for _, k := range b.pending {
+		if !k.left {
+			if size += k.size; len(batch) == maxBatch || len(batch) >= share && k.first || len(batch) > 0 && size > maxBatchBytes {
+				break
+			}
+			k.taken = true
+			batch = append(batch, k)
+		}
+		n++
+	}
+	b.pending = slices.Delete(b.pending, 0, n)
+	return batch
 }
 
 // close stops the senders and waits for them. The caller has ended Client.life.
@@ -182,7 +226,7 @@ func (b *batches) close(c *Client) {
 	b.mu.Lock()
 	b.closed = true
 	for _, k := range b.pending {
-		k.settle(nil, c.errClosed(k.wire.TaskId))
+		k.fail(c.errClosed(k.wire.TaskId))
 	}
 	b.pending = nil
 	for b.idle > 0 {
@@ -196,6 +240,7 @@ func (b *batches) close(c *Client) {
 type sender struct {
 	c      *Client
 	batch  []*enqueuing // tasks of the current request that have no answer yet
+	stored []*enqueuing // a buffer of try
 	req    pb.EnqueueRequest
 	stream enqueueStream
 	tries  int
@@ -248,9 +293,9 @@ func (s *sender) send(batch []*enqueuing, lost bool) {
 // unless it is invalid or another task has its ID.
 func (s *sender) fail(k *enqueuing, e *Error) {
 	if s.lost && e.Code != codes.InvalidArgument && e.Code != codes.AlreadyExists {
-		k.settle(nil, withUnknownFate(e))
+		k.fail(withUnknownFate(e))
 	} else {
-		k.settle(nil, e)
+		k.fail(e)
 	}
 }
 
@@ -273,12 +318,13 @@ func (s *sender) try(ctx context.Context, req *pb.EnqueueRequest, o ...grpc.Call
 		return nil, &Error{Code: codes.Internal, Reason: "INTERNAL", Message: "the balancer did not say what became of each task"}
 	}
 	var draining *Error
-	again := s.batch[:0]
+	again, stored := s.batch[:0], s.stored[:0]
 	for i, r := range resp.GetResults() {
 		k := s.batch[i]
 		switch e := r.GetError(); {
 		case e == nil:
-			k.settle(r, nil)
+			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), timeOf(r.GetRunAt())
+			stored = append(stored, k)
 		case e.GetReason() == "DRAINING":
 			draining = fromFrame(e, k.wire.TaskId)
 			again = append(again, k)
@@ -286,6 +332,9 @@ func (s *sender) try(ctx context.Context, req *pb.EnqueueRequest, o ...grpc.Call
 			s.fail(k, fromFrame(e, k.wire.TaskId))
 		}
 	}
+	s.c.batches.release(stored)
+	clear(stored)
+	s.stored = stored
 	if s.batch = again; draining == nil {
 		return resp, nil
 	}

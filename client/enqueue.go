@@ -106,6 +106,7 @@ func (c *Client) Enqueue(ctx context.Context, t DurableTask) (id string, err err
 	if err != nil {
 		return t.ID, err
 	}
+	k.awaited = true
 	c.batches.add(c, k)
 	r := c.enqueued(ctx, k)
 	return r.ID, r.Err
@@ -171,6 +172,7 @@ func (c *Client) enqueued(ctx context.Context, k *enqueuing) Enqueued {
 			return Enqueued{ID: id, Err: err}
 		}
 	}
+	c.batches.resume(k)
 	r := Enqueued{ID: id, Existed: k.existed, State: k.state, RunAt: k.runAt, Err: k.err}
 	if k.span != nil {
 		endSpan(k.span, r.Err)

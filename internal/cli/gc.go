@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"sync/atomic"
 )
 
 // TuneGC makes garbage collection rarer while the heap is small. It does nothing if the
@@ -26,26 +27,42 @@ import (
 //
 // This costs at most 192 MiB more memory than Go's default.
 func TuneGC() {
-	if usersWord() {
+	if gcConfigured() {
 		return
 	}
 	tuneOnce.Do(func() {
 		debug.SetGCPercent(maxGCPercent)
-		afterEachGC(&gcTuner{[]metrics.Sample{
-			{Name: "/gc/gogc:percent"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
-		}})
+		afterEachGC(&gcTuner{})
+		tuned.Store(true)
 	})
 }
 
-var tuneOnce sync.Once
+var (
+	tuneOnce sync.Once
+	tuned    atomic.Bool
+)
 
-// usersWord reports whether the user has configured garbage collection.
-func usersWord() bool { return os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" }
+// ExpectGrowth postpones the next collection until the heap has grown by this many more
+// bytes. Call it before allocating much memory that stays in use: a collection would free
+// none of it, and would delay other work. Go's memory limit still applies. ExpectGrowth does
+// nothing unless TuneGC is in effect. It may be called concurrently.
+func ExpectGrowth(bytes int) {
+	_, inUse, ok := readGC()
+	if !ok || !tuned.Load() || bytes <= 0 {
+		return
+	}
+	garbage := (inUse + uint64(bytes)) * uint64(gcPercent(inUse+uint64(bytes))) / 100
+	debug.SetGCPercent(int((uint64(bytes) + garbage) * 100 / max(inUse, minHeap)))
+}
+
+// gcConfigured reports whether the user has configured garbage collection.
+func gcConfigured() bool { return os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" }
 
 const (
 	maxGCPercent = 400
 	minGCPercent = 50
 	garbageRoom  = 256 << 20 // bytes
+	minHeap      = 4 << 20   // Go applies the percentage to at least this many bytes
 )
 
 // gcPercent returns the GOGC percentage for this amount of memory in use, in bytes.
@@ -59,26 +76,32 @@ func gcPercent(inUse uint64) int {
 // gcTuner is an object without references: its finalizer runs after each collection,
 // adjusts the percentage and sets the finalizer again. It contains a pointer, because
 // Go groups tiny objects without pointers, which could then keep it alive.
-type gcTuner struct{ samples []metrics.Sample }
+type gcTuner struct{ _ *byte }
 
 func afterEachGC(t *gcTuner) {
 	runtime.SetFinalizer(t, func(t *gcTuner) {
-		t.adjust()
+		adjustGC()
 		afterEachGC(t)
 	})
 }
 
-func (t *gcTuner) adjust() {
-	metrics.Read(t.samples)
-	for _, s := range t.samples {
-		if s.Value.Kind() != metrics.KindUint64 {
-			return // this Go version lacks the metric: change nothing
-		}
-	}
-	now, heap, stacks := t.samples[0].Value.Uint64(), t.samples[1].Value.Uint64(), t.samples[2].Value.Uint64()
+func adjustGC() {
+	now, inUse, ok := readGC()
 	// SetGCPercent stops the world, so small differences are ignored.
-	next := gcPercent(heap + stacks)
-	if change := next - int(now); change > 10 || change < -10 {
+	if next := gcPercent(inUse); ok && (next > now+10 || next < now-10) {
 		debug.SetGCPercent(next)
 	}
+}
+
+// readGC returns the percentage, and the bytes that were in use at the last collection. ok is
+// false if this version of Go lacks a metric.
+func readGC() (percent int, inUse uint64, ok bool) {
+	s := []metrics.Sample{{Name: "/gc/gogc:percent"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(s)
+	for i := range s {
+		if s[i].Value.Kind() != metrics.KindUint64 {
+			return 0, 0, false
+		}
+	}
+	return int(s[0].Value.Uint64()), s[1].Value.Uint64() + s[2].Value.Uint64(), true
 }

@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"testing"
 	"time"
+
+	"reparto/internal/testkit"
 )
 
 func TestGCPercent_MemoryInUse_DeterminesIt(t *testing.T) {
@@ -50,19 +52,43 @@ func TestTuneGC_Collection_AdjustsPercent(t *testing.T) {
 	becomes(func(p int) bool { return p > 380 })
 }
 
+func TestExpectGrowth_HeapGrows_IsNotCollected(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	defer func() { kept = nil }()
+	TuneGC()
+	collections := func(expected int) uint32 {
+		kept = nil
+		runtime.GC()
+		adjustGC()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		ExpectGrowth(expected)
+		for range 200 {
+			kept = append(kept, make([]byte, 1<<20))
+		}
+		runtime.ReadMemStats(&after)
+		return after.NumGC - before.NumGC
+	}
+	// The finalizer of the last collection may run late, and undo ExpectGrowth.
+	testkit.Eventually(t, "200 MiB are allocated without a collection", func() bool { return collections(200<<20) == 0 })
+	if collections(0) == 0 {
+		t.Error("collections stay rare afterwards")
+	}
+}
+
 func TestTuneGC_GOGCSet_ChangesNothing(t *testing.T) {
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
-	if usersWord() {
-		t.Error("nothing is set, and yet it is the user's")
+	if gcConfigured() {
+		t.Error("the collector counts as configured, although no variable is set")
 	}
 	t.Setenv("GOMEMLIMIT", "1GiB")
-	if !usersWord() {
+	if !gcConfigured() {
 		t.Error("GOMEMLIMIT does not count")
 	}
 	t.Setenv("GOMEMLIMIT", "")
 	t.Setenv("GOGC", "off")
-	if !usersWord() {
+	if !gcConfigured() {
 		t.Error("GOGC does not count")
 	}
 }

@@ -140,8 +140,9 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 		}
 		for _, id := range c.toLoad() {
 			began := time.Now()
-			if _, again := failed[id]; !again {
-				c.local.MakeRoom(c.expectedTasks(id))
+			if n := c.expectedTasks(id); n > 0 && !failed[id] {
+				c.opt.OnAdopt(n)
+				c.local.MakeRoom(n)
 			}
 			tasks, err := c.local.Adopt(ctx, id)
 			if err == nil {

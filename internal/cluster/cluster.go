@@ -69,6 +69,9 @@ type Options struct {
 	// OnSettings is called when another balancer may have changed or swapped a setting. It
 	// must not block. Default: none.
 	OnSettings func()
+	// OnAdopt is called before the tasks of an adopted journal are loaded, with their
+	// approximate number. It must not block. Default: none.
+	OnAdopt func(tasks int)
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger
 }
@@ -107,6 +110,9 @@ func New(s Store, o Options) (*Cluster, error) {
 	}
 	if o.AnswerLimit == 0 {
 		o.AnswerLimit = 5 * time.Second
+	}
+	if o.OnAdopt == nil {
+		o.OnAdopt = func(int) {}
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -3,8 +3,10 @@ package dispatch
 import (
 	"context"
 	"fmt"
+	"iter"
 	"runtime"
 	"slices"
+	"sync"
 
 	"reparto/internal/balance"
 	"reparto/internal/task"
@@ -36,8 +38,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 		d.mu.Unlock()
 	}()
 	l, left := loading{began: began}, 0
-	for p := (task.Page{Limit: loadPage, Journal: journal}); ; {
-		page, next, err := d.loadPage(ctx, p)
+	for page, err := range d.pages(ctx, journal) {
 		if err != nil {
 			return tasks, err
 		}
@@ -56,9 +57,6 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 			d.mu.Unlock()
 			runtime.Gosched() // else this loop takes the lock again before a waiting call runs
 			tasks, left = tasks+added, left+skipped
-		}
-		if p.After, p.Reuse = next, page; next == "" {
-			break
 		}
 	}
 	if left > 0 {
@@ -82,9 +80,37 @@ func (d *Dispatcher) MakeRoom(n int) {
 	d.mu.Unlock()
 }
 
-// adoptStep is how many tasks are adopted without releasing d.mu: few, since clients and
-// workers are served meanwhile.
-const adoptStep = 200
+// Clients and workers are served during an adoption, so it works in small parts.
+const (
+	// adoptStep is how many tasks are adopted without releasing d.mu.
+	adoptStep = 100
+	// adoptPage is how many tasks are read at a time. A read keeps a second core busy.
+	adoptPage = 1000
+)
+
+// pages yields the unfinished tasks of a journal. It reads the next page while the caller
+// handles one, and then reuses the memory of that one.
+func (d *Dispatcher) pages(ctx context.Context, journal uint32) iter.Seq2[[]task.Record, error] {
+	return func(yield func([]task.Record, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		defer cancel()
+		p := task.Page{Limit: adoptPage, Journal: journal}
+		page, next, err := d.loadPage(ctx, p)
+		for err == nil && next != "" {
+			current := page
+			p.After = next
+			reading.Go(func() { page, next, err = d.loadPage(ctx, p) })
+			if !yield(current, nil) {
+				return
+			}
+			reading.Wait()
+			p.Reuse = current
+		}
+		yield(page, err)
+	}
+}
 
 func (d *Dispatcher) loadPage(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opt.ReadLimit)

@@ -72,7 +72,7 @@ func (e *entry) began(wall time.Time, a *assignment) {
 	if over := len(list) + 1 - task.MaxAttemptsKept; over > 0 {
 		list = list[over:]
 	}
-	e.d.unsaved.add(attemptRange{from: int(a.attempt)})
+	e.d.unsaved.add(attemptRange{from: a.attempt})
 	e.d.attempts = append(slices.Clip(list), task.Attempt{
 		Number: int(a.attempt), Token: a.token, WorkerID: a.session.WorkerID, Principal: a.session.Principal, Started: wall,
 	})
@@ -86,7 +86,7 @@ func (e *entry) ended(wall time.Time, token uint64, f *task.Failure) {
 		if e.d.attempts[i].Token == token {
 			e.d.attempts = slices.Clone(e.d.attempts)
 			again := !e.d.attempts[i].Ended.IsZero()
-			e.d.unsaved.add(attemptRange{e.d.attempts[i].Number, again})
+			e.d.unsaved.add(attemptRange{int32(e.d.attempts[i].Number), again})
 			e.d.attempts[i].Ended, e.d.attempts[i].Failure = wall, f
 			return
 		}

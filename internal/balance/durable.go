@@ -38,7 +38,7 @@ type durable struct {
 
 // attemptRange is the attempts from a number on; none if that is 0.
 type attemptRange struct {
-	from    int
+	from    int32
 	resumed bool // one of them had ended and runs again
 }
 
@@ -80,7 +80,7 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		s.record(e, r)
 		s.writing = append(s.writing, e)
 		e.d.saving, e.d.unsaved = e.d.unsaved, attemptRange{}
-		c := task.Change{Record: r, New: e.d.stored == task.None, Was: e.d.stored, FromAttempt: e.d.saving.from, Resumed: e.d.saving.resumed}
+		c := task.Change{Record: r, New: e.d.stored == task.None, Was: e.d.stored, FromAttempt: int(e.d.saving.from), Resumed: e.d.saving.resumed}
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
@@ -233,7 +233,7 @@ func (e *entry) undoAttempt() {
 	e.current = nil
 	if e.d != nil {
 		e.d.attempts = e.d.attempts[:max(0, len(e.d.attempts)-1)]
-		e.d.unsaved.add(attemptRange{from: int(e.attempt)})
+		e.d.unsaved.add(attemptRange{from: e.attempt})
 	}
 	e.attempt--
 }

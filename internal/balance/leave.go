@@ -223,11 +223,11 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 		e.lost++
 	}
 	if p.counted || !e.suspect() {
-		e.lossSeen = p.lossNoticed
+		e.history.lossSeen = p.lossNoticed
 	}
 	e.lossesSinceFailure++
 	p.blamed = true
-	e.trialTime = trialAfter(int(e.lossesSinceFailure), p.lossNoticed.Sub(p.began))
+	e.history.trialTime = trialAfter(int(e.lossesSinceFailure), p.lossNoticed.Sub(p.began))
 	if most := s.maxLost(e); p.counted && int(e.lost) >= most {
 		s.finish(now, e, task.Outcome{
 			State: task.Failed, Attempt: p.attempt, WorkerID: p.worker,
@@ -259,7 +259,7 @@ func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker str
 // that counted (or its first). So an event that ends many workers at once counts once,
 // and a task that always ends its worker before the worker can send anything counts too.
 func (s *State) countsAsLoss(e *entry, p *pastAttempt) bool {
-	return p.lastHeard.After(p.began) || e.suspect() && p.lastHeard.After(e.lossSeen)
+	return p.lastHeard.After(p.began) || e.suspect() && p.lastHeard.After(e.history.lossSeen)
 }
 
 func (s *State) maxLost(e *entry) int {

@@ -35,7 +35,7 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 		if a.Failure != nil && a.Failure.Message != "" && e.d.unsaved.from == 0 {
 			// Write all attempts again after a restart: another version of the balancer
 			// may have stored them differently.
-			e.d.unsaved.from = r.Attempts[0].Number
+			e.d.unsaved.from = int32(r.Attempts[0].Number)
 		}
 		e.attempt = max(e.attempt, int32(a.Number))
 		s.addPast(e, pastAttempt{token: a.Token, attempt: a.Number, worker: a.WorkerID, principal: a.Principal})

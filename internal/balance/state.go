@@ -158,7 +158,8 @@ func (s *State) Options() Options { return s.opt }
 // entry is a task in the tables. Fields that are used on completion are grouped so that
 // they share cache lines.
 //
-// Large because a task should cost at most one allocation from its arrival to its end.
+// Large because a task should cost at most one allocation from its arrival to its end. Fields
+// that few tasks need belong in attemptHistory: a long queue consists mostly of entries.
 type entry struct {
 	ref            Ref
 	state          task.State
@@ -167,6 +168,7 @@ type entry struct {
 	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
 	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
 	timer          int32 // its place in State.timers, from 1; 0: none
+	size           int32 // bytes of the payload, even if that is not in memory
 	bytes          int
 	fn             *function
 	current        *assignment     // while RUNNING
@@ -178,15 +180,12 @@ type entry struct {
 
 	accepted              time.Time
 	due                   time.Time // when it may run, while SCHEDULED; else since when it waits
-	lossSeen              time.Time // when its last loss was noticed that counted, or its first
 	rank                  int64
-	seq                   uint64        // the order of acceptance
-	attempt, failed, lost int32         // assigned; failed or timed out; lost, see countsAsLoss
-	returned              int32         // returned unfinished by a worker
-	totalLost             int32         // lost with a worker, counted in lost or not
-	lossesSinceFailure    int32         // lost since a worker last reported a failure; see suspect
-	size                  int32         // bytes of the payload, even if that is not in memory
-	trialTime             time.Duration // how long a suspect runs apart from others
+	seq                   uint64 // the order of acceptance
+	attempt, failed, lost int32  // assigned; failed or timed out; lost, see countsAsLoss
+	returned              int32  // returned unfinished by a worker
+	totalLost             int32  // lost with a worker, counted in lost or not
+	lossesSinceFailure    int32  // lost since a worker last reported a failure; see suspect
 
 	prev, next *entry      // in a queue, or in State.kept
 	key        *keyQueue   // while QUEUED, or while an attempt is awaited
@@ -197,6 +196,9 @@ type entry struct {
 type attemptHistory struct {
 	late []*assignment // they still occupy a slot
 	past []pastAttempt // their late answers are still accepted
+
+	lossSeen  time.Time     // when the last loss was noticed that counted, or the first
+	trialTime time.Duration // how long a suspect runs apart from others
 }
 
 // late returns the past attempts that still occupy a slot.
@@ -401,8 +403,10 @@ func (s *State) setTimer(e *entry) {
 		if end := began.Add(e.task.AttemptTimeout); e.task.AttemptTimeout > 0 && end.Before(wake) {
 			wake = end
 		}
-		if end := began.Add(e.trialTime); e.current.trial && end.Before(wake) {
-			wake = end
+		if e.current.trial {
+			if end := began.Add(e.history.trialTime); end.Before(wake) {
+				wake = end
+			}
 		}
 	case e.tooLarge() && e.failsAt().Before(wake):
 		wake = e.failsAt()

@@ -315,7 +315,7 @@ func (s *State) free(e *entry) {
 		h := e.history
 		if h != nil {
 			clear(h.late[:cap(h.late)])
-			*h = attemptHistory{h.late[:0], h.past[:0]}
+			*h = attemptHistory{late: h.late[:0], past: h.past[:0]}
 		}
 		*e = entry{history: h}
 		s.pool = append(s.pool, e)

@@ -65,15 +65,15 @@ func startedRabbitMQ(t T, start func() (*RabbitMQ, error)) *RabbitMQ {
 	return r
 }
 
-// rabbitMQPrograms returns the directory of RabbitMQ's programs, or "". Debian's programs on
-// the PATH ignore the environment.
+// rabbitMQPrograms returns the directory of RabbitMQ's programs, or "". It prefers those on
+// the PATH, except Debian's wrappers in /usr/sbin, which ignore the environment.
 func rabbitMQPrograms() string {
+	if path, err := exec.LookPath("rabbitmq-server"); err == nil && filepath.Dir(path) != "/usr/sbin" && filepath.Dir(path) != "/sbin" {
+		return filepath.Dir(path)
+	}
 	const debian = "/usr/lib/rabbitmq/bin"
 	if _, err := os.Stat(filepath.Join(debian, "rabbitmq-server")); err == nil {
 		return debian
-	}
-	if path, err := exec.LookPath("rabbitmq-server"); err == nil {
-		return filepath.Dir(path)
 	}
 	return ""
 }

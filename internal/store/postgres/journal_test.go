@@ -301,7 +301,8 @@ func TestBeat_DeletionOfJournalRunsLate_IsNotFenced(t *testing.T) {
 	proceed := gate(t, url, "DELETE", "journal")
 	defer proceed()
 	// The deletion waits before it locks the row, and ignores a request to cancel it.
-	execute(t, url, "CREATE OR REPLACE TRIGGER gate BEFORE DELETE ON reparto.journal EXECUTE FUNCTION gate()",
+	execute(t, url, "DROP TRIGGER IF EXISTS gate ON reparto.journal",
+		"CREATE TRIGGER gate BEFORE DELETE ON reparto.journal EXECUTE FUNCTION gate()",
 		`CREATE OR REPLACE FUNCTION gate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN LOOP BEGIN
 			PERFORM pg_advisory_xact_lock(1); RETURN NULL; EXCEPTION WHEN query_canceled THEN END; END LOOP; END $$`)
 	var beat sync.WaitGroup

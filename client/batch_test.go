@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -256,6 +258,55 @@ func TestBatches_ManyTasks_AreDividedBetweenCallsOnly(t *testing.T) {
 		}
 		if got := len(b.take(nil)); got != c.want {
 			t.Errorf("%d calls of %d tasks: the first request has %d, want %d", c.calls, c.each, got, c.want)
+		}
+	}
+}
+
+func TestBatches_CallersWereAnswered_NextRequestWaitsForThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &batches{started: true, wake: make(chan struct{}, maxRequests)}
+		add := func(awaited bool) *enqueuing {
+			k := b.spare()
+			k.awaited = awaited
+			b.add(nil, k)
+			return k
+		}
+		resumes, leaves, hasLeft := add(true), add(true), add(true)
+		add(false) // of EnqueueAll, which may collect its results much later
+		first := b.take(nil)
+		b.leave(hasLeft)
+		b.release(first)
+		next := make(chan int, 1)
+		go func() { next <- len(b.take(first)) }()
+
+		b.resume(resumes)
+		add(true)
+		if synctest.Wait(); len(next) > 0 {
+			t.Fatal("the request has left before the last caller has run")
+		}
+		add(true)
+		b.leave(leaves)
+		if n := <-next; n != 2 {
+			t.Errorf("the request has %d tasks, want 2", n)
+		}
+	})
+}
+
+func TestEnqueue_ContextEndsWithTheAnswer_LaterCallsWork(t *testing.T) {
+	k := newFakeDurable(t)
+	var cancel atomic.Pointer[context.CancelFunc]
+	k.after = func(*pb.EnqueueResponse) error { go (*cancel.Load())(); return nil }
+	c := k.client()
+	for range 200 {
+		ctx, stop := context.WithCancel(t.Context())
+		cancel.Store(&stop)
+		var callers sync.WaitGroup
+		for range 8 {
+			callers.Go(func() { _, _ = c.Enqueue(ctx, DurableTask{Function: "f"}) })
+		}
+		callers.Wait()
+		if r := waitFor(t, enqueuedLater(t.Context(), c, DurableTask{Function: "f"})); r.Err != nil {
+			t.Fatal(r.Err)
 		}
 	}
 }

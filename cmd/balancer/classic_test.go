@@ -35,7 +35,7 @@ func TestBalancer_LogClassic_PrintsWhatTheOldBalancerDid(t *testing.T) {
 	code := make(chan int, 1)
 	go func() {
 		code <- run(ctx, []string{
-			"--grpc", "127.0.0.1:0", "--store", "memory:", "--log", "classic",
+			"--grpc", "127.0.0.1:0", "--http", "", "--store", "memory:", "--log", "classic",
 			"--legacy-clients", "127.0.0.1:0", "--legacy-workers", "127.0.0.1:0", "--legacy-ack-gap", "0",
 		}, strings.NewReader(""), &stdout, &stderr)
 	}()

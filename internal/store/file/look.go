@@ -51,7 +51,7 @@ func (w *writer) checkID(id string) error {
 				return nil
 			}
 		}
-		there, err = w.in.value(w.s.key, func([]byte) error { return nil })
+		there, err = w.in.value(w.s.key, ignore)
 		return err
 	})
 	if err == nil && there {
@@ -144,7 +144,7 @@ func (w *writer) unfinished(id string) (there bool, err error) {
 // exists reports whether a key is on disk.
 func (w *writer) exists(key []byte) (there bool, err error) {
 	err = w.blocking(func() (err error) {
-		there, err = w.in.value(key, func([]byte) error { return nil })
+		there, err = w.in.value(key, ignore)
 		return err
 	})
 	return there, err

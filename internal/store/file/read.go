@@ -206,7 +206,7 @@ func (s *Store) read() (*instance, error) {
 // part, it starts again.
 func (in *instance) get(id string) (*task.Record, error) {
 	var d record.Decoder
-	for range 3 {
+	for {
 		r, apart, err := in.find(&d, id, record.All)
 		if r == nil || err != nil {
 			return nil, err
@@ -220,6 +220,9 @@ func (in *instance) get(id string) (*task.Record, error) {
 				return nil, err
 			}
 			if !there {
+				if err := in.checkResult(id); err != nil {
+					return nil, err
+				}
 				continue // a concurrent write retried or deleted the task
 			}
 		}
@@ -235,29 +238,58 @@ func (in *instance) get(id string) (*task.Record, error) {
 		}
 		return r, nil // the task has neither payload nor metadata
 	}
-	return nil, fmt.Errorf("its result is missing: %w", errDamaged)
+}
+
+// checkResult returns errDamaged if a task's record refers to a result that does not exist.
+func (in *instance) checkResult(id string) (err error) {
+	now := in.db.NewSnapshot()
+	defer func() { err = errors.Join(err, now.Close()) }()
+	_, apart, err := findIn(now, &record.Decoder{}, id, record.All)
+	if !apart || err != nil {
+		return err
+	}
+	if there, err := valueIn(now, []byte(resultPrefix+id), ignore); there || err != nil {
+		return err
+	}
+	return fmt.Errorf("its result is missing: %w", errDamaged)
 }
 
 // find returns a task's record with the wanted parts, or nil if there is none. It also
-// finds a task that is moved from finished to unfinished at the same time.
+// finds a task that is moved at the same time.
 func (in *instance) find(d *record.Decoder, id string, want record.Parts) (r *task.Record, apart bool, err error) {
+	if r, apart, err = findIn(in.db, d, id, want); r != nil || err != nil {
+		return r, apart, err
+	}
+	// The content never moves. A snapshot takes the database's main lock, so only this rare
+	// case uses one.
+	if there, err := in.value([]byte(contentPrefix+id), ignore); !there || err != nil {
+		return nil, false, err
+	}
+	now := in.db.NewSnapshot()
+	r, apart, err = findIn(now, d, id, want)
+	return r, apart, errors.Join(err, now.Close())
+}
+
+// findIn looks for a record under one key after the other. It looks among the unfinished tasks
+// twice, since a task may be retried meanwhile, and older ones may lack a content key.
+func findIn(db pebble.Reader, d *record.Decoder, id string, want record.Parts) (r *task.Record, apart bool, err error) {
 	read := func(v []byte) (err error) {
 		r = &task.Record{Task: task.Task{ID: id}}
 		apart, err = d.Record(v, r, want)
 		return err
 	}
 	unfinished := []byte(unfinishedPrefix + id)
-	if there, err := in.value(unfinished, read); there || err != nil {
+	if there, err := valueIn(db, unfinished, read); there || err != nil {
 		return r, apart, err
 	}
 	var key []byte
 	for _, state := range finishedStates {
 		key = appendFinishedKey(key[:0], state, id)
-		if there, err := in.value(key, read); there || err != nil {
+		if there, err := valueIn(db, key, read); there || err != nil {
 			return r, apart, err
 		}
 	}
-	_, err = in.value(unfinished, read)
+	_, err = valueIn(db, unfinished, read)
 	return r, apart, err
 }
 
@@ -279,7 +311,13 @@ func (in *instance) messages(d *record.Decoder, r *task.Record) error {
 
 // value calls f with the value of key if the key exists.
 func (in *instance) value(key []byte, f func([]byte) error) (there bool, err error) {
-	v, closer, err := in.db.Get(key)
+	return valueIn(in.db, key, f)
+}
+
+func ignore([]byte) error { return nil }
+
+func valueIn(db pebble.Reader, key []byte, f func([]byte) error) (there bool, err error) {
+	v, closer, err := db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}

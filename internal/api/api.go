@@ -96,6 +96,7 @@ type Services struct {
 	log       *taskLog
 	text      *textpeers.Inventory
 	enqueues  enqueues
+	calls     sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
 	copies    chan struct{} // holds a token for each result that is copied from the blob store
 	scans     chan struct{} // holds a token for each watch that searches the store
 	owners    sync.Mutex    // serializes calls of LimitOwners
@@ -113,6 +114,7 @@ func New(b Backend, o Options) *Services {
 			Directory: o.Directory, Principal: usual(o.PrincipalLimits, b.Limits()), Address: o.AddressLimits,
 		}),
 	}
+	s.calls.New = newCall
 	o.Scheduler.Log = o.Log
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.Refusals.log, s.Refusals.local = o.Log, o.LocalPrincipal

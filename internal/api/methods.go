@@ -76,8 +76,8 @@ func (s *Services) CallMethod(ctx context.Context, m *MethodCall) error {
 		return status.FromContextError(err).Err()
 	}
 	now := time.Now()
-	c := calls.Get().(*call)
-	defer c.release()
+	c := s.calls.Get().(*call)
+	defer s.release(c)
 	t := &c.batch[0].Task
 	req, err := s.methodRequest(m)
 	if err != nil {

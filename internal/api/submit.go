@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -22,7 +21,7 @@ type call struct {
 	o     task.Outcome
 }
 
-var calls = sync.Pool{New: func() any { return &call{done: make(chan struct{}, 1)} }}
+func newCall() any { return &call{done: make(chan struct{}, 1)} }
 
 // Done implements dispatch.Waiter.
 func (c *call) Done(finished []dispatch.Finished) {
@@ -47,8 +46,8 @@ func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.Submi
 	if err != nil {
 		return nil, err
 	}
-	c := calls.Get().(*call)
-	defer c.release()
+	c := s.calls.Get().(*call)
+	defer s.release(c)
 	t := &c.batch[0].Task
 	upload, err := s.upload(t, req.GetPayloadRef(), &req.TaskId)
 	if err != nil {
@@ -126,10 +125,10 @@ func admit(ctx context.Context, now time.Time, t *task.Task) error {
 	return Refuse(err)
 }
 
-func (c *call) release() {
+func (s *Services) release(c *call) {
 	c.batch[0] = dispatch.Submission{}
 	c.id, c.o = "", task.Outcome{}
-	calls.Put(c)
+	s.calls.Put(c)
 }
 
 func submitResponse(id string, o *task.Outcome, text bool) *pb.SubmitResponse {

@@ -141,10 +141,9 @@ func (l *diskLoad) check(tasks pb.TaskServiceClient) {
 // effect, or hangs.
 func diskFaults() (faults []faultfs.Fault) {
 	for _, f := range []faultfs.Fault{
-		{Op: faultfs.Create, Name: ".log"}, {Op: faultfs.Write, Name: ".log"}, {Op: faultfs.Sync, Name: ".log"}, {Op: faultfs.Close, Name: ".log"},
-		{Op: faultfs.Rename, Name: ".log"}, {Op: faultfs.Create, Name: ".sst"}, {Op: faultfs.Write, Name: ".sst"}, {Op: faultfs.Sync, Name: ".sst"},
+		{Op: faultfs.Create, Name: ".seg"}, {Op: faultfs.Write, Name: ".seg"}, {Op: faultfs.Sync, Name: ".seg"}, {Op: faultfs.Close, Name: ".seg"},
+		{Op: faultfs.Create, Name: ".sst"}, {Op: faultfs.Write, Name: ".sst"}, {Op: faultfs.Sync, Name: ".sst"},
 		{Op: faultfs.Close, Name: ".sst"}, {Op: faultfs.Write, Name: "MANIFEST"}, {Op: faultfs.Sync, Name: "data"}, {Op: faultfs.Remove},
-		{Op: faultfs.Sync, Name: ".seg"},
 	} {
 		for _, kind := range []faultfs.Kind{faultfs.Fails, faultfs.FailsAfter, faultfs.Hangs} {
 			f.Kind, f.Times = kind, 0
@@ -175,7 +174,7 @@ func TestDiskFaults_UnderLoad_LoseNothing(t *testing.T) {
 		b.WaitLine("fault met: " + f.String() + "$")
 		submitted := l.submitted.Load()
 		testkit.Eventually(b.t, "Submit goes on with "+f.String(), func() bool { return l.submitted.Load() > submitted+5 })
-		if f.Kind == faultfs.Hangs && f.Name == ".log" {
+		if f.Kind == faultfs.Hangs && f.Name == ".seg" {
 			testkit.Eventually(b.t, "a hung disk is seen", func() bool { return b.info().GetStoreError() != "" })
 		}
 		b.tell("mend")

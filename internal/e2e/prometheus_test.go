@@ -389,7 +389,7 @@ func TestPrometheus_DamagedStore_StoreDamagedFires(t *testing.T) {
 	}
 	b.Signal(syscall.SIGKILL)
 	b.Exit()
-	logs, err := filepath.Glob(filepath.Join(dir, "*.log"))
+	logs, err := filepath.Glob(filepath.Join(dir, "*.seg"))
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("the store has the logs %q, %v", logs, err)
 	}

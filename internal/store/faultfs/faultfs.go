@@ -2,7 +2,7 @@
 //
 //	disk := faultfs.New(vfs.Default)
 //	s, err := file.Open(ctx, dir, file.Options{FS: disk.FS()})
-//	disk.Break(faultfs.Fault{Op: faultfs.Sync, Name: ".log", Kind: faultfs.Fails})
+//	disk.Break(faultfs.Fault{Op: faultfs.Sync, Name: ".seg", Kind: faultfs.Fails})
 //	…
 //	disk.Mend()
 package faultfs

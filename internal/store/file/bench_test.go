@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -140,6 +141,7 @@ func BenchmarkDiskUse(b *testing.B) {
 				return p
 			}
 			s := open(b, "data", vfs.NewMem())
+			s.collector.last = time.Now().Add(time.Hour)
 			for n := 0; n < b.N; n += batch {
 				changes := tasksOf(n, batch, 0)
 				for i := range changes {
@@ -163,7 +165,12 @@ func BenchmarkDiskUse(b *testing.B) {
 				storetest.Write(b, s, changes...)
 			}
 			db := s.current.Load().db
-			log := db.Metrics().WAL.BytesWritten
+			var log, kept int64
+			for _, u := range s.current.Load().segments.all {
+				if log += u.size; u.live > 0 {
+					kept += u.size
+				}
+			}
 			if err := db.Compact(b.Context(), []byte("a"), []byte("z"), false); err != nil {
 				b.Fatal(err)
 			}
@@ -171,7 +178,7 @@ func BenchmarkDiskUse(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			b.ReportMetric(float64(tables)/float64(b.N), "disk-B/task")
+			b.ReportMetric(float64(int64(tables)+kept)/float64(b.N), "disk-B/task")
 			b.ReportMetric(float64(log)/float64(b.N), "log-B/task")
 		})
 	}

@@ -124,27 +124,18 @@ func (s *Store) checkpoint(in *instance) (dir string, err error) {
 	return dir, nil
 }
 
-// roomForCheckpoint returns an error if the disk lacks space for the log and the newest
-// segment, which are the only parts that are copied.
+// roomForCheckpoint returns an error if the disk lacks space for the newest segment, which
+// is the only large part that is copied.
 func (s *Store) roomForCheckpoint(in *instance) error {
 	usage, err := s.o.FS.GetDiskUsage(s.dir)
 	if err != nil {
 		return nil // the file system does not report its free space: assume that it is enough
 	}
-	var log int64
-	err = in.run(func() error {
-		log = int64(in.db.Metrics().WAL.PhysicalSize)
-		numbers, err := in.segmentFiles()
-		if len(numbers) > 0 {
-			log += in.segmentSize()
-		}
-		return err
-	})
-	if err == nil && int64(usage.AvailBytes) < s.o.MinFree+log {
-		err = fmt.Errorf("the disk has %d MiB free; a checkpoint takes %d MiB and must leave %d MiB: make room",
+	if log := in.segments.synced.Load().Size; int64(usage.AvailBytes) < s.o.MinFree+log {
+		return fmt.Errorf("the disk has %d MiB free; a checkpoint takes %d MiB and must leave %d MiB: make room",
 			usage.AvailBytes>>20, log>>20+1, s.o.MinFree>>20)
 	}
-	return err
+	return nil
 }
 
 // removeOldCheckpoints removes all but the newest checkpoints. It tries again after the

@@ -26,6 +26,9 @@ const (
 	// collectStep is the bytes of a segment that are examined at a time. It limits how long
 	// the collector delays a Write or Close.
 	collectStep = 2 << 20
+	// minHeadWaste is the unused bytes from which the head is collected on a nearly full disk.
+	// Without a minimum, the collector would never end: its own commits begin a new head.
+	minHeadWaste = 32 << 10
 )
 
 // collector removes segments that are mostly unused, in a goroutine. It looks up every
@@ -45,15 +48,15 @@ func (s *Store) collectable(in *instance) (best uint64) {
 	room := s.roomToMove()
 	least, full := 1.0, s.Full() != nil
 	for n, u := range in.segments.all {
-		if n == in.segments.head && !full || slices.Contains(s.collector.damaged, n) {
+		if n == in.segments.head && (!full || u.size-u.live < minHeadWaste) || slices.Contains(s.collector.damaged, n) {
 			continue
 		}
 		total = usage{total.size + u.size, total.live + u.live}
-		if part := float64(u.live) / float64(u.size); part < least && u.live <= room {
+		if part := float64(u.live) / float64(max(u.size, 1)); part < least && u.live <= room {
 			best, least = n, part
 		}
 	}
-	wasteful := total.size-total.live > max(total.live/2, 2*in.segmentSize())
+	wasteful := total.size-total.live > max(total.live, 2*in.segmentSize())
 	if least == 0 || wasteful || full && least <= 0.75 {
 		return best
 	}
@@ -78,7 +81,7 @@ func (s *Store) startCollector(in *instance) {
 	if s.Full() != nil {
 		pause = collectEveryFull
 	}
-	if len(in.segments.all) == 0 || c.running.Load() || time.Since(c.last) < pause {
+	if c.running.Load() || time.Since(c.last) < pause {
 		return
 	}
 	if c.last = time.Now(); s.collectable(in) == 0 {
@@ -100,7 +103,7 @@ func (s *Store) collect(in *instance) error {
 		number, err := s.emptyNext(in)
 		switch {
 		case number != 0 && !in.dead() && (errors.Is(err, errDamaged) || errors.Is(err, syscall.EIO) || pebble.IsCorruptionError(err)):
-			s.report(fmt.Errorf("collect %s: %w", segmentName(number), err))
+			s.report(fmt.Errorf("collect %s: %w", segment.Name(number), err))
 			s.collector.damaged = append(s.collector.damaged, number)
 			continue
 		case err != nil || number == 0:
@@ -155,7 +158,6 @@ func (s *Store) maintain(in *instance, job func(*writer) error) error {
 	if _, err := s.space(); err != nil {
 		return err
 	}
-	s.number++
 	err := w.guarded()
 	if err != nil {
 		in.die(err)
@@ -189,7 +191,7 @@ func (s *Store) moveSome(in *instance, part segment.Ref) (rest segment.Ref, err 
 
 // move appends entries to the head, except those that were deleted or replaced meanwhile.
 func (w *writer) move(live []liveEntry) error {
-	w.segments.begin(0)
+	w.apart = true
 	for _, e := range live {
 		ref, err := w.in.ref(e.Key())
 		if err == nil && ref == e.ref {
@@ -215,6 +217,9 @@ func (in *instance) liveEntries(part segment.Ref) (live []liveEntry, read int64,
 		if e, err = segment.Next(r, part.Size-read, e); err != nil {
 			return nil, 0, err
 		}
+		if e.IsCommit() {
+			continue
+		}
 		ref, err := in.ref(e.Key())
 		if err != nil {
 			return nil, 0, err
@@ -227,24 +232,16 @@ func (in *instance) liveEntries(part segment.Ref) (live []liveEntry, read int64,
 }
 
 // removeSegments removes the files of emptied segments. It flushes the database first, so
-// that the loss of a log can't bring references back. After an error, the next instance
+// that a restart needs neither their commits nor their bodies. After an error, the next instance
 // removes them.
 func (s *Store) removeSegments(in *instance, numbers []uint64) error {
 	if len(numbers) == 0 {
 		return nil
 	}
-	var flushed <-chan struct{}
-	if err := in.use(func() (err error) { flushed, err = in.db.AsyncFlush(); return err }); err != nil {
-		return err
-	}
-	select {
-	case <-flushed:
-	case <-in.died:
-		return in.cause
-	case <-s.closing:
-		return errClosed
-	}
 	return in.use(func() error {
+		if err := in.flush(s.closing); err != nil {
+			return err
+		}
 		in.segments.removing.Lock()
 		defer in.segments.removing.Unlock()
 		var err error

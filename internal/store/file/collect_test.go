@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
 )
@@ -43,7 +44,7 @@ func TestCollector_NoRoomToMove_RemovesOnlyUnusedSegments(t *testing.T) {
 
 func TestCollector_UnreadableSegment_CollectsTheOthers(t *testing.T) {
 	f := &faults{fails: syscall.EIO, hits: func(op errorfs.Op) bool {
-		return op.Kind == errorfs.OpFileReadAt && has(op.Path, segmentName(1))
+		return op.Kind == errorfs.OpFileReadAt && has(op.Path, segment.Name(1))
 	}}
 	mem := vfs.NewMem()
 	s := sparse(t, f.wrap(mem))

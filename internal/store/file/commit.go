@@ -3,9 +3,12 @@ package file
 import (
 	"encoding/binary"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"reparto/internal/store/segment"
 )
 
 // write adds all changes to a batch and commits it.
@@ -17,13 +20,16 @@ func (w *writer) write() error {
 			break
 		}
 	}
+	log := &w.in.segments.writer
+	log.Discard() // the bodies of a Write whose caller has left
 	w.b.begin(w.in.db)
 	if w.job != nil {
 		if err := w.job(w); err != nil {
 			return err
 		}
-	} else if n := bodyBytes(w.changes); n >= minSegmentWrite || w.s.o.alwaysSegments {
-		w.segments.begin(n)
+	} else if n := bodyBytes(w.changes); n >= minApartBytes || w.s.o.alwaysApart {
+		w.apart = true
+		log.Grow(min(n+n/4, maxBatch))
 	}
 	for i := range w.changes {
 		err := w.change(&w.changes[i])
@@ -32,23 +38,19 @@ func (w *writer) write() error {
 		} else if err != nil {
 			return err
 		}
-		if w.b.size()+w.segments.size() >= maxBatch && i < len(w.changes)-1 {
-			if err := w.commit(pebble.NoSync); err != nil {
+		if w.b.size()+log.Pending() >= maxBatch && i < len(w.changes)-1 {
+			if err := w.commit(); err != nil {
 				return err
 			}
 			w.b.begin(w.in.db)
 		}
 	}
-	number, busy := w.s.number, len(w.changes) > 0 || w.job != nil
-	if err := w.b.set([]byte(probeKey), binary.AppendUvarint(nil, number)); err != nil {
+	busy := len(w.changes) > 0 || w.job != nil
+	if err := w.commit(); err != nil {
 		return err
 	}
-	if err := w.commit(pebble.Sync); err != nil {
-		return err
-	}
-	w.segments.end(w.in.segmentSize())
 	return w.blocking(func() error {
-		w.s.tally.wrote(number)
+		w.s.tally.wrote(w.in.segments.last.Number)
 		if busy && time.Since(w.s.checked) < checkEvery {
 			return nil
 		}
@@ -56,32 +58,98 @@ func (w *writer) write() error {
 	})
 }
 
-// commit commits the batch. After an error it does not close the batch, because the
-// dead instance may still use it.
-func (w *writer) commit(o *pebble.WriteOptions) error {
+// commit appends the batch to the log and applies it to the database. After an error it does
+// not close the batch, because the dead instance may still use it.
+func (w *writer) commit() error {
 	w.gap.close()
-	for n, u := range w.segments.usage {
+	g := &w.in.segments
+	g.last.Number++
+	b, err := w.endBatch()
+	if err != nil {
+		return err
+	}
+	g.writer.Add(g.last.Key(), b.Repr())
+	maps.Copy(g.all, w.usage)
+	clear(w.usage)
+	if err := w.blocking(func() error { return w.in.commit(b) }); err != nil {
+		return err
+	}
+	return b.Close()
+}
+
+// endBatch adds the commit's number and the usage of the changed segments, and returns the batch.
+func (w *writer) endBatch() (*pebble.Batch, error) {
+	g := &w.in.segments
+	if err := w.b.set([]byte(numberKey), binary.AppendUvarint(nil, g.last.Number)); err != nil {
+		return nil, err
+	}
+	for n, u := range w.usage {
+		if n == g.head {
+			continue
+		}
 		if err := w.b.set(segmentKey(n), u.encode()); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	b, err := w.b.end()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	err = w.blocking(func() error {
-		return w.in.commit(func() error {
-			if err := w.in.writeSegments(&w.segments); err != nil {
-				return err
+	// The size of the head includes this batch, so it is known only once it has its place there.
+	key := segmentKey(g.head)
+	op := b.SetDeferred(len(key), usageSize)
+	w.account(g.head, usage{size: int64(segment.CommitOverhead + b.Len())})
+	copy(op.Key, key)
+	copy(op.Value, w.usage[g.head].encode())
+	return b, op.Finish()
+}
+
+// flushEvery is the number of segments after which the database is flushed. It limits how much
+// of the log a restart must read if payloads are large, and the database fills slowly.
+const flushEvery = 8
+
+// commit syncs the entries that were added to the log, and meanwhile applies their batch to the
+// database. The caller holds the token, and must kill the instance after an error.
+func (in *instance) commit(b *pebble.Batch) error {
+	g := &in.segments
+	flush := g.file == nil && g.head%flushEvery == 0
+	applied, synced := make(chan error, 1), make(chan struct{})
+	in.gate.syncing.Store(&synced)
+	in.commits.start(in.ended, func() { // in another goroutine, since Pebble may never return
+		defer in.recoverPanic()
+		applied <- in.whileOpen(func() error {
+			err := b.Commit(pebble.NoSync)
+			if err == nil && flush {
+				_, err = in.db.AsyncFlush()
 			}
-			if w.in.dead() { // the gate has hidden an error
-				return w.in.cause
-			}
-			return b.Commit(o)
+			return err
 		})
 	})
-	if err != nil {
+	in.syncLog()
+	close(synced)
+	if err := in.await(applied); err != nil || g.writer.Size() < in.segmentSize() {
 		return err
 	}
-	return b.Close()
+	return g.closeHead()
+}
+
+// syncLog returns once the added entries are on disk, or the instance is dead.
+func (in *instance) syncLog() {
+	defer in.recoverPanic()
+	g := &in.segments
+	var err error
+	if g.file == nil {
+		if g.file, err = in.gate.createSegment(in.segmentPath(g.head)); err == nil {
+			err = syncDirectory(in.gate, in.dir)
+		}
+	}
+	if err == nil {
+		err = g.writer.Sync(g.file)
+	}
+	if err != nil {
+		in.die(err)
+	}
+	if !in.dead() { // the gate hides most errors
+		g.synced.Store(&segment.Ref{Segment: g.head, Size: g.writer.Size()})
+	}
 }

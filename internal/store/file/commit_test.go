@@ -53,23 +53,21 @@ func TestWrite_LargeAndTorn_StoresNothing(t *testing.T) {
 }
 
 func TestCheckpoint_WritesOvertakeTheCopy_CanBeOpened(t *testing.T) {
-	var overtaken atomic.Bool
+	var steps atomic.Int64
 	var s *Store
 	mem := vfs.NewMem()
 	s = open(t, "data", before(mem, func(op errorfs.Op) {
-		if isCheckpoint(op) && isLog(op) && op.Kind == errorfs.OpFileWrite && !overtaken.Swap(true) {
-			for n := range 80 {
-				storetest.Write(t, s, storetest.New(sized(fmt.Sprint(n), 1000)))
+		if isCheckpoint(op) && isLog(op) && op.Kind == errorfs.OpFileWrite && steps.Add(1) == 2 {
+			for n := range 10 {
+				storetest.Write(t, s, storetest.New(sized(fmt.Sprint(n), 4000)))
 			}
 		}
 	}))
-	if err := s.current.Load().db.Flush(); err != nil { // Pebble does not look for holes in its first log
-		t.Fatal(err)
-	}
-	storetest.Write(t, s, storetest.New(queued("old")))
+	old := sized("old", 40<<10) // the copy ends in the zeros after it, and takes more than one step
+	storetest.Write(t, s, storetest.New(old))
 	dir, err := s.Checkpoint(t.Context())
-	if err != nil || !overtaken.Load() {
-		t.Fatal(err, overtaken.Load())
+	if err != nil || steps.Load() < 2 {
+		t.Fatal(err, steps.Load())
 	}
-	storetest.Want(t, open(t, dir[strings.LastIndex(dir, "data"):], mem), "old", queued("old"))
+	storetest.Want(t, open(t, dir[strings.LastIndex(dir, "data"):], mem), "old", old)
 }

@@ -1,7 +1,6 @@
 package file
 
 import (
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"strings"
@@ -74,35 +73,15 @@ func (s *Store) checkFiles() error {
 	return nil
 }
 
-// number returns the number of the last Write that the database contains. It is not
-// known if an older balancer wrote the database without counting.
-func (in *instance) number() (n uint64, known bool, err error) {
-	known = true
-	err = in.use(func() error {
-		_, err := in.value([]byte(probeKey), func(v []byte) error {
-			n, _ = binary.Uvarint(v)
-			known = len(v) > 0
-			return nil
-		})
-		return err
-	})
-	return n, known, err
-}
-
-// checkWritten reports acknowledged writes that the database has lost. Pebble can't
-// detect this: a log that was cut looks like one whose last records were never written.
+// checkWritten reports acknowledged writes that the database has lost. The log can't
+// show this: one that was cut looks like one whose last records were never written.
 // The caller holds the token, or has exclusive access to the store.
-func (s *Store) checkWritten(in *instance) error {
-	has, known, err := in.number()
-	if err != nil {
-		return err
-	}
-	if want := s.tally.written(); known && has < want {
+func (s *Store) checkWritten(in *instance) {
+	has := in.segments.last.Number
+	if want := s.tally.written(); !in.uncounted && has < want {
 		s.o.OnDamage()
 		s.o.Log.Error("the end of the store's log is missing: acknowledged writes are lost; tasks may be gone, or run again",
 			"directory", s.dir, "writes", want-has, "remedy", "find out what cut it; if the lost tasks matter, restore a backup (docs/backup.md)")
 	}
-	s.number = max(s.number, has)
 	s.tally.wrote(has)
-	return nil
 }

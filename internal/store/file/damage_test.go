@@ -12,23 +12,26 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
 )
 
-// filled returns the file system of a balancer that was killed. The database has two
-// tables, with the tasks t-0000 to t-0199 and one that was deleted, and a log with the
-// task "last". One more task has its payload in a segment.
+// filled returns the file system of a balancer that was killed. Its tables have the
+// tasks t-0000 to t-0199. Segment 1 has the payload of one more task, and segment 2 the only
+// copy of the task "last".
 func filled(t *testing.T) *vfs.MemFS {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	s := open(t, "data", mem)
-	storetest.Write(t, s, storetest.New(sized("in a segment", minSegmentWrite)))
+	storetest.Write(t, s, storetest.New(sized("in a segment", minApartBytes)))
+	noise := rand.NewChaCha8([32]byte{})
 	for part := range 2 {
 		var changes []task.Change
 		for i := range 100 {
 			r := storetest.Small(fmt.Sprintf("t-%04d", part*100+i), task.Queued)
-			r.Payload = make([]byte, 1000)
+			r.Payload = make([]byte, bodyInline/2)
+			_, _ = noise.Read(r.Payload) // never fails
 			changes = append(changes, storetest.New(r))
 		}
 		storetest.Write(t, s, changes...)
@@ -36,6 +39,10 @@ func filled(t *testing.T) *vfs.MemFS {
 			t.Fatal(err)
 		}
 	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s = open(t, "data", mem)
 	storetest.Write(t, s, storetest.New(queued("last")))
 	return mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 }
@@ -88,7 +95,7 @@ func halved(b []byte) []byte { return b[:len(b)/2] }
 // flipped returns b with one bit in the middle changed.
 func flipped(b []byte) []byte { return flip(b, len(b)/2) }
 
-// Logs are reused, so only their beginning is valid.
+// cut keeps only a part of the first entry of a segment.
 func cut(b []byte) []byte { return b[:min(len(b), 60)] }
 
 func flippedEarly(b []byte) []byte { return flip(b, 60) }
@@ -119,13 +126,14 @@ func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 		{".sst", removed, "removed", refused},
 		{".sst", halved, "halved", refused},
 		{".sst", emptied, "emptied", refused},
-		{".seg", removed, "removed", refused},
-		{".seg", halved, "halved", refused},
-		{".seg", emptied, "emptied", refused},
-		{".log", removed, "removed", reported},
-		{".log", emptied, "emptied", reported},
-		{".log", cut, "cut", reported},
-		{".log", flippedEarly, "flipped", reported},
+		{"000001.seg", removed, "removed", refused},
+		{"000001.seg", cut, "cut", refused},
+		{"000001.seg", emptied, "emptied", refused},
+		{"000002.seg", removed, "removed", reported},
+		{"000002.seg", emptied, "emptied", reported},
+		{"000002.seg", cut, "cut", reported},
+		{"000002.seg", flippedEarly, "flipped", reported},
+		{".log", removed, "removed", mended},
 		{"OPTIONS-", removed, "removed", mended},
 		{"OPTIONS-", emptied, "emptied", mended},
 		{"LOCK", removed, "removed", mended},
@@ -149,7 +157,7 @@ func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 				if !strings.Contains(err.Error(), restore) {
 					t.Errorf("it does not say what to do: %v", err)
 				}
-				if c.file == segmentSuffix { // Pebble may have merged tables; see TestOpen_MissingSegment_CanBePutBack
+				if has(c.file, segment.Suffix) { // Pebble may have merged tables; see TestOpen_MissingSegment_CanBePutBack
 					return
 				}
 				for _, name := range before {
@@ -178,7 +186,7 @@ func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 }
 
 func TestOpen_MissingSegment_CanBePutBack(t *testing.T) {
-	mem, name := vfs.NewMem(), "data/"+segmentName(2)
+	mem, name := vfs.NewMem(), "data/"+segment.Name(2)
 	if err := errors.Join(sparse(t, mem).Close(), mem.Rename(name, "away")); err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +203,12 @@ func TestOpen_MissingSegment_CanBePutBack(t *testing.T) {
 // report.
 func TestRead_DamagedBlock_IsReported(t *testing.T) {
 	mem := filled(t)
-	change(t, mem, ".sst", func(b []byte) []byte { return flip(b, len(b)/4) })
+	change(t, mem, ".sst", func(b []byte) []byte {
+		if len(b) < 10<<10 { // this table has only the format and the epoch
+			return b
+		}
+		return flipped(b)
+	})
 	var reports atomic.Int64
 	s := openWith(t, "data", Options{FS: mem, OnDamage: func() { reports.Add(1) }})
 	failed := 0
@@ -215,7 +228,7 @@ func TestRead_DamagedBlock_IsReported(t *testing.T) {
 // TestWrite_MissingFiles_Fails: writes fail until the files are back, and the error
 // names them.
 func TestWrite_MissingFiles_Fails(t *testing.T) {
-	for _, part := range []string{"marker.manifest.", ".log", ".seg", "MANIFEST-"} { // no table, because a compaction may remove it
+	for _, part := range []string{"marker.manifest.", ".seg", "MANIFEST-"} { // no table, because a compaction may remove it
 		t.Run(part, func(t *testing.T) {
 			mem := filled(t)
 			s := open(t, "data", mem)
@@ -225,7 +238,7 @@ func TestWrite_MissingFiles_Fails(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, n := range names {
-				if has(n, part) && n > name { // an older log may be about to be deleted
+				if has(n, part) && n > name {
 					name = n
 				}
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
 )
@@ -66,7 +67,7 @@ func TestOpen_TornLog_KeepsEarlierWrites(t *testing.T) {
 	}
 }
 
-// lastLog returns the name of the newest log and its content up to the last byte that
+// lastLog returns the name of the newest segment and its content up to the last byte that
 // is not zero.
 func lastLog(t *testing.T, fs vfs.FS) (name string, content []byte) {
 	t.Helper()
@@ -75,7 +76,7 @@ func lastLog(t *testing.T, fs vfs.FS) (name string, content []byte) {
 		t.Fatal(err)
 	}
 	for _, n := range names {
-		if filepath.Ext(n) == ".log" && n > name {
+		if filepath.Ext(n) == segment.Suffix && n > name {
 			name = n
 		}
 	}
@@ -132,13 +133,13 @@ func (f *faults) wrap(fs vfs.FS) vfs.FS {
 	}))
 }
 
-func isLog(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".log") }
+func isLog(op errorfs.Op) bool { return strings.HasSuffix(op.Path, segment.Suffix) }
 
 var disasters = map[string]func(errorfs.Op) bool{
 	"the log can't be synced": func(op errorfs.Op) bool {
 		return isLog(op) && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo)
 	},
-	"the log can't be written": func(op errorfs.Op) bool { return isLog(op) && op.Kind == errorfs.OpFileWrite },
+	"the log can't be written": func(op errorfs.Op) bool { return isLog(op) && op.Kind == errorfs.OpFileWriteAt },
 	"nothing can be written":   func(op errorfs.Op) bool { return op.Kind.ReadOrWrite() == errorfs.OpIsWrite },
 	"nothing works":            func(errorfs.Op) bool { return true },
 }

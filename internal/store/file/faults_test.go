@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/internal/store/faultfs"
+	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
 	"reparto/internal/task"
 )
@@ -20,10 +21,9 @@ var rotations = []struct {
 	op   faultfs.Op
 	name string
 }{
-	{faultfs.Create, ".log"}, {faultfs.Write, ".log"}, {faultfs.Sync, ".log"}, {faultfs.Close, ".log"}, {faultfs.Rename, ".log"},
 	{faultfs.Create, ".sst"}, {faultfs.Write, ".sst"}, {faultfs.Sync, ".sst"}, {faultfs.Close, ".sst"}, {faultfs.Remove, ""},
 	{faultfs.Write, "MANIFEST"}, {faultfs.Sync, "MANIFEST"}, {faultfs.Sync, "data"}, {"", ""},
-	{faultfs.Create, segmentSuffix}, {faultfs.Write, segmentSuffix}, {faultfs.Sync, segmentSuffix}, {faultfs.Close, segmentSuffix},
+	{faultfs.Create, segment.Suffix}, {faultfs.Write, segment.Suffix}, {faultfs.Sync, segment.Suffix}, {faultfs.Close, segment.Suffix},
 }
 
 // TestWrite_AnyOperationFails_LosesNothing covers operations that fail once, until the
@@ -56,13 +56,13 @@ func outlive(t *testing.T, f faultfs.Fault) {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	disk := faultfs.New(mem)
-	s := openWith(t, "data", Options{FS: disk.FS(), Memory: 2 << 20, alwaysSegments: f.Name == segmentSuffix})
+	s := openWith(t, "data", Options{FS: disk.FS(), Memory: 2 << 20})
 	var acknowledged []string
 	n := 0
 	write := func(ctx context.Context) error {
 		n++
 		r := storetest.Small(fmt.Sprintf("t-%05d", n), task.Queued)
-		r.Payload = make([]byte, 60<<10) // a new log starts after four of them, later after eight
+		r.Payload = make([]byte, [...]int{minApartBytes - 1, minApartBytes - 1, 60 << 10}[n%3]) // for tables and segments
 		if _, err := s.Write(ctx, []task.Change{storetest.New(r)}); err != nil {
 			return err
 		}
@@ -70,9 +70,6 @@ func outlive(t *testing.T, f faultfs.Fault) {
 		return nil
 	}
 	for range 40 {
-		if f.Op == faultfs.Create && f.Name == ".log" {
-			break // later, logs are reused instead of created
-		}
 		if err := write(t.Context()); err != nil {
 			t.Fatal(err)
 		}

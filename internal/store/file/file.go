@@ -1,5 +1,6 @@
-// Package file stores durable tasks in a directory of this machine, in a Pebble
-// database. Large writes put their payloads and results into segments beside it.
+// Package file stores durable tasks in a directory of this machine. Each write is appended
+// to a log (package segment) and applied to a Pebble database, which serves the reads. Under
+// load, large payloads and results stay in the log, and the database refers to them.
 //
 //	s, err := file.Open(ctx, "reparto-data", file.Options{})
 //	…
@@ -72,8 +73,8 @@ type Options struct {
 	// FS is the file system, for tests; nil means the machine's.
 	FS vfs.FS
 
-	filling        bool // see Create
-	alwaysSegments bool // for tests: ignore minSegmentWrite
+	filling     bool // see Create
+	alwaysApart bool // for tests: ignore minApartBytes
 }
 
 // Store stores tasks on disk. Its methods may be called concurrently.
@@ -107,7 +108,6 @@ type Store struct {
 	writes  runner
 	files   *gate     // tracks the files that must exist
 	checked time.Time // when the files were last checked
-	number  uint64    // of the last Write, whether acknowledged or not
 	tally   *tally
 	// unsure holds the ids of tasks in failed writes. Their state on disk is unknown
 	// until it is read.
@@ -207,7 +207,7 @@ func (s *Store) start(ctx context.Context) (err error) {
 	stop := context.AfterFunc(ctx, func() { in.die(context.Cause(ctx)) })
 	err = in.open(!s.o.ReadOnly)
 	if err == nil && s.tally != nil {
-		err = s.checkWritten(in)
+		s.checkWritten(in)
 	}
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
@@ -346,7 +346,7 @@ func (s *Store) live() (*instance, error) {
 	if err == nil {
 		in := s.newInstance()
 		if err = in.open(false); err == nil {
-			err = s.checkWritten(in)
+			s.checkWritten(in)
 		}
 		if in.gate.expects() {
 			s.files = in.gate // also after an error: the instance may have changed files before it

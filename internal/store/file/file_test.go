@@ -35,9 +35,9 @@ func openWith(t testing.TB, dir string, o Options) *Store {
 
 func TestStore_KeepsThePromise(t *testing.T) { keepsThePromise(t, false) }
 
-func TestStore_WithSegments_KeepsThePromise(t *testing.T) { keepsThePromise(t, true) }
+func TestStore_BodiesApart_KeepsThePromise(t *testing.T) { keepsThePromise(t, true) }
 
-func keepsThePromise(t *testing.T, segments bool) {
+func keepsThePromise(t *testing.T, apart bool) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	large := storetest.Small("large", task.Queued)
 	large.Payload = make([]byte, 16<<20+1)
@@ -48,7 +48,7 @@ func keepsThePromise(t *testing.T, segments bool) {
 	for _, c := range storetest.Cases {
 		t.Run(c.Name, func(t *testing.T) {
 			disk := faultfs.New(vfs.NewMem())
-			o := Options{FS: disk.FS(), MaxValue: 16 << 20, alwaysSegments: segments}
+			o := Options{FS: disk.FS(), MaxValue: 16 << 20, alwaysApart: apart}
 			s := openWith(t, "data", o)
 			c.Run(t, storetest.Backend{
 				Store: s, Refused: []*task.Record{large, result, message},
@@ -111,10 +111,10 @@ func TestStore_Closed_ReturnsErrors(t *testing.T) {
 func TestOpen_NewerFormat_IsRefused(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, "data", fs)
-	if err := s.current.Load().db.Set([]byte(versionKey), []byte{format + 1}, pebble.Sync); err != nil {
+	if err := s.current.Load().db.Set([]byte(versionKey), []byte{format + 1}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Close(); err != nil {
+	if err := errors.Join(s.current.Load().db.Flush(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(t.Context(), "data", Options{FS: fs})

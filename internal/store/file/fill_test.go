@@ -75,7 +75,7 @@ func TestCreate_Discard_LeavesNothing(t *testing.T) {
 
 func TestCreate_FullDisk_LeavesNothing(t *testing.T) {
 	mem := vfs.NewMem()
-	full := &faults{fails: syscall.ENOSPC, hits: func(op errorfs.Op) bool { return isLog(op) && op.Kind == errorfs.OpCreate }}
+	full := &faults{fails: syscall.ENOSPC, hits: func(op errorfs.Op) bool { return isTable(op) && op.Kind == errorfs.OpCreate }}
 	full.on.Store(true)
 	if _, err := Create(t.Context(), "data", Options{FS: full.wrap(mem)}); err == nil || !strings.Contains(err.Error(), "the disk is full") {
 		t.Errorf("got %v", err)

@@ -79,12 +79,37 @@ func TestOpen_OldFormat_IsRead(t *testing.T) {
 		forget = append(forget, task.Change{Forget: r.ID})
 	}
 	storetest.Write(t, s, append(forget, task.Change{Setting: storetest.Pause("held").Setting, Unset: true})...)
-	if left := keysOf(t, s); len(left) != 1 {
-		t.Errorf("after all is forgotten, there are the keys %q; want the format's alone", left)
+	if left := keysOf(t, s); len(left) > 0 {
+		t.Errorf("after all is forgotten, there are the keys %q", left)
 	}
 }
 
-// keysOf returns all keys except probeKey.
+// testdata/format-4 is of a balancer that was killed. One of its writes is only in Pebble's log.
+func TestOpen_FormatFour_ReplaysPebblesLogOnce(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	if err := os.CopyFS(dir, os.DirFS("testdata/format-4")); err != nil {
+		t.Fatal(err)
+	}
+	logged := sized("logged", 600)
+	for start, readOnly := range []bool{true, false, true, false, false} {
+		s := openWith(t, dir, Options{ReadOnly: readOnly, OnDamage: func() { t.Error("damage is reported") }})
+		storetest.Want(t, s, "flushed", sized("flushed", 600))
+		storetest.Want(t, s, "logged", logged)
+		storetest.Want(t, s, "deleted", nil)
+		if start == 1 {
+			storetest.Write(t, s, task.Change{Forget: "logged"})
+			logged = nil
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if logs, _ := filepath.Glob(filepath.Join(dir, "*.log")); len(logs) > 1 {
+		t.Errorf("the logs %q are left", logs)
+	}
+}
+
+// keysOf returns the keys of all tasks and settings.
 func keysOf(t *testing.T, s *Store) (keys []string) {
 	t.Helper()
 	it, err := s.current.Load().db.NewIter(nil)
@@ -93,7 +118,7 @@ func keysOf(t *testing.T, s *Store) (keys []string) {
 	}
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		if k := string(it.Key()); k != probeKey {
+		if k := string(it.Key()); k != numberKey && k != epochKey && k != versionKey && !strings.HasPrefix(k, segmentPrefix) {
 			keys = append(keys, k)
 		}
 	}

@@ -19,7 +19,10 @@ import (
 // balancer would ignore the schedules, and reject the IDs of their tasks.
 //
 // Format 4 may have payloads and results in segments. Older data is valid without changes.
-const format = 4
+//
+// Format 5 has its log in the segments. An older balancer would lose the newest writes. Older
+// data is valid without changes: Pebble still replays a log of its own.
+const format = 5
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -30,17 +33,18 @@ var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 	1: func(*pebble.DB, *pebble.Batch) error { return nil },
 	2: func(*pebble.DB, *pebble.Batch) error { return nil },
 	3: func(*pebble.DB, *pebble.Batch) error { return nil },
+	4: func(*pebble.DB, *pebble.Batch) error { return nil },
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses
-// a newer one.
+// a newer one. The changes are on disk after the next flush.
 func checkFormat(db *pebble.DB) error {
 	has, err := storedFormat(db)
 	if err != nil {
 		return err
 	}
 	if has == 0 {
-		return db.Set([]byte(versionKey), binary.AppendUvarint(nil, format), pebble.Sync)
+		return db.Set([]byte(versionKey), binary.AppendUvarint(nil, format), pebble.NoSync)
 	}
 	if has > format {
 		return fmt.Errorf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", has, format)
@@ -77,7 +81,7 @@ func upgrade(db *pebble.DB, from uint64) error {
 	if err := b.Set([]byte(versionKey), binary.AppendUvarint(nil, from+1), nil); err != nil {
 		return err
 	}
-	return b.Commit(pebble.Sync)
+	return b.Commit(pebble.NoSync)
 }
 
 // storedFormat returns the database's format, or 0 for a new database.

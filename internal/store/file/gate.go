@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"reparto/internal/store/segment"
 )
 
 // errGate is returned by reads of an instance that was abandoned.
@@ -38,6 +40,9 @@ type gate struct {
 	// resume is the earliest time at which new tables may be created, in nanoseconds
 	// since 1970; see slowDown.
 	resume atomic.Int64
+
+	// syncing is open while a commit may be in the database but not yet on disk; see awaitSync.
+	syncing atomic.Pointer[chan struct{}]
 
 	mu    sync.RWMutex
 	filed sync.Mutex
@@ -141,9 +146,7 @@ func (g *gate) open(what, name string, open func() (vfs.File, error)) (vfs.File,
 	}
 	err := g.change(what, name, f.kind, func() (err error) {
 		if f.File, err = open(); err == nil {
-			if f.kind == vital && strings.HasSuffix(name, ".log") {
-				f.File = asLog(f.File)
-			} else if f.kind == table {
+			if f.kind == table {
 				f.File = asTable(f.File)
 			}
 			g.opened(f)
@@ -219,7 +222,7 @@ func (g *gate) expects() bool {
 
 // isDatabase reports whether a file in the data directory is a segment or belongs to Pebble.
 func isDatabase(name string) bool {
-	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".log") || strings.HasSuffix(name, segmentSuffix) ||
+	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".log") || strings.HasSuffix(name, segment.Suffix) ||
 		strings.HasPrefix(name, "MANIFEST-") || strings.HasPrefix(name, "OPTIONS-") || strings.HasPrefix(name, "marker.")
 }
 
@@ -264,19 +267,35 @@ func (g *gate) pause() {
 	}
 }
 
+// awaitSync returns once all commits that the database had at the call are on disk, or the
+// instance is dead.
+func (g *gate) awaitSync() {
+	if synced := g.syncing.Load(); synced != nil {
+		<-*synced
+	}
+}
+
 func (g *gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if g.kind(name) == table {
 		g.pause()
+		g.awaitSync() // a table must not have a commit that the log may lose
 	}
 	return g.open("create", name, func() (vfs.File, error) { return g.FS.Create(name, c) })
 }
 
+// createSegment creates a file for a segment.Writer.
+func (g *gate) createSegment(name string) (vfs.File, error) {
+	return g.open("create", name, func() (vfs.File, error) {
+		f, err := g.FS.Create(name, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return nil, err
+		}
+		return direct(f), nil
+	})
+}
+
 func (g *gate) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	f, err := g.openToRead(name, outside, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
-	if err == nil && strings.HasSuffix(name, ".log") {
-		f = g.writtenSoFar(name, f)
-	}
-	return f, err
+	return g.openToRead(name, outside, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
 }
 
 func (g *gate) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {

@@ -107,7 +107,7 @@ func TestWrite_DamagedRecord_RefusesOnlyItsChanges(t *testing.T) {
 	failed := storetest.Full("bad", task.Failed)
 	storetest.Write(t, s, storetest.New(failed), storetest.New(queued("good")))
 	key := appendFinishedKey(nil, task.Failed, "bad")
-	if err := s.current.Load().db.Set(key, []byte{1, byte(task.Failed), 200}, pebble.Sync); err != nil {
+	if err := s.current.Load().db.Set(key, []byte{1, byte(task.Failed), 200}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
@@ -132,7 +132,7 @@ func TestWrite_ManyAttempts_WritesEachOnce(t *testing.T) {
 	s := open(t, "data", vfs.NewMem())
 	r := storetest.Small("t", task.Queued)
 	storetest.Write(t, s, storetest.New(r))
-	written := func() uint64 { return s.current.Load().db.Metrics().WAL.BytesWritten }
+	written := s.current.Load().segments.writer.Size
 	first, was := written(), task.Queued
 	step := func(state task.State, n int) {
 		r.State = state
@@ -154,7 +154,7 @@ func TestWrite_ManyAttempts_WritesEachOnce(t *testing.T) {
 	}
 	storetest.Want(t, s, "t", r)
 	storetest.Write(t, s, task.Change{Forget: "t"})
-	if left := keysOf(t, s); len(left) != 1 {
+	if left := keysOf(t, s); len(left) > 0 {
 		t.Errorf("the keys %q are left of it", left)
 	}
 }

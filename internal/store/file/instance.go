@@ -21,20 +21,22 @@ type instance struct {
 	dir     string
 	memory  int // Options.Memory
 	db      *pebble.DB
+	view    pebble.Reader // serves reads: db, or in a read-only instance db and the rest of the log
 	gate    *gate
 	log     *slog.Logger
 	damaged func(error) // receives corruption that Pebble finds
 
-	readOnly bool // set before open
-	segments segments
-	commits  runner
-	ended    chan struct{} // closed when closed is set
+	readOnly  bool // set before open
+	uncounted bool // an old balancer has written the database without numbering its commits
+	segments  segments
+	commits   runner
+	ended     chan struct{} // closed when closed is set
 
 	died  chan struct{}
 	once  sync.Once
 	cause error // the first error; set before died is closed
 
-	// opening is set while pebble.Open runs, and stays set if that never returns.
+	// opening is set until open has flushed the log, and stays set if that never ends.
 	// lastFlush and lastCompaction are the results of the last ones.
 	opening                   atomic.Bool
 	lastFlush, lastCompaction atomic.Pointer[error]
@@ -68,9 +70,8 @@ func (in *instance) open(create bool) error {
 		if err != nil {
 			return err
 		}
-		in.opening.Store(false)
 		in.using.Lock()
-		in.db = db
+		in.db, in.view = db, db
 		in.using.Unlock()
 		if in.dead() { // closeDead may have run before db was set
 			in.closeDead()
@@ -88,7 +89,8 @@ func (in *instance) open(create bool) error {
 		if err := check(db); err != nil {
 			return err
 		}
-		return in.openSegments()
+		defer in.opening.Store(false)
+		return in.recover()
 	})
 }
 
@@ -99,9 +101,10 @@ const maxMemTables = 3
 
 func (in *instance) options() *pebble.Options {
 	o := &pebble.Options{
-		FS:       in.gate,
-		Logger:   in,
-		ReadOnly: in.readOnly,
+		FS:         in.gate,
+		Logger:     in,
+		ReadOnly:   in.readOnly,
+		DisableWAL: true, // the segments are the log
 		// A fixed format, so that an update of Pebble can't write data that older
 		// balancers can't read, without a change of our own format number.
 		FormatMajorVersion: pebble.FormatWALSyncChunks,
@@ -142,16 +145,6 @@ func (in *instance) run(f func() error) error {
 		defer in.recoverPanic()
 		done <- f()
 	}()
-	return in.await(done)
-}
-
-// commit is like use, in the goroutine for commits. The caller holds the token.
-func (in *instance) commit(f func() error) error {
-	done := make(chan error, 1)
-	in.commits.start(in.ended, func() {
-		defer in.recoverPanic()
-		done <- in.whileOpen(f)
-	})
 	return in.await(done)
 }
 
@@ -210,7 +203,7 @@ func (in *instance) dead() bool {
 
 // backgroundError is called for each error of Pebble's background work. Pebble repeats
 // a failed flush or compaction at once and endlessly, for example on a full disk, so
-// the gate slows it down. pebble.Open waits until its flushes succeed, so a failed one
+// the gate slows it down. open waits until its flushes succeed, so a failed one
 // there kills the instance.
 func (in *instance) backgroundError(err error) {
 	in.Errorf("background error: %v", err)

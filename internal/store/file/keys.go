@@ -24,7 +24,8 @@ import (
 //	b/<segment>          a segment's valid and used bytes; all three have 8 bytes.
 //	                     Values in p/ and o/ may refer to one; see segments
 //	v                    the format of the database
-//	w                    the number of the last Write; see tally
+//	e                    the epoch of the commits; see segment.Mark
+//	w                    the number of the last commit
 //
 // <state> and <kind> are one byte each. <forget-at> is 8 bytes, in nanoseconds since
 // 1970, and <number> 4 bytes; both are big-endian. An id is either in u/ or under one
@@ -39,7 +40,8 @@ const (
 	forgetPrefix     = "r/"
 	segmentPrefix    = "b/"
 	versionKey       = "v"
-	probeKey         = "w"
+	epochKey         = "e"
+	numberKey        = "w"
 )
 
 // finishedStates are the states in d/.

@@ -168,7 +168,7 @@ func (in *instance) sources(q task.Query) ([]source, error) {
 		var it *pebble.Iterator
 		var err error
 		if len(sources) == 0 {
-			it, err = in.db.NewIter(o)
+			it, err = in.view.NewIter(o)
 		} else {
 			it, err = sources[0].it.Clone(pebble.CloneOptions{IterOptions: o})
 		}
@@ -199,7 +199,7 @@ func (in *instance) forgettable(ctx context.Context, at time.Time, p task.Page) 
 	if p.After != "" {
 		from = append([]byte(forgetPrefix+p.After), 0) // the first key after p.After
 	}
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: forgetBound(at)})
+	it, err := in.view.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: forgetBound(at)})
 	if err != nil {
 		return nil, "", err
 	}

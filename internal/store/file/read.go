@@ -97,7 +97,7 @@ func (in *instance) scan(ctx context.Context, prefix, from string, f func(rest s
 	if from != "" {
 		first = append([]byte(prefix+from), 0)
 	}
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: first, UpperBound: after(prefix)})
+	it, err := in.view.NewIter(&pebble.IterOptions{LowerBound: first, UpperBound: after(prefix)})
 	if err != nil {
 		return err
 	}
@@ -242,8 +242,8 @@ func (in *instance) get(id string) (*task.Record, error) {
 
 // checkResult returns errDamaged if a task's record refers to a result that does not exist.
 func (in *instance) checkResult(id string) (err error) {
-	now := in.db.NewSnapshot()
-	defer func() { err = errors.Join(err, now.Close()) }()
+	now, release := in.snapshot()
+	defer func() { err = errors.Join(err, release()) }()
 	_, apart, err := findIn(now, &record.Decoder{}, id, record.All)
 	if !apart || err != nil {
 		return err
@@ -257,7 +257,7 @@ func (in *instance) checkResult(id string) (err error) {
 // find returns a task's record with the wanted parts, or nil if there is none. It also
 // finds a task that is moved at the same time.
 func (in *instance) find(d *record.Decoder, id string, want record.Parts) (r *task.Record, apart bool, err error) {
-	if r, apart, err = findIn(in.db, d, id, want); r != nil || err != nil {
+	if r, apart, err = findIn(in.view, d, id, want); r != nil || err != nil {
 		return r, apart, err
 	}
 	// The content never moves. A snapshot takes the database's main lock, so only this rare
@@ -265,9 +265,18 @@ func (in *instance) find(d *record.Decoder, id string, want record.Parts) (r *ta
 	if there, err := in.value([]byte(contentPrefix+id), ignore); !there || err != nil {
 		return nil, false, err
 	}
-	now := in.db.NewSnapshot()
+	now, release := in.snapshot()
 	r, apart, err = findIn(now, d, id, want)
-	return r, apart, errors.Join(err, now.Close())
+	return r, apart, errors.Join(err, release())
+}
+
+// snapshot returns a view that does not change until it is released.
+func (in *instance) snapshot() (_ pebble.Reader, release func() error) {
+	if in.readOnly {
+		return in.view, func() error { return nil }
+	}
+	s := in.db.NewSnapshot()
+	return s, s.Close
 }
 
 // findIn looks for a record under one key after the other. It looks among the unfinished tasks
@@ -311,7 +320,7 @@ func (in *instance) messages(d *record.Decoder, r *task.Record) error {
 
 // value calls f with the value of key if the key exists.
 func (in *instance) value(key []byte, f func([]byte) error) (there bool, err error) {
-	return valueIn(in.db, key, f)
+	return valueIn(in.view, key, f)
 }
 
 func ignore([]byte) error { return nil }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -92,9 +93,16 @@ func wantMembers(t *testing.T, s *Store, members ...int) {
 	}
 }
 
+// wantSegments checks which files exist. It leaves out a head without bodies, which any commit
+// creates.
 func wantSegments(t *testing.T, s *Store, want string) {
 	t.Helper()
-	if got, err := s.current.Load().segmentFiles(); err != nil || fmt.Sprint(got) != want {
+	in := s.current.Load()
+	got, err := in.segmentFiles()
+	if u := in.segments.all[in.segments.head]; u.live == 0 && u.size < minHeadWaste {
+		got = slices.DeleteFunc(got, func(n uint64) bool { return n == in.segments.head })
+	}
+	if err != nil || fmt.Sprint(got) != want {
 		t.Fatalf("the segments are %v, %v; want %s", got, err, want)
 	}
 }
@@ -108,11 +116,11 @@ func before(fs vfs.FS, f func(errorfs.Op)) vfs.FS {
 	return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error { f(op); return nil }))
 }
 
-func TestWrite_LargeEnough_UsesASegment(t *testing.T) {
+func TestWrite_LargeEnough_KeepsThePayloadInTheSegment(t *testing.T) {
 	s := segmented(t, vfs.NewMem())
-	storetest.Write(t, s, storetest.New(sized("a", minSegmentWrite-1)))
+	storetest.Write(t, s, storetest.New(sized("a", minApartBytes-1)))
 	wantSegments(t, s, "[]")
-	r := sized("b", minSegmentWrite)
+	r := sized("b", minApartBytes)
 	r.Metadata = map[string]string{"in": "segment"}
 	storetest.Write(t, s, storetest.New(r))
 	wantSegments(t, s, "[1]")
@@ -136,13 +144,13 @@ func TestCollector_DeletedTasks_FreeTheirSpace(t *testing.T) {
 	}
 	s = segmented(t, mem)
 	collectNow(t, s)
-	wantSegments(t, s, "[2 4 5 6]")
+	wantSegments(t, s, "[2 4 5 7]")
 	wantMembers(t, s, 0, 4, 5, 12, 13, 16, 17)
 	nearlyFull(mem)
 	forget(t, s, 0, 4, 5, 12, 13, 16, 17)
 	collectNow(t, s)
 	wantSegments(t, s, "[]")
-	if left := keysOf(t, s); len(left) != 1 {
+	if left := keysOf(t, s); len(left) > 0 {
 		t.Errorf("the keys %q are left", left)
 	}
 }
@@ -177,7 +185,7 @@ func TestGet_SegmentCollectedMeanwhile_FindsTheTask(t *testing.T) {
 	var s *Store
 	mem := vfs.NewMem()
 	s = sparse(t, before(mem, func(op errorfs.Op) {
-		if op.Kind == errorfs.OpOpen && has(op.Path, segmentSuffix) && armed.Swap(false) {
+		if op.Kind == errorfs.OpOpen && has(op.Path, segment.Suffix) && armed.Swap(false) {
 			collectNow(t, s)
 		}
 	}))
@@ -206,7 +214,7 @@ func TestSegment_Damaged_AffectsOnlyOneTask(t *testing.T) {
 	if err := sparse(t, mem).Close(); err != nil {
 		t.Fatal(err)
 	}
-	change(t, mem, segmentName(2), flippedEarly)
+	change(t, mem, segment.Name(2), flippedEarly)
 	s := segmented(t, mem)
 	var reports atomic.Int64
 	s.o.OnDamage = func() { reports.Add(1) }
@@ -216,7 +224,7 @@ func TestSegment_Damaged_AffectsOnlyOneTask(t *testing.T) {
 	nearlyFull(mem)
 	forget(t, s, 4)
 	collectNow(t, s)
-	wantSegments(t, s, "[2 4]")
+	wantSegments(t, s, "[2 5]")
 	wantMembers(t, s, 0, 5, 8)
 }
 
@@ -224,37 +232,23 @@ func TestLoad_MetadataInDamagedSegment_LoadsAllTasks(t *testing.T) {
 	mem := vfs.NewMem()
 	s, empty := segmented(t, mem), sized("a", 0)
 	empty.Metadata = map[string]string{"k": strings.Repeat("v", bodyInline)}
-	storetest.Write(t, s, storetest.New(empty), storetest.New(sized("b", minSegmentWrite)))
+	storetest.Write(t, s, storetest.New(empty), storetest.New(sized("b", minApartBytes)))
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	change(t, mem, segmentName(1), flippedEarly)
+	change(t, mem, segment.Name(1), flippedEarly)
 	if page, _, err := segmented(t, mem).Load(t.Context(), task.Page{Limit: 9}); err != nil || len(page) != 2 {
 		t.Errorf("got %d tasks, %v", len(page), err)
 	}
 }
 
-func TestOpen_LogLostAfterCollection_KeepsMovedTasks(t *testing.T) {
-	mem := vfs.NewMem()
-	s := sparse(t, mem)
-	collectNow(t, s)
-	if err := s.Close(); err != nil {
+func TestOpen_PowerLostAfterCollection_KeepsMovedTasks(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	collectNow(t, sparse(t, mem))
+	if err := syncDirectory(mem, "data"); err != nil { // the removals have reached the disk
 		t.Fatal(err)
 	}
-	change(t, mem, ".log", emptied)
-	wantMembers(t, segmented(t, mem), 0, 4, 5, 8)
-}
-
-// lockedReuse holds mu during ReuseForWrite, which deadlocks with a concurrent CrashClone.
-type lockedReuse struct {
-	*vfs.MemFS
-	mu *sync.Mutex
-}
-
-func (fs lockedReuse) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	return fs.MemFS.ReuseForWrite(from, to, c)
+	wantMembers(t, segmented(t, mem.CrashClone(vfs.CrashCloneCfg{})), 0, 4, 5, 8)
 }
 
 // TestSegments_PowerLostAtAnySync_LosesNothing cuts the power during writes and collection,
@@ -268,10 +262,10 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 	var crashes []crash
 	var acknowledged atomic.Int64
 	mem, chance := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 1))
-	s := segmented(t, before(lockedReuse{mem, &mu}, func(op errorfs.Op) {
+	s := segmented(t, before(mem, func(op errorfs.Op) {
 		mu.Lock()
 		defer mu.Unlock()
-		if n := int(acknowledged.Load()); n > 0 && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) {
+		if n := int(acknowledged.Load()); n > 0 && isSync(op) {
 			for _, percent := range []int{0, 70} {
 				crashes = append(crashes, crash{mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: chance}), n})
 			}
@@ -290,7 +284,7 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 	}
 	for _, c := range crashes {
 		after := segmented(t, c.fs)
-		storetest.Write(t, after, storetest.New(sized("next", minSegmentWrite)))
+		storetest.Write(t, after, storetest.New(sized("next", minApartBytes)))
 		wantMembers(t, after, 0, 3)
 		if found, err := after.GetMany(t.Context(), []string{"t-4", "t-7"}); err != nil || len(found) > 0 || c.acknowledged > 1 {
 			wantMembers(t, after, 4, 7)
@@ -305,13 +299,12 @@ func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
 	}
 }
 
-// TestCollector_AnyOperationFails_LosesNothing fails each operation on segments and logs in
-// turn.
+// TestCollector_AnyOperationFails_LosesNothing fails each operation on segments in turn.
 func TestCollector_AnyOperationFails_LosesNothing(t *testing.T) {
 	for n := int64(1); ; n++ {
 		var count atomic.Int64
 		f := &faults{fails: errors.New("broken"), hits: func(op errorfs.Op) bool {
-			return (has(op.Path, segmentSuffix) || isLog(op) && op.Kind != errorfs.OpFileWriteAt) && count.Add(1) == n
+			return isLog(op) && count.Add(1) == n
 		}}
 		mem := vfs.NewCrashableMem()
 		s := sparse(t, f.wrap(mem))

@@ -38,7 +38,7 @@ func TestOpen_FullDisk_Fails(t *testing.T) {
 		"nothing can be written":        isWrite,
 		"tables can't be created":       func(op errorfs.Op) bool { return isTable(op) && op.Kind == errorfs.OpCreate },
 		"tables can't be written":       func(op errorfs.Op) bool { return isTable(op) && op.Kind == errorfs.OpFileWrite },
-		"the log can't be created":      func(op errorfs.Op) bool { return isLog(op) && op.Kind == errorfs.OpCreate },
+		"Pebble's log can't be created": func(op errorfs.Op) bool { return has(op.Path, ".log") && op.Kind == errorfs.OpCreate },
 		"the manifest can't be written": func(op errorfs.Op) bool { return strings.Contains(op.Path, "MANIFEST") && isWrite(op) },
 		"files have no room for bytes":  func(op errorfs.Op) bool { return op.Kind == errorfs.OpFileWrite },
 	} {

@@ -17,7 +17,7 @@ import (
 const tallyName = "written"
 
 // tally records how much data is certainly on disk. With it the store notices if the
-// end of a file is missing, which looks to Pebble like a crash during a write.
+// end of a file is missing, which would look like a crash during a write.
 //
 // The tally is written after each sync, but not synced itself. It survives the end of
 // the process. After a power loss it may be older than the database's files, but never
@@ -31,7 +31,7 @@ type tally struct {
 
 // tallied is the content of the tally's file.
 type tallied struct {
-	Written  uint64 // number of the last acknowledged Write
+	Written  uint64 // number of the last acknowledged commit
 	Manifest uint64 // number of the last synced manifest
 	Size     uint64 // number of its bytes that were synced
 	Sum      uint32 // their checksum
@@ -73,7 +73,11 @@ func openTally(fs vfs.FS, dir string, readOnly bool) (*tally, error) {
 	return t, nil
 }
 
+// written returns the number of the last acknowledged commit, or 0 if t is nil.
 func (t *tally) written() uint64 {
+	if t == nil {
+		return 0
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.now.Written

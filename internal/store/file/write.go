@@ -11,8 +11,7 @@ import (
 )
 
 // maxBatch is the size, in bytes, at which a batch is committed and the next one
-// started. With one more change, a batch stays below Pebble's limit of 4 GiB. Only the
-// last batch is synced; the log keeps their order.
+// started. With one more change, a batch stays below Pebble's limit of 4 GiB.
 const maxBatch = 512 << 20
 
 // Write returns once all accepted changes are on disk. It returns a verdict for each
@@ -65,12 +64,13 @@ type writer struct {
 	verdicts  []task.Verdict
 	abandoned []string // the ids of the changes, once those belong to the caller again
 
-	in       *instance
-	b        *batch
-	gap      gap
-	segments segmentChanges
-	job      func(*writer) error // see maintain; nil in a Write
-	room     int64               // bytes that new tasks may still use
+	in    *instance
+	b     *batch
+	gap   gap
+	apart bool                // large payloads and results stay out of the database
+	usage map[uint64]usage    // of the segments that the batch changes
+	job   func(*writer) error // see maintain; nil in a Write
+	room  int64               // bytes that new tasks may still use
 	// seen holds, by id, the keys of all tasks that this Write has stored so far. It is
 	// nil if no change in this Write needs to read stored tasks.
 	seen map[string]keyPair
@@ -145,7 +145,6 @@ func (w *writer) run() error {
 	if err != nil {
 		return err // nothing was written
 	}
-	s.number++
 	err = w.guarded()
 	if err == nil {
 		s.room.deleted(w.changes)

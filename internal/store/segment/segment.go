@@ -1,17 +1,24 @@
-// Package segment encodes the files in which the file store keeps payloads and results
-// outside its database.
+// Package segment writes and reads the log of the file store. The log is a series of files,
+// the segments. It also keeps payloads and results, so that they are written only once.
 //
-// A segment is a sequence of entries, without a header or padding. Numbers are big-endian.
+// A segment is a sequence of entries, without a header. Zeros may follow. Numbers are big-endian.
 //
 //	4 bytes   CRC-32C of the rest of the entry
 //	4 bytes   length of the key
 //	4 bytes   length of the value
-//	          the key in the database that refers to this entry
+//	          the key
 //	          the value
 //
-// The database records how much of each segment is valid. Anything after that is the rest
-// of an interrupted write and is never read, so an invalid entry always means damage. A
-// change of this encoding needs a new format number of the file store.
+// Each write appends any number of bodies and then one commit, and syncs them together:
+//
+//	body     the key is that of the database which refers to the entry by a Ref; the value
+//	         is a payload or a result
+//	commit   the key is "c/", an epoch and a number of 8 bytes each (see Mark); the value is a
+//	         batch of changes to the database, as Pebble encodes it
+//
+// Any parts of the last write may be missing after a crash. Replay then leaves it out. Every
+// other invalid entry means damage. A change of this encoding needs a new format number of the
+// file store.
 package segment
 
 import (
@@ -25,6 +32,12 @@ import (
 
 	"reparto/internal/store/record"
 )
+
+// Suffix ends the name of each segment.
+const Suffix = ".seg"
+
+// Name returns the name of a segment's file. Segments are numbered from 1.
+func Name(number uint64) string { return fmt.Sprintf("%06d%s", number, Suffix) }
 
 const headerSize = 12
 
@@ -57,7 +70,7 @@ func Next(r io.Reader, limit int64, e Entry) (Entry, error) {
 	if err := fill(r, e); err != nil {
 		return nil, err
 	}
-	size := headerSize + int64(binary.BigEndian.Uint32(e[4:])) + int64(binary.BigEndian.Uint32(e[8:]))
+	size := entrySize(e)
 	if size > limit {
 		return nil, fmt.Errorf("an entry has the length %d, want at most %d: %w", size, limit, record.ErrDamaged)
 	}
@@ -65,10 +78,26 @@ func Next(r io.Reader, limit int64, e Entry) (Entry, error) {
 	if err := fill(r, e[headerSize:]); err != nil {
 		return nil, err
 	}
-	if binary.BigEndian.Uint32(e) != crc32.Checksum(e[4:], castagnoli) {
+	if parse(e) == nil {
 		return nil, fmt.Errorf("an entry has a wrong checksum: %w", record.ErrDamaged)
 	}
 	return e, nil
+}
+
+func entrySize(header []byte) int64 {
+	return headerSize + int64(binary.BigEndian.Uint32(header[4:])) + int64(binary.BigEndian.Uint32(header[8:]))
+}
+
+// parse returns the entry at the beginning of b, or nil if it is cut or changed.
+func parse(b []byte) Entry {
+	if len(b) < headerSize || entrySize(b) > int64(len(b)) {
+		return nil
+	}
+	e := b[:entrySize(b)]
+	if binary.BigEndian.Uint32(e) != crc32.Checksum(e[4:], castagnoli) {
+		return nil
+	}
+	return e
 }
 
 func fill(r io.Reader, b []byte) error {

@@ -166,15 +166,15 @@ func TestAMQP_TLSAndPassword_AreTakenFromTheURL(t *testing.T) {
 	r := services.SharedRabbitMQ(t)
 	ch, queue, replies := open(t, r)
 	ca := securetest.NewCA("mq")
-	certificate, key := ca.Issue(securetest.Leaf{}).Write(r.Dir, "mq")
+	address := testkit.FreePort(t)
+	_, port, _ := net.SplitHostPort(address)
+	certificate, key := ca.Issue(securetest.Leaf{}).Write(r.Dir, "mq"+port) // RabbitMQ caches certificates by file name
 	for _, file := range []string{certificate, key} {
 		if err := os.Chmod(file, 0o644); err != nil { // the server runs as another user
 			t.Fatal(err)
 		}
 	}
 	authority := securetest.Write(t.TempDir(), "ca.pem", ca.PEM)
-	address := testkit.FreePort(t)
-	_, port, _ := net.SplitHostPort(address)
 	r.Eval(t, fmt.Sprintf(`application:ensure_all_started(ssl),
 		rabbit_networking:start_ssl_listener({"127.0.0.1", %s, inet}, [{certfile, %q}, {keyfile, %q}], 2).`, port, certificate, key))
 	r.AddUser(t, "door", "secret", "^$", `^amq\.default$`, "^"+queue+"$") // as docs/amqp.md recommends

@@ -13,7 +13,7 @@ import (
 
 // write adds all changes to a batch and commits it.
 func (w *writer) write() error {
-	defer w.gap.close()
+	defer w.in.gap.endBatch()
 	for i := range w.changes {
 		if w.mustLook(&w.changes[i]) {
 			w.seen, w.forgotten = map[string]keyPair{}, map[string]struct{}{}
@@ -61,7 +61,7 @@ func (w *writer) write() error {
 // commit appends the batch to the log and applies it to the database. After an error it does
 // not close the batch, because the dead instance may still use it.
 func (w *writer) commit() error {
-	w.gap.close()
+	w.in.gap.endBatch()
 	g := &w.in.segments
 	g.last.Number++
 	b, err := w.endBatch()

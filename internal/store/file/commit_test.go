@@ -3,6 +3,7 @@ package file
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,9 +18,9 @@ import (
 func TestWrite_TimeOrderedIDs_FindsEveryConflict(t *testing.T) {
 	s := open(t, "data", vfs.NewMem())
 	chance, stored := rand.New(rand.NewPCG(1, 2)), map[string]bool{}
-	for round := range 100 {
+	for round := range 400 {
 		var changes []task.Change
-		for i, n := range chance.Perm(200)[:2*minGapChanges] {
+		for i, n := range chance.Perm(200)[:1+chance.IntN(2*minGapChanges)] {
 			id := fmt.Sprintf("0197a2c4-%02d10-7000-8000-%012d", n%3, n)
 			if changes = append(changes, task.Change{Forget: id}); i%2 == 0 {
 				changes[i] = storetest.New(storetest.Small(id, task.Queued))
@@ -37,6 +38,19 @@ func TestWrite_TimeOrderedIDs_FindsEveryConflict(t *testing.T) {
 				t.Fatalf("round %d, %s: conflict is %v", round, c.Key(), conflict)
 			}
 			stored[c.Key()] = c.New
+		}
+	}
+}
+
+func TestWrite_IDOfAnEarlierWriteInTheGap_Conflicts(t *testing.T) {
+	s := open(t, "data", vfs.NewMem())
+	for _, size := range []int{1, minGapChanges} {
+		changes := tasksOf(100*size, size, 0)
+		storetest.Write(t, s, changes...)
+		for _, c := range slices.Backward(changes) {
+			if verdicts, err := s.Write(t.Context(), []task.Change{c}); err != nil || verdicts == nil || verdicts[0].Code != task.Conflict {
+				t.Errorf("%s: got %v, %v", c.Key(), verdicts, err)
+			}
 		}
 	}
 }

@@ -7,18 +7,19 @@ import (
 )
 
 const (
-	// minGapChanges is the number of changes from which a Write looks for gaps. For fewer,
-	// opening an iterator takes longer than looking up each ID.
+	// minGapChanges is the number of changes from which a Write looks for gaps among older IDs.
+	// For fewer, opening an iterator takes longer than looking up each ID.
 	minGapChanges = 8
 	// gapPrefix is the length of the beginning that all IDs in a gap share: 256 ms of a
 	// UUIDv7. It limits the deleted keys that one search has to skip.
 	gapPrefix = len("0197a2c4-5e")
 )
 
-// gap is a range of content keys without a stored task, valid for one batch. Generated IDs
-// ascend with time, so one search usually shows that all new IDs of a Write are unused.
+// gap is a range of content keys without a stored task. Generated IDs ascend with time, so one
+// search usually shows that the new IDs of many Writes are unused. The store's token guards it.
 type gap struct {
-	it       *pebble.Iterator // nil before the first search
+	it       *pebble.Iterator // nil before the first search for a batch
+	taken    []byte           // the greatest content key in the batch
 	from, to []byte           // to is not included
 }
 
@@ -27,6 +28,16 @@ func timeOrdered(id string) bool { return len(id) == 36 && id[13:15] == "-7" }
 
 func (g *gap) contains(key []byte) bool {
 	return bytes.Compare(g.from, key) <= 0 && bytes.Compare(key, g.to) < 0
+}
+
+// ahead reports whether key comes after the gap, as the IDs of later Writes probably will.
+func (g *gap) ahead(key []byte) bool { return bytes.Compare(key, g.to) >= 0 }
+
+// take records a content key that the batch stores.
+func (g *gap) take(key []byte) {
+	if bytes.Compare(key, g.taken) > 0 {
+		g.taken = append(g.taken[:0], key...)
+	}
 }
 
 // search finds the gap that begins at the content key of a timeOrdered ID. It blocks for the
@@ -49,11 +60,13 @@ func (g *gap) search(db *pebble.DB, key []byte) {
 	}
 }
 
-// close discards the gap and releases its view of the database.
-func (g *gap) close() {
+// endBatch removes the batch's keys from the gap, and releases the view of the database.
+func (g *gap) endBatch() {
+	if bytes.Compare(g.taken, g.from) >= 0 {
+		g.from = append(append(g.from[:0], g.taken...), 0)
+	}
 	it := g.it
-	*g = gap{}
-	if it != nil {
+	if g.it, g.taken = nil, g.taken[:0]; it != nil {
 		_ = it.Close() // repeats the error that search has handled
 	}
 }

@@ -29,6 +29,7 @@ type instance struct {
 	readOnly  bool // set before open
 	uncounted bool // an old balancer has written the database without numbering its commits
 	segments  segments
+	gap       gap
 	commits   runner
 	ended     chan struct{} // closed when closed is set
 

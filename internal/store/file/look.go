@@ -41,13 +41,14 @@ func (w *writer) checkID(id string) error {
 		return nil
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, id)
-	if w.gap.contains(w.s.key) {
+	gap := &w.in.gap
+	if gap.contains(w.s.key) {
 		return nil
 	}
-	there, search := false, len(w.changes) >= minGapChanges && timeOrdered(id)
+	there, search := false, timeOrdered(id) && (len(w.changes) >= minGapChanges || gap.ahead(w.s.key))
 	err := w.blocking(func() (err error) {
 		if search {
-			if w.gap.search(w.in.db, w.s.key); w.gap.contains(w.s.key) {
+			if gap.search(w.in.db, w.s.key); gap.contains(w.s.key) {
 				return nil
 			}
 		}

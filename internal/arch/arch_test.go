@@ -72,7 +72,7 @@ var rules = []rule{
 	{"internal/store/record", []string{"internal/task"}, append([]string{"context", "net/...", "os/...", "io/...", "github.com/..."}, grpcAndGen...),
 		"it encodes tasks for every store, and knows none of them"},
 	{"internal/store/segment", []string{"internal/store/record"}, append([]string{"context", "net/...", "os/...", "github.com/..."}, grpcAndGen...),
-		"it only encodes entries; the file store owns the files"},
+		"it only writes and reads entries; the file store owns the files"},
 	{"internal/store/file", []string{"internal/store/record", "internal/store/segment", "internal/task"}, append([]string{"net/..."}, grpcAndGen...),
 		"a store knows what it remembers and its driver, and nobody who asks"},
 	{"internal/store/postgres", []string{"internal/store/record", "internal/task"}, append([]string{"os/..."}, grpcAndGen...),

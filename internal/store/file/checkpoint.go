@@ -98,7 +98,13 @@ func (s *Store) checkpoint(in *instance) (dir string, err error) {
 	}
 	err = makeDirectory(fs, above)
 	if err == nil {
-		err = in.run(func() error { return in.copyTo(part) })
+		err = in.run(func() error {
+			// A checkpoint has no tally, so only its tables can show that a write is missing.
+			if err := in.flush(s.closing); err != nil {
+				return err
+			}
+			return in.copyTo(part)
+		})
 	}
 	if err == nil {
 		// Create the lock file now. Otherwise an export by another user would create it

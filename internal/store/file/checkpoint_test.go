@@ -183,3 +183,20 @@ func TestOpen_UnfinishedCheckpoint_IsRemoved(t *testing.T) {
 		t.Errorf("%q are left", left)
 	}
 }
+
+// A checkpoint has no tally, so only its tables can show that the end of its log is missing.
+func TestCheckpoint_NewestSegmentMissing_IsRefused(t *testing.T) {
+	mem := vfs.NewMem()
+	s := open(t, "data", mem)
+	storetest.Write(t, s, storetest.New(sized("t", minApartBytes)))
+	if _, err := s.Checkpoint(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	dir := mem.PathJoin("data", checkpointsDir, s.checkpoints()[0])
+	if err := mem.Remove(mem.PathJoin(dir, "000001.seg")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(t.Context(), dir, Options{FS: mem, ReadOnly: true}); err == nil || !strings.Contains(err.Error(), "000001.seg") {
+		t.Errorf("got %v", err)
+	}
+}

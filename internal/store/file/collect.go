@@ -26,6 +26,9 @@ const (
 	// collectStep is the bytes of a segment that are examined at a time. It limits how long
 	// the collector delays a Write or Close.
 	collectStep = 2 << 20
+	// maxMovedPart is the largest part in use of a segment that is collected. A segment of moved
+	// entries has more, even with their commits, so it is not moved again at once.
+	maxMovedPart = 0.75
 	// minHeadWaste is the unused bytes from which the head is collected on a nearly full disk.
 	// Without a minimum, the collector would never end: its own commits begin a new head.
 	minHeadWaste = 32 << 10
@@ -57,7 +60,7 @@ func (s *Store) collectable(in *instance) (best uint64) {
 		}
 	}
 	wasteful := total.size-total.live > max(total.live, 2*in.segmentSize())
-	if least == 0 || wasteful || full && least <= 0.75 {
+	if least == 0 || (wasteful || full) && least <= maxMovedPart {
 		return best
 	}
 	return 0

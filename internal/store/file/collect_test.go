@@ -1,8 +1,10 @@
 package file
 
 import (
+	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -54,4 +56,21 @@ func TestCollector_UnreadableSegment_CollectsTheOthers(t *testing.T) {
 	collectNow(t, s)
 	wantSegments(t, s, "[1 4]")
 	wantMembers(t, s, 4, 5, 8)
+}
+
+// The wasteful segments are too large to move. Moving the others only replaces their commits.
+func TestCollector_OnlyFullSegmentsCanMove_LeavesThem(t *testing.T) {
+	mem := vfs.NewMem()
+	s := openWith(t, "data", Options{FS: mem, Memory: 8 << 20}) // segments of 2 MiB
+	s.collector.last = time.Now().Add(time.Hour)
+	for n := range 5 {
+		kept, deleted := sized(fmt.Sprint("kept-", n), 700<<10), sized(fmt.Sprint("deleted-", n), 1400<<10)
+		storetest.Write(t, s, storetest.New(kept), storetest.New(deleted))
+		storetest.Write(t, s, task.Change{Forget: deleted.ID})
+	}
+	storetest.Write(t, s, tasksOf(0, 500, 1000)...)
+	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 112<<20 + 600<<10, TotalBytes: 1 << 40})
+	if n := s.collectable(s.current.Load()); n != 0 {
+		t.Errorf("segment %d would be moved", n)
+	}
 }

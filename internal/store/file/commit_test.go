@@ -55,6 +55,16 @@ func TestWrite_IDOfAnEarlierWriteInTheGap_Conflicts(t *testing.T) {
 	}
 }
 
+func TestWrite_IDOfACallbackInTheGap_Conflicts(t *testing.T) {
+	const id = "0197a2c4-5e00-7000-8000-000000000001"
+	s, callback := open(t, "data", vfs.NewMem()), queued(task.CallbackID(id, ""))
+	storetest.Write(t, s, storetest.New(queued(id)))
+	storetest.Write(t, s, task.Change{Record: storetest.Full(id, task.Succeeded), Callback: callback})
+	if verdicts, err := s.Write(t.Context(), []task.Change{storetest.New(callback)}); err != nil || verdicts == nil || verdicts[0].Code != task.Conflict {
+		t.Errorf("got %v, %v", verdicts, err)
+	}
+}
+
 func TestWrite_LargeAndTorn_StoresNothing(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	s := open(t, "data", mem)

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -81,6 +82,24 @@ func TestOpen_OldFormat_IsRead(t *testing.T) {
 	storetest.Write(t, s, append(forget, task.Change{Setting: storetest.Pause("held").Setting, Unset: true})...)
 	if left := keysOf(t, s); len(left) > 0 {
 		t.Errorf("after all is forgotten, there are the keys %q", left)
+	}
+}
+
+func TestOpen_LogCutAfterAnUpgrade_IsReported(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, dir, nil)
+	db := s.current.Load().db
+	if err := errors.Join(db.Set([]byte(numberKey), nil, pebble.NoSync), db.Flush(), s.Close()); err != nil { // as the oldest balancers left it
+		t.Fatal(err)
+	}
+	s = open(t, dir, nil)
+	storetest.Write(t, s, storetest.New(queued("lost")))
+	if err := errors.Join(s.Close(), os.Truncate(filepath.Join(dir, "000001.seg"), 0)); err != nil {
+		t.Fatal(err)
+	}
+	reports := 0
+	if openWith(t, dir, Options{OnDamage: func() { reports++ }}); reports != 1 {
+		t.Errorf("it was reported %d times", reports)
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 // search usually shows that the new IDs of many Writes are unused. The store's token guards it.
 type gap struct {
 	it       *pebble.Iterator // nil before the first search for a batch
-	taken    []byte           // the greatest content key in the batch
+	taken    []byte           // the greatest key of a body in the batch
 	from, to []byte           // to is not included
 }
 
@@ -33,7 +33,7 @@ func (g *gap) contains(key []byte) bool {
 // ahead reports whether key comes after the gap, as the IDs of later Writes probably will.
 func (g *gap) ahead(key []byte) bool { return bytes.Compare(key, g.to) >= 0 }
 
-// take records a content key that the batch stores.
+// take records a key that the batch stores.
 func (g *gap) take(key []byte) {
 	if bytes.Compare(key, g.taken) > 0 {
 		g.taken = append(g.taken[:0], key...)

@@ -152,6 +152,9 @@ func (g *gate) open(what, name string, open func() (vfs.File, error)) (vfs.File,
 			g.opened(f)
 			g.added(name)
 		}
+		if err == nil && f.manifest > 0 { // Pebble would create the marker that names it first
+			err = syncDirectory(g.FS, g.dir)
+		}
 		return err
 	})
 	if err != nil {

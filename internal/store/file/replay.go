@@ -26,9 +26,12 @@ func (in *instance) recover() error {
 	if err := in.loadSegments(); err != nil || in.readOnly {
 		return err
 	}
-	in.segments.last.Epoch = max(rand.Uint64(), 1)
-	if err := in.db.Set([]byte(epochKey), binary.AppendUvarint(nil, in.segments.last.Epoch), pebble.NoSync); err != nil {
-		return err
+	last := &in.segments.last
+	last.Epoch = max(rand.Uint64(), 1)
+	for key, n := range map[string]uint64{epochKey: last.Epoch, numberKey: last.Number} {
+		if err := in.db.Set([]byte(key), binary.AppendUvarint(nil, n), pebble.NoSync); err != nil {
+			return err
+		}
 	}
 	if err := in.flush(nil); err != nil {
 		return err

@@ -149,6 +149,24 @@ func TestGet_PayloadNotWrittenYet_Waits(t *testing.T) {
 	})
 }
 
+func TestOpen_PowerLostWhilePebbleReplacesItsManifest_Opens(t *testing.T) {
+	mem := afterACrash(t)
+	var crashes []*vfs.MemFS
+	open(t, "data", before(mem, func(op errorfs.Op) {
+		if op.Kind == errorfs.OpRemove && strings.Contains(op.Path, "marker.manifest.") {
+			for seed := range uint64(20) {
+				crashes = append(crashes, crash(mem, 50, seed))
+			}
+		}
+	}))
+	if len(crashes) == 0 {
+		t.Fatal("the manifest was not replaced")
+	}
+	for _, after := range crashes {
+		storetest.Want(t, openWith(t, "data", Options{FS: after, ReadOnly: true}), "two", queued("two"))
+	}
+}
+
 func TestWrite_AfterFailedSync_PutsTheEarlierWriteOnDisk(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	f := &faults{fails: syscall.EIO, hits: disasters["the log can't be synced"]}

@@ -70,7 +70,8 @@ func (g *segments) closeHead() error {
 }
 
 // usage describes a segment, in bytes. size is its valid length. live is the part that is
-// still referred to; it only decides when to collect, never what to keep.
+// still referred to; it decides when to collect and whether a loss prevents the start, but the
+// collector looks up each entry.
 type usage struct{ size, live int64 }
 
 const usageSize = 16 // encoded

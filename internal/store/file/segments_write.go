@@ -42,6 +42,7 @@ func (w *writer) account(number uint64, more usage) {
 
 // setBody sets a key of p/ or o/.
 func (w *writer) setBody(key, value []byte) error {
+	w.in.gap.take(key)
 	if !w.apart || len(value) <= bodyInline {
 		return w.b.set(key, value)
 	}

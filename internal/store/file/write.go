@@ -283,7 +283,6 @@ func (w *writer) record(c *task.Change) error {
 		return nil
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, r.ID) // also without content, because checkID relies on this key
-	w.in.gap.take(w.s.key)
 	w.s.value = record.AppendContent(w.s.value[:0], &r.Task)
 	if _, unsure := w.s.unsure[r.ID]; unsure { // a failed Write may have stored the content
 		if err := w.release(w.s.key); err != nil {

@@ -91,7 +91,7 @@ func (in *instance) open(create bool) error {
 			return err
 		}
 		defer in.opening.Store(false)
-		return in.recover()
+		return in.recoverLog()
 	})
 }
 

@@ -14,9 +14,9 @@ import (
 	"reparto/internal/store/segment"
 )
 
-// recover adds the commits that are only in the log to the database. Unless the instance is
+// recoverLog adds the commits that are only in the log to the database. Unless the instance is
 // read-only, it then begins a new epoch. It discards no data before it has checked all segments.
-func (in *instance) recover() error {
+func (in *instance) recoverLog() error {
 	if err := in.loadSegments(); err != nil {
 		return err
 	}

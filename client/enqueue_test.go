@@ -207,6 +207,28 @@ func TestEnqueue_LostAnswer_EnqueuesOnce(t *testing.T) {
 	}
 }
 
+func TestEnqueue_GeneratedIDIsRepeated_ComparesTheWholePayload(t *testing.T) {
+	c := New(startReal(t).conn)
+	defer c.Close()
+	for function, want := range map[string]State{"nobody": Queued, "echo": Succeeded} {
+		same := DurableTask{Function: function, Payload: make([]byte, 1024)}
+		var err error
+		if same.ID, err = c.Enqueue(t.Context(), same); err == nil && want == Succeeded {
+			_, err = c.Wait(t.Context(), same.ID)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		other := same
+		other.Payload = append(make([]byte, 1023), 1)
+		results := c.EnqueueAll(t.Context(), []DurableTask{same, other})
+		if r := results[0]; r.Err != nil || !r.Existed || r.State != want {
+			t.Errorf("the same payload: got %+v, want the %s task", r, want)
+		}
+		wantError(t, results[1].Err, "TASK_ID_CONFLICT")
+	}
+}
+
 func TestEnqueue_AfterClose_Fails(t *testing.T) {
 	r := startReal(t)
 	c := New(r.conn)

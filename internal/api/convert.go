@@ -63,8 +63,8 @@ func (s *Services) Check(t *task.Task, now time.Time, f submitFields, asText boo
 }
 
 // content converts and validates the fields that all kinds of tasks share; the caller
-// adds the times. A task with FreshID gets no fingerprint, because it is never compared
-// with another. The error is a *refusal.
+// adds the times. If FreshID is set, it leaves the fingerprint to the caller: a submitted task
+// needs none. The error is a *refusal.
 func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
 	t.ID, t.Function, t.Payload, t.Metadata = f.GetTaskId(), f.GetFunction(), f.GetPayload(), f.GetMetadata()
 	t.MaxAttempts, t.Priority = int(f.GetMaxAttempts()), int(f.GetPriority())

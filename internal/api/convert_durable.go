@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/dispatch"
 	"reparto/internal/task"
 )
 
@@ -41,10 +42,15 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 		}
 		t.Durable = new(d) // for the fingerprint
 	}
+	t.FreshID = f.GetFreshId() && f.GetTaskId() != ""
 	if err := in.limits.content(t, f, f.OptionalText != nil); err != nil {
 		return err
 	}
-	t.FreshID = t.OwnID && f.GetFreshId()
+	if t.FreshID && dispatch.IsFresh(t.ID, in.now) {
+		t.Fingerprint = t.QuickContent()
+	} else if t.FreshID {
+		t.Fingerprint = t.Content()
+	}
 	if t.AttemptTimeout, err = span("attempt_timeout", f.GetAttemptTimeout(), task.MinTimeout, in.limits.MaxTTL, 0); err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/dispatch"
 	"reparto/internal/task"
@@ -70,5 +72,22 @@ func TestFailureFromWire_AllFields_AreConverted(t *testing.T) {
 	}
 	if FailureFromWire(nil) != nil || failureToWire(nil) != nil {
 		t.Error("no failure became one")
+	}
+}
+
+func TestEnqueuingTask_FreshID_UsesTheChecksumOnlyForANewUUID(t *testing.T) {
+	in := enqueuing{limits: &limits{dispatch.Limits{MaxPayload: 1000}}, now: time.Now()}
+	for id, quick := range map[string]bool{uuid.Must(uuid.NewV7()).String(): true, "order-1": false} {
+		var got task.Task
+		if err := in.task(&got, &pb.EnqueueTask{Function: "f", TaskId: id, FreshId: true, Payload: make([]byte, 1000)}); err != nil {
+			t.Fatal(err)
+		}
+		want := got.Content()
+		if quick {
+			want = got.QuickContent()
+		}
+		if got.Fingerprint != want {
+			t.Errorf("%s has the fingerprint %x, want %x", id, got.Fingerprint, want)
+		}
 	}
 }

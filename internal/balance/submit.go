@@ -113,7 +113,7 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 
 // joinExisting handles a task with an ID that is already in the tables.
 func (s *State) joinExisting(e *entry, t *task.Task) (Ref, error) {
-	if !t.OwnID || !e.task.OwnID || e.task.Owner != t.Owner || e.task.Fingerprint != t.Fingerprint {
+	if !t.OwnID || !e.task.OwnID || e.task.Owner != t.Owner || !e.task.Fingerprint.Matches(t.Fingerprint) {
 		return Ref{}, ErrIDConflict
 	}
 	if t.Durable != nil && e.d == nil { // the existing task is not on disk

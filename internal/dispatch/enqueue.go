@@ -23,7 +23,7 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 		if b.Task.ID == "" {
 			b.Task.ID = newID()
 		}
-		b.Task.FreshID = b.Task.FreshID && isFresh(b.Task.ID, now)
+		b.Task.FreshID = b.Task.FreshID && IsFresh(b.Task.ID, now)
 		if b.Task.OwnID && !b.Task.FreshID && d.opt.Store != nil {
 			candidates = append(candidates, b)
 		}
@@ -61,10 +61,10 @@ func overLimit(err error) bool {
 // just made: the client may have collected a batch first, and its clock may be wrong.
 const maxFreshAge = 5 * time.Minute
 
-// isFresh reports whether a client can have made the ID just now: it is a UUIDv7 of the
+// IsFresh reports whether a client can have made the ID just now: it is a UUIDv7 of the
 // last minutes. Other IDs are looked up even if the client calls them fresh: otherwise
 // the store would find the conflict only during a write, which delays other tasks.
-func isFresh(id string, now time.Time) bool {
+func IsFresh(id string, now time.Time) bool {
 	created, ok := creationTime(id)
 	return ok && now.Sub(created).Abs() <= maxFreshAge
 }
@@ -117,7 +117,7 @@ func (d *Dispatcher) findConflicting(ctx context.Context, b *Enqueuing) {
 
 // sameTask reports whether the client has repeated the task of a record.
 func sameTask(r *task.Record, t *task.Task) bool {
-	return r.OwnID && r.Owner == t.Owner && r.Fingerprint == t.Fingerprint
+	return r.OwnID && r.Owner == t.Owner && r.Fingerprint.Matches(t.Fingerprint)
 }
 
 // compare sets the result of b from the stored task with the same ID; r is nil if there

@@ -5,10 +5,6 @@
 package task
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
-	"maps"
-	"slices"
 	"time"
 )
 
@@ -86,54 +82,11 @@ const (
 	Idle            = 5
 )
 
-// Fingerprint is the SHA-256 of a task's content, FingerprintSize bytes, or empty.
-type Fingerprint string
-
-// FingerprintSize is the size in bytes of a Fingerprint that is not empty.
-const FingerprintSize = sha256.Size
-
 // The metadata keys of a W3C trace context.
 const (
 	TraceParent = "traceparent"
 	TraceState  = "tracestate"
 )
-
-// Content computes the fingerprint of function, key, payload and metadata. Deadlines and
-// retry settings don't count, so that a client may repeat a task with the time that is left.
-// The trace context doesn't count either, since it differs each time.
-func (t *Task) Content() Fingerprint {
-	h := sha256.New()
-	var n [8]byte
-	write := func(b []byte) {
-		binary.BigEndian.PutUint64(n[:], uint64(len(b)))
-		h.Write(n[:])
-		h.Write(b)
-	}
-	write([]byte(t.Function))
-	write(t.Payload)
-	if t.Blob != nil { // not its key, which is new with each upload
-		write([]byte("blob"))
-		write(t.Blob.SHA256[:])
-	}
-	if t.Key != "" {
-		write(nil) // no entry of the metadata has an empty name
-		write([]byte(t.Key))
-	}
-	if len(t.Metadata) > 0 {
-		for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
-			if k == TraceParent || k == TraceState {
-				continue
-			}
-			write([]byte(k))
-			write([]byte(t.Metadata[k]))
-		}
-	}
-	if c := t.OnFinish(); c != nil {
-		write([]byte("\xffon_finish")) // no key of metadata, since it is not UTF-8
-		write([]byte((&Task{Function: c.Function, Metadata: c.Metadata}).Content()))
-	}
-	return Fingerprint(h.Sum(nil))
-}
 
 // overhead is the memory in bytes that a task takes beside its payload and metadata: its
 // entries in queue, table and timers, measured and rounded up.

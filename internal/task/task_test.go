@@ -2,6 +2,7 @@ package task
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"testing"
@@ -40,6 +41,57 @@ func TestContent_TraceMetadata_IsIgnored(t *testing.T) {
 	bare, only := Task{Function: "f"}, Task{Function: "f", Metadata: map[string]string{"traceparent": "x"}}
 	if bare.Content() != only.Content() {
 		t.Error("a trace context alone made a difference")
+	}
+}
+
+func TestMatches_AnyTwoKinds_DecideEquality(t *testing.T) {
+	kinds := map[string]func(*Task) Fingerprint{"full": (*Task).Content, "quick": (*Task).QuickContent}
+	for _, size := range []int{1, smallPayload, smallPayload + 1, 1 << 20} {
+		payload := bytes.Repeat([]byte("p"), size)
+		base := Task{Function: "f", Payload: payload}
+		for name, other := range map[string]Task{
+			"nothing":    {Function: "f", Payload: bytes.Clone(payload)},
+			"function":   {Function: "g", Payload: payload},
+			"key":        {Function: "f", Payload: payload, Key: "k"},
+			"metadata":   {Function: "f", Payload: payload, Metadata: map[string]string{"a": "1"}},
+			"callback":   {Function: "f", Payload: payload, Durable: &Durable{OnFinish: &Callback{Function: "c"}}},
+			"first byte": {Function: "f", Payload: append([]byte("q"), payload[1:]...)},
+			"last byte":  {Function: "f", Payload: append(bytes.Clone(payload[1:]), 'q')},
+			"length":     {Function: "f", Payload: append(bytes.Clone(payload), 0)},
+		} {
+			for first, stored := range kinds {
+				for second, repeated := range kinds {
+					if got := stored(&base).Matches(repeated(&other)); got != (name == "nothing") {
+						t.Errorf("%d bytes, %s differs, %s and %s: Matches = %v", size, name, first, second, got)
+					}
+				}
+			}
+		}
+	}
+}
+
+// Stored fingerprints must match those of later versions.
+func TestMatches_StoredFingerprint_StaysValid(t *testing.T) {
+	k := Task{Function: "f", Payload: bytes.Repeat([]byte("p"), 1000)}
+	for name, text := range map[string]string{
+		"0.1.0": "dfb3901d8a186976b594deea66d29d0a4a681c88f53b6bb5fc061dc4467db8d4",
+		"quick": "00000000000000000000000000000000000000000000000021580fd05385e3d3",
+	} {
+		if stored, _ := hex.DecodeString(text); !Fingerprint(stored).Matches(k.Content()) {
+			t.Errorf("%s does not match %x", name, k.Content())
+		}
+	}
+}
+
+func TestMatches_CraftedChecksum_FullFingerprintsDiffer(t *testing.T) {
+	one := Task{Function: "f", Payload: make([]byte, 1000)}
+	two := Task{Function: "f", Payload: make([]byte, 1000)}
+	copy(two.Payload, "\xb1\xec\x46\x27\x92\x5b\x6e\xdd\x01") // the product of the two CRC polynomials
+	if one.QuickContent() != two.QuickContent() {
+		t.Fatal("the checksums differ")
+	}
+	if one.Content().Matches(two.Content()) {
+		t.Error("different payloads match")
 	}
 }
 

@@ -737,7 +737,9 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
    * Set this if the client has just made `task_id` and never sent it before: it saves the
    * balancer a search for an existing task. It has an effect only for a UUIDv7 whose time
    * is within 5 minutes of the balancer's clock. It never replaces a task: an id that is
-   * taken is refused with TASK_ID_CONFLICT unless the content is the same.
+   * taken is refused with TASK_ID_CONFLICT unless the content is the same. If it has an
+   * effect, all comparisons with this task use a 64-bit checksum for a payload above 512
+   * bytes, instead of SHA-256.
    *
    * @generated from field: bool fresh_id = 15;
    */

@@ -37,7 +37,7 @@ func TestEnqueue_RequestInFlight_LaterTasksShareTheNext(t *testing.T) {
 	g := newGate(t)
 	k.before = g.pass
 	c := k.client()
-	for n := range maxRequests {
+	for n := range minRequests {
 		enqueuedLater(t.Context(), c, DurableTask{Function: "f"})
 		reached(t, k, n+1)
 	}
@@ -50,8 +50,29 @@ func TestEnqueue_RequestInFlight_LaterTasksShareTheNext(t *testing.T) {
 			t.Fatalf("task %d: %+v", i, r)
 		}
 	}
-	if got := k.seen(); !slices.Equal(got[:maxRequests], []int{1, 1}) || !slices.Equal(sorted(got[maxRequests:]), []int{100, maxBatch, maxBatch}) {
+	if got := k.seen(); !slices.Equal(got[:minRequests], []int{1, 1}) || !slices.Equal(sorted(got[minRequests:]), []int{100, maxBatch, maxBatch}) {
 		t.Errorf("requests of %v tasks", got)
+	}
+}
+
+func TestEnqueue_ManyTasks_UseMoreRequests(t *testing.T) {
+	k := newFakeDurable(t)
+	g := newGate(t)
+	k.before = g.pass
+	c := k.client()
+	results := make(chan []Enqueued, maxRequests+1)
+	for n := range cap(results) {
+		go func() { results <- c.EnqueueAll(t.Context(), make([]DurableTask, 300)) }()
+		reached(t, k, min(n+1, maxRequests))
+	}
+	testkit.Eventually(t, "the last call waits", func() bool { return gathered(c) == 300 })
+	g.open()
+	for range cap(results) {
+		for _, r := range waitFor(t, results) {
+			if r.Err != nil {
+				t.Fatal(r.Err)
+			}
+		}
 	}
 }
 
@@ -106,7 +127,7 @@ func TestEnqueue_ContextEnds_SaysWhetherItWasSent(t *testing.T) {
 	c := k.client()
 	ctx, cancel := context.WithCancel(t.Context())
 	var sent []<-chan Enqueued
-	for n := range maxRequests {
+	for n := range minRequests {
 		sent = append(sent, enqueuedLater(ctx, c, DurableTask{Function: "f"}))
 		reached(t, k, n+1)
 	}
@@ -125,7 +146,7 @@ func TestEnqueue_ContextEnds_SaysWhetherItWasSent(t *testing.T) {
 	if _, err := c.Enqueue(t.Context(), DurableTask{Function: "f"}); err != nil {
 		t.Error(err)
 	}
-	if got := k.seen(); len(got) != maxRequests+1 {
+	if got := k.seen(); len(got) != minRequests+1 {
 		t.Errorf("requests of %v tasks", got)
 	}
 }
@@ -135,7 +156,7 @@ func TestEnqueue_Close_EndsTasksInFlight(t *testing.T) {
 	k.before = newGate(t).pass
 	c := k.client()
 	var sent []<-chan Enqueued
-	for n := range maxRequests {
+	for n := range minRequests {
 		sent = append(sent, enqueuedLater(t.Context(), c, DurableTask{Function: "f"}))
 		reached(t, k, n+1)
 	}
@@ -247,8 +268,10 @@ func TestEnqueue_AnswerTooShort_Fails(t *testing.T) {
 }
 
 func TestBatches_ManyTasks_AreDividedBetweenCallsOnly(t *testing.T) {
-	for _, c := range []struct{ calls, each, want int }{{minShare, 1, minShare}, {800, 1, 400}, {1, 800, 800}, {3, 300, 600}} {
-		b := &batches{started: true}
+	for _, c := range []struct{ calls, each, want int }{
+		{minShare, 1, minShare}, {766, 1, 383}, {768, 1, 256}, {2000, 1, 500}, {1, 800, 800}, {3, 200, 400},
+	} {
+		b := &batches{senders: maxRequests}
 		for range c.calls {
 			tasks := make([]*enqueuing, c.each)
 			for i := range tasks {
@@ -262,9 +285,47 @@ func TestBatches_ManyTasks_AreDividedBetweenCallsOnly(t *testing.T) {
 	}
 }
 
+func TestBatches_Requests_FollowTheLoad(t *testing.T) {
+	b := &batches{senders: maxRequests} // each case begins after the one before has ended
+	for _, c := range []struct{ tasks, size, want int }{
+		{1, 1, 2}, {767, 1, 2}, {768, 1, 3}, {1023, 1, 3}, {1024, 1, 4},
+		// No more is under way than two full requests would carry.
+		{1024, 16<<10 + 1, 2}, {1024, 16 << 10, 4}, {2000, 1, 4}, {2001, 1, 2},
+	} {
+		b.pending = nil
+		for range c.tasks {
+			b.add(nil, &enqueuing{size: c.size})
+		}
+		if got := b.requests(); got != c.want {
+			t.Errorf("%d tasks of %d bytes: %d requests, want %d", c.tasks, c.size, got, c.want)
+		}
+	}
+}
+
+// The senders of an earlier burst remain, but must not divide a light load any further.
+func TestBatches_FewTasks_ThirdSenderWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &batches{senders: maxRequests, wake: make(chan struct{}, maxRequests)}
+		b.add(nil, b.spare())
+		first := b.take(nil)
+		b.add(nil, b.spare())
+		b.take(nil)
+		b.add(nil, b.spare())
+		third := make(chan int, 1)
+		go func() { third <- len(b.take(nil)) }()
+		if synctest.Wait(); len(third) > 0 {
+			t.Fatal("a third request has left")
+		}
+		if n := len(b.take(first)); n != 1 {
+			t.Errorf("the first sender's next request has %d tasks, want 1", n)
+		}
+		b.close(nil)
+	})
+}
+
 func TestBatches_CallersWereAnswered_NextRequestWaitsForThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &batches{started: true, wake: make(chan struct{}, maxRequests)}
+		b := &batches{senders: maxRequests, wake: make(chan struct{}, maxRequests)}
 		add := func(awaited bool) *enqueuing {
 			k := b.spare()
 			k.awaited = awaited

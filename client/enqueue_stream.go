@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/peer"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
@@ -37,7 +36,7 @@ type enqueueStream struct {
 
 type openStream struct {
 	pb.TaskService_EnqueueStreamClient
-	peer   *peer.Peer // may be nil
+	limit  *time.Timer // calls cancel; runs only while the holder of the stream waits for the balancer
 	cancel context.CancelFunc
 }
 
@@ -69,8 +68,7 @@ func (c *Client) keepStream(idle chan *openStream) {
 		_, err = stream.Recv()
 	}
 	if err == nil && limit.Stop() {
-		to, _ := peer.FromContext(stream.Context())
-		idle <- &openStream{stream, to, cancel}
+		idle <- &openStream{stream, limit, cancel}
 	}
 	select {
 	case <-time.After(streamLife):
@@ -85,33 +83,28 @@ func (c *Client) keepStream(idle chan *openStream) {
 	}
 }
 
-// request enqueues tasks on the stream, and blocks until the response arrives or ctx ends. It
-// returns nil if the stream is not open or fails; lost then reports whether the balancer may
-// have stored the tasks. Of the options, only grpc.Peer has an effect.
-func (e *enqueueStream) request(ctx context.Context, tasks []*pb.EnqueueTask, o []grpc.CallOption) (_ *pb.EnqueueResponse, lost bool) {
-	var stream *openStream
+// take returns the stream, or nil if it is not open. The caller must put it back or cancel it.
+func (e *enqueueStream) take() *openStream {
 	select {
-	case stream = <-e.idle:
+	case stream := <-e.idle:
+		return stream
 	default:
-		return nil, false
+		return nil
 	}
-	defer context.AfterFunc(ctx, stream.cancel)()
-	for _, option := range o {
-		// From this, retry.Call knows that the connect timeout begins anew after a break.
-		if to, is := option.(grpc.PeerCallOption); is && stream.peer != nil {
-			*to.PeerAddr = *stream.peer
-		}
-	}
-	if err := stream.Send(&pb.EnqueueStreamRequest{Tasks: tasks}); err != nil {
-		stream.cancel()
+}
+
+func (e *enqueueStream) put(stream *openStream) { e.idle <- stream }
+
+// request enqueues tasks, and blocks until the response arrives or the stream ends. It returns
+// nil if the stream fails; lost then reports whether the balancer may have stored the tasks.
+func (s *openStream) request(tasks []*pb.EnqueueTask) (_ *pb.EnqueueStreamResponse, lost bool) {
+	if err := s.Send(&pb.EnqueueStreamRequest{Tasks: tasks}); err != nil {
 		return nil, err != io.EOF && !tooLarge(fromStatus(err)) // after io.EOF, the stream had ended before
 	}
-	resp, err := stream.Recv()
+	resp, err := s.Recv()
 	if err != nil {
-		stream.cancel()
 		why := fromStatus(err)
 		return nil, why.permanent() || !storedNothing(why) // a right may be revoked during a write
 	}
-	e.idle <- stream
-	return &pb.EnqueueResponse{Results: resp.Results}, false
+	return resp, false
 }

@@ -31,6 +31,8 @@ type busy struct {
 	unary, opened, ended atomic.Int64 // calls; streams; streams that ended with OK
 	// fault replaces each response on a stream, if it is set.
 	fault atomic.Pointer[streamFault]
+	// edit changes each response on a stream, if it is set.
+	edit atomic.Pointer[func(*pb.EnqueueStreamResponse)]
 }
 
 type streamFault func(stream context.Context) error
@@ -52,11 +54,14 @@ func (s faultyStream) SendMsg(m any) error {
 	if f := s.b.fault.Load(); f != nil {
 		return (*f)(s.Context())
 	}
+	if edit := s.b.edit.Load(); edit != nil {
+		(*edit)(m.(*pb.EnqueueStreamResponse))
+	}
 	return s.ServerStream.SendMsg(m)
 }
 
 // warmUp is how many tasks startBusy enqueues.
-const warmUp = 2 * maxRequests * busyRequests
+const warmUp = 2 * minRequests * busyRequests
 
 // startBusy must run in a bubble. fault may be nil.
 func startBusy(t *testing.T, fault *streamFault) *busy {
@@ -112,10 +117,10 @@ func TestEnqueue_BusyClient_UsesStreamsForAWhile(t *testing.T) {
 		for round := int64(1); round <= 2; round++ {
 			b.enqueueSeries(t, 100)
 			time.Sleep(streamLife + time.Second)
-			if n, want := b.unary.Load(), round*maxRequests*busyRequests; n != want {
+			if n, want := b.unary.Load(), round*minRequests*busyRequests; n != want {
 				t.Errorf("%d unary calls, want %d", n, want)
 			}
-			if want := round * maxRequests; b.opened.Load() != want || b.ended.Load() != want {
+			if want := round * minRequests; b.opened.Load() != want || b.ended.Load() != want {
 				t.Errorf("%d streams were opened and %d ended with OK, want %d", b.opened.Load(), b.ended.Load(), want)
 			}
 		}
@@ -127,7 +132,7 @@ func TestEnqueue_StreamsDoNotOpen_MakesUnaryCallsWithoutDelay(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			b := startBusy(t, fault)
-			if took := time.Since(began); took > 0 || b.unary.Load() != warmUp || b.opened.Load() != maxRequests {
+			if took := time.Since(began); took > 0 || b.unary.Load() != warmUp || b.opened.Load() != minRequests {
 				t.Errorf("%s: %d unary calls and %d streams in %v", name, b.unary.Load(), b.opened.Load(), took)
 			}
 		})
@@ -138,9 +143,36 @@ func TestEnqueue_StreamLosesTheAnswer_StoresTheTaskOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBusy(t, nil)
 		b.fault.Store(failsWith(codes.Unavailable))
-		r := b.EnqueueAll(t.Context(), []DurableTask{{Function: "f"}})[0]
+		r := b.EnqueueAll(t.Context(), []DurableTask{{Function: "f", Payload: make([]byte, 1024)}})[0]
 		if n := b.backend.Info().Queued; r.Err != nil || !r.Existed || n != warmUp+1 {
 			t.Errorf("got %+v and %d tasks, want that the repeated request finds the task", r, n)
+		}
+	})
+}
+
+func TestEnqueue_StreamRefusesATaskWhileDraining_RepeatsOnlyThatOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBusy(t, nil)
+		b.edit.Store(new(func(resp *pb.EnqueueStreamResponse) {
+			resp.Results[1].Error = &pb.Error{Code: int32(codes.Unavailable), Reason: "DRAINING"}
+		}))
+		// The balancer has stored all three, so Existed shows which were sent again.
+		for i, r := range b.EnqueueAll(t.Context(), []DurableTask{{Function: "f"}, {Function: "f"}, {Function: "f"}}) {
+			if r.Err != nil || r.Existed != (i == 1) {
+				t.Errorf("task %d: %+v", i, r)
+			}
+		}
+	})
+}
+
+func TestEnqueue_StreamStaysSilent_FailsAfterOneTry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBusy(t, nil)
+		b.fault.Store(staysSilent())
+		began := time.Now()
+		_, err := b.Enqueue(t.Context(), DurableTask{Function: "f"})
+		if took, want := time.Since(began), b.opt.connectTimeout+30*time.Second; err == nil || took != want {
+			t.Errorf("got %v after %v, want an error after %v", err, took, want)
 		}
 	})
 }
@@ -168,6 +200,10 @@ func TestEnqueue_StreamFails_ReportsWhetherTheFateIsKnown(t *testing.T) {
 		"balancer has ended before": {func(b *busy) { b.server.Close() }, 0, "NO_CONNECTION", false},
 		"message is too large":      {func(*busy) {}, 2 << 20, "PAYLOAD_TOO_LARGE", false},
 		"balancer hangs":            {func(b *busy) { b.fault.Store(staysSilent()) }, 0, "NO_CONNECTION", true},
+		"client is closed meanwhile": {func(b *busy) {
+			b.fault.Store(staysSilent())
+			time.AfterFunc(time.Second, func() { b.Close() })
+		}, 0, "CLIENT_CLOSED", true},
 		"balancer ends meanwhile": {func(b *busy) {
 			b.fault.Store(staysSilent())
 			time.AfterFunc(time.Second, b.server.Close)

@@ -30,11 +30,15 @@ func callWithRetry[Q, A any](ctx context.Context, c *Client, id string, call ret
 	if c.isClosed() {
 		return nil, c.errClosed(id)
 	}
-	answer, err := retry.Call(ctx, retry.Policy{Connect: c.opt.connectTimeout, Life: c.life}, call, q)
+	answer, err := retry.Call(ctx, c.policy(), call, q)
 	if err != nil {
 		return nil, c.callError(ctx, id, err)
 	}
 	return answer, nil
+}
+
+func (c *Client) policy() retry.Policy {
+	return retry.Policy{Connect: c.opt.connectTimeout, Life: c.life}
 }
 
 // callError converts the error of a call that was made under ctx.

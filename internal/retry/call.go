@@ -27,6 +27,14 @@ type Policy struct {
 	Life context.Context
 }
 
+// TryLimit returns how long a single try may take.
+func (p Policy) TryLimit() time.Duration { return maxDiskDelay + p.Connect }
+
+// NoAnswer returns the error of a try that has reached TryLimit.
+func (p Policy) NoAnswer() error {
+	return &NoBalancer{fmt.Errorf("it did not answer within %v", p.TryLimit())}
+}
+
 // NoBalancer is the error of a call that no balancer accepted in time; Last is the last
 // attempt's error.
 type NoBalancer struct{ Last error }
@@ -43,7 +51,7 @@ type Unary[Q, A any] func(context.Context, *Q, ...grpc.CallOption) (*A, error)
 // contexts first.
 func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, error) {
 	wait := backoff.ExponentialBackOff{InitialInterval: 20 * time.Millisecond, Multiplier: 2, RandomizationFactor: 0.5, MaxInterval: time.Second}
-	limit, steady := maxDiskDelay+p.Connect, time.Second
+	limit, steady := p.TryLimit(), time.Second
 	for since := time.Now(); ; {
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, limit)
@@ -69,7 +77,7 @@ func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, 
 			late = true
 		}
 		if late {
-			return nil, &NoBalancer{fmt.Errorf("it did not answer within %v", limit)}
+			return nil, p.NoAnswer()
 		}
 		if code != codes.Unavailable || why != "" && why != "DRAINING" {
 			return nil, err

@@ -260,15 +260,19 @@ func mergeMessage[M any, P interface {
 	}
 }
 
-// slab allocates messages in groups of 16.
-type slab[M any] []M
+// slab allocates messages in groups of 1, 4, and then 16.
+type slab[M any] struct {
+	free []M
+	size int // of the last group
+}
 
 func (s *slab[M]) next() *M {
-	if len(*s) == 0 {
-		*s = make([]M, 16)
+	if len(s.free) == 0 {
+		s.size = min(max(4*s.size, 1), 16)
+		s.free = make([]M, s.size)
 	}
-	m := &(*s)[0]
-	*s = (*s)[1:]
+	m := &s.free[0]
+	s.free = s.free[1:]
 	return m
 }
 

@@ -42,15 +42,15 @@ func TestEnqueue_RequestInFlight_LaterTasksShareTheNext(t *testing.T) {
 		reached(t, k, n+1)
 	}
 	results := make(chan []Enqueued, 1)
-	go func() { results <- c.EnqueueAll(t.Context(), make([]DurableTask, 2*maxBatch+100)) }()
-	testkit.Eventually(t, "all gathered", func() bool { return gathered(c) == 2*maxBatch+100 })
+	go func() { results <- c.EnqueueAll(t.Context(), make([]DurableTask, 500)) }()
+	testkit.Eventually(t, "all gathered", func() bool { return gathered(c) == 500 })
 	g.open()
 	for i, r := range waitFor(t, results) {
 		if r.Err != nil || r.ID == "" || r.Existed {
 			t.Fatalf("task %d: %+v", i, r)
 		}
 	}
-	if got := k.seen(); !slices.Equal(got[:minRequests], []int{1, 1}) || !slices.Equal(sorted(got[minRequests:]), []int{100, maxBatch, maxBatch}) {
+	if got := k.seen(); !slices.Equal(got, []int{1, 1, 500}) {
 		t.Errorf("requests of %v tasks", got)
 	}
 }
@@ -269,7 +269,7 @@ func TestEnqueue_AnswerTooShort_Fails(t *testing.T) {
 
 func TestBatches_ManyTasks_AreDividedBetweenCallsOnly(t *testing.T) {
 	for _, c := range []struct{ calls, each, want int }{
-		{minShare, 1, minShare}, {766, 1, 383}, {768, 1, 256}, {2000, 1, 500}, {1, 800, 800}, {3, 200, 400},
+		{minShare, 1, minShare}, {766, 1, 383}, {768, 1, 256}, {2000, 1, 500}, {1, 800, 800}, {3, 200, 400}, {1, 2100, maxBatch},
 	} {
 		b := &batches{senders: maxRequests}
 		for range c.calls {

@@ -40,12 +40,10 @@ type tallied struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// encode is written out because binary.Append takes microseconds, and each Write calls it.
 func (t *tallied) encode() []byte {
-	be := binary.BigEndian
-	b := be.AppendUint64(be.AppendUint64(be.AppendUint64(make([]byte, 0, 32), t.Written), t.Manifest), t.Size)
-	b = be.AppendUint32(b, t.Sum)
-	return be.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	b, _ := binary.Append(nil, binary.BigEndian, t) // can't fail, because the struct holds only numbers
+	binary.BigEndian.PutUint32(b[len(b)-4:], crc32.Checksum(b[:len(b)-4], castagnoli))
+	return b
 }
 
 // openTally reads the tally of an earlier run. Invalid content counts as an empty

@@ -1,6 +1,6 @@
 .PHONY: help install check quick test loaded generate module lint bench bench-peers demo freeze release
 
-buf = go tool -modfile=internal/tools/go.mod buf
+buf = go tool -modfile=internal/tools/pinned/go.mod buf
 
 help: ## show this
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -19,7 +19,7 @@ check: ## everything that CI runs
 	.ci/run
 
 # Packages whose tests run whole programs, or measure.
-long = /(gen|internal/(bench|compat|e2e|hostile|proxies|release|strangers))(/|$$)
+long = /(gen|internal/(bench|test/(compat|e2e|hostile|interop|proxies)|tools/release))(/|$$)
 
 quick: ## go vet and the short tests, in about half a minute
 	go vet ./...
@@ -36,11 +36,11 @@ generate: ## write gen/ from proto/
 	$(buf) generate --template cmd/demo/greeter/buf.gen.yaml
 
 module: ## change the module path (MODULE=example.com/you/reparto)
-	go run ./internal/module '$(MODULE)'
+	go run ./internal/tools/module '$(MODULE)'
 
 lint: ## vet, staticcheck, buf lint, buf breaking
 	go vet ./...
-	go tool -modfile=internal/tools/go.mod staticcheck $$(go list ./... | grep -v /gen/)
+	go tool -modfile=internal/tools/pinned/go.mod staticcheck $$(go list ./... | grep -v /gen/)
 	$(buf) lint
 	$(buf) breaking --against proto/released.binpb
 
@@ -56,7 +56,7 @@ freeze: ## record proto/ as the contract of the next release
 release: ## archives for all platforms into dist/ (VERSION=v1.2.3)
 	@$(buf) build --exclude-source-info -o - | cmp - proto/released.binpb || \
 		{ echo 'proto/released.binpb is not the contract of this version: run make freeze and commit the file' >&2; exit 1; }
-	go run ./internal/release -version '$(VERSION)' -out dist
+	go run ./internal/tools/release -version '$(VERSION)' -out dist
 
 demo: ## a balancer, workers and sample tasks in one process
 	go run ./cmd/demo

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"reparto/internal/dispatch"
-	"reparto/internal/rpc"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
 )
 
@@ -90,7 +90,7 @@ func keeping(b *testing.B) *Client {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := rpc.NewServer(d, rpc.Options{})
+	s := grpcport.NewServer(d, grpcport.Options{})
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := s.Serve(l); err != nil {

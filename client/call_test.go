@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 // Without a connection, cancelled calls must not accumulate in memory.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"reparto/internal/inflight"
+	"reparto/client/internal/inflight"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 // Slow done functions block new calls of SubmitFunc, but not the delivery of outcomes.

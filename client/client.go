@@ -30,12 +30,12 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
+	"reparto/client/internal/inflight"
+	"reparto/client/internal/retry"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dialing"
-	"reparto/internal/failover"
-	"reparto/internal/inflight"
-	"reparto/internal/parse"
-	"reparto/internal/retry"
+	"reparto/internal/wire/dial"
+	"reparto/internal/wire/failover"
+	"reparto/internal/wire/netaddr"
 )
 
 // Client submits and enqueues tasks. All methods may be called concurrently.
@@ -82,18 +82,18 @@ func Dial(target string, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	target, transport, err := parse.Target(target)
+	target, transport, err := netaddr.Target(target)
 	if err != nil {
 		return nil, fmt.Errorf("client: the target: %w", err)
 	}
-	if transport == parse.TLS && o.credentials.Info().SecurityProtocol == "insecure" {
+	if transport == netaddr.TLS && o.credentials.Info().SecurityProtocol == "insecure" {
 		o.credentials = credentials.NewTLS(nil)
 	}
-	token, err := dialing.Token(o.token, target)
+	token, err := dial.Token(o.token, target)
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	dial := append(dialing.Options(o.credentials), token,
+	dial := append(dial.Options(o.credentials), token,
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 10 * time.Second}),
 		// The Client has its own backoff; this one must not be slower.
 		grpc.WithConnectParams(grpc.ConnectParams{

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/paging"
+	"reparto/internal/wire/paging"
 )
 
 // This file keeps programs of version 0.1.0 compiling. Package admin imports this package, so

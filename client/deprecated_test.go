@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"reparto/client"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 	"reparto/repartotest"
 	"reparto/worker"
 )

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/paging"
+	"reparto/internal/wire/paging"
 )
 
 // TextPeerKind is the role of a program that speaks the text protocol.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"google.golang.org/grpc"
 
+	"reparto/client/internal/retry"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/retry"
 )
 
 // Wait blocks until an enqueued task has its outcome, or ctx ends. If the task failed,

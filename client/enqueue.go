@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/spans"
+	"reparto/internal/wire/spans"
 )
 
 // DurableTask is a task that the balancer stores on disk: it survives the end of this

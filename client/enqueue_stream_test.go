@@ -18,15 +18,15 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/rpc"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 )
 
 // busy is a Client that has enqueued enough tasks at a real balancer to open its streams.
 type busy struct {
 	*Client
-	server               *rpc.Server
+	server               *grpcport.Server
 	backend              *dispatch.Dispatcher
 	unary, opened, ended atomic.Int64 // calls; streams; streams that ended with OK
 	// fault replaces each response on a stream, if it is set.
@@ -71,7 +71,7 @@ func startBusy(t *testing.T, fault *streamFault) *busy {
 	}
 	b, l := &busy{backend: d}, bufconn.Listen(1<<20)
 	b.fault.Store(fault)
-	b.server = rpc.NewServer(d, rpc.Options{
+	b.server = grpcport.NewServer(d, grpcport.Options{
 		Workers: 1, MaxMessage: 1 << 20,
 		UnaryInterceptors: []grpc.UnaryServerInterceptor{func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if info.FullMethod == pb.TaskService_Enqueue_FullMethodName {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestConnectTimeout_NoConnection_TasksFail(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/feature"
+	"reparto/internal/wire/feature"
 )
 
 // featuresLife is how long the features of a balancer are used. A proxy may pass calls to

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"reparto/internal/inflight"
+	"reparto/client/internal/inflight"
 )
 
 // inFlight is the set of admitted tasks without an outcome. Client.mu guards it, except

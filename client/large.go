@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dialing"
-	"reparto/internal/transfer"
+	"reparto/internal/blob/transfer"
+	"reparto/internal/wire/dial"
 )
 
 // Output is the result of a task that succeeded, of any size. Read it to the end: only io.EOF
@@ -273,7 +273,7 @@ func (c *Client) fetchResult(ctx context.Context, t *pb.Task) error {
 	switch size := t.GetResultBlob().GetSizeBytes(); {
 	case t.GetResultBlob() == nil:
 		return nil
-	case size > dialing.MaxMessage:
+	case size > dial.MaxMessage:
 		return &Error{
 			Code: codes.FailedPrecondition, Reason: "RESULT_IS_BLOB", TaskID: id,
 			Message: fmt.Sprintf("the result has %d bytes, too many for memory; use WaitLarge in Go, or client wait -o FILE", size),

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/feature"
+	"reparto/internal/wire/feature"
 )
 
 // needs returns the features without which a balancer would ignore a part of the request.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"reparto/internal/retry"
+	"reparto/client/internal/retry"
 )
 
 // Invoke makes a unary call for which this package has no method; package client/admin

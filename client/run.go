@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"reparto/client/internal/retry"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/retry"
 )
 
 // Run enqueues a task and blocks until it has its outcome, or ctx ends. The end of ctx

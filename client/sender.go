@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/peer"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/failover"
-	"reparto/internal/feature"
 	"reparto/internal/wire"
+	"reparto/internal/wire/failover"
+	"reparto/internal/wire/feature"
 )
 
 // sender makes one request after another.

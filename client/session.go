@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/feature"
+	"reparto/internal/wire/feature"
 )
 
 // session is one stream and its limits. Client.mu guards the fields below began.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func refusal(n uint64) *pb.StreamOutcome {

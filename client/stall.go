@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"reparto/internal/failover"
+	"reparto/internal/wire/failover"
 )
 
 // A task that may have been sent can't be sent again unless it is idempotent. So tasks are sent only

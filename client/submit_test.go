@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestSubmit_Concurrent_EachGetsItsOutcome(t *testing.T) {

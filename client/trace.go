@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"reparto/internal/spans"
+	"reparto/internal/wire/spans"
 )
 
 // WithTracerProvider makes the Client create an OpenTelemetry span for each task: of kind

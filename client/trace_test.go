@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/spans"
+	"reparto/internal/wire/spans"
 )
 
 func recording() (*tracetest.SpanRecorder, *sdk.TracerProvider) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"reparto/internal/retry"
+	"reparto/client/internal/retry"
 )
 
 // waitsAtOnce is how many tasks WaitAll waits for at a time.

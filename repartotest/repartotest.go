@@ -22,8 +22,8 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
-	"reparto/internal/dispatch"
-	"reparto/internal/rpc"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/worker"
 )
@@ -57,7 +57,7 @@ func Start(t TB) *Balancer {
 		d.Close()
 		t.Fatalf("start a balancer: %v", err)
 	}
-	s := rpc.NewServer(d, rpc.Options{})
+	s := grpcport.NewServer(d, grpcport.Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(listener) }()
 	ctx, stop := context.WithCancel(context.Background())

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {

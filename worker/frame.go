@@ -2,7 +2,7 @@ package worker
 
 import (
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/method"
+	"reparto/internal/wire/method"
 )
 
 // limits are the balancer's limits for what a worker sends.

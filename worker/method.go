@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"reparto/internal/method"
+	"reparto/internal/wire/method"
 )
 
 // Limits of the contract.

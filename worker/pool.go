@@ -11,7 +11,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/table"
+	"reparto/internal/wire/table"
 )
 
 // pool holds all jobs of a Run, across its sessions, and the goroutines that run them. A

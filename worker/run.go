@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
-	"reparto/internal/transfer"
+	"reparto/internal/blob/transfer"
 )
 
 // connectTimeout limits how long skipBackoff waits for a connection attempt.

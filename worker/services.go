@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"reparto/internal/method"
+	"reparto/internal/wire/method"
 )
 
 // Services serves unary gRPC methods as a worker, without a port. It takes the place of a

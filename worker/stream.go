@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/transfer"
+	"reparto/internal/blob/transfer"
 )
 
 // StreamHandler runs one task with a payload and a result of any size. It reads the payload

@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/spans"
+	"reparto/internal/wire/spans"
 )
 
 // tracing creates the spans of a Run.

@@ -16,7 +16,7 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/paging"
+	"reparto/internal/wire/paging"
 )
 
 // Admin makes administrative calls. All methods may be called concurrently.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/paging"
+	"reparto/internal/wire/paging"
 )
 
 // Blob is a payload or a result in the balancer's blob store.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/paging"
+	"reparto/internal/wire/paging"
 )
 
 // Node is one of the balancers that share a store or exchange tasks.

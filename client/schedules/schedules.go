@@ -22,7 +22,7 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/paging"
+	"reparto/internal/wire/paging"
 )
 
 // Client makes calls about schedules. All methods may be called concurrently.

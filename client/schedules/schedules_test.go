@@ -14,7 +14,7 @@ import (
 	"reparto/client"
 	"reparto/client/schedules"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 	"reparto/repartotest"
 )
 

@@ -15,11 +15,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"reparto/internal/classic"
+	"reparto/internal/border/textport"
+	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
-	"reparto/internal/legacy"
-	"reparto/internal/listen"
-	"reparto/internal/secure"
+	"reparto/internal/host/listen"
+	"reparto/internal/host/secure"
 )
 
 func main() { os.Exit(cli.Main(run)) }
@@ -56,7 +56,7 @@ const examples = `  adapter --balancer balancer.example:9090 --tls-ca ca.pem
 // flags are the command's flags.
 type flags struct {
 	balancer cli.Peer
-	legacy   legacy.Options
+	legacy   textport.Options
 	tls      secure.Options // for the text ports
 	log      *cli.Log
 	ready    cli.ReadyFile
@@ -146,7 +146,7 @@ func (f *flags) serve(c *cobra.Command) error {
 		return cli.Exit(cli.Usage, err)
 	}
 	f.legacy.RestartTimeout = cli.RestartTimeout(c.Flags())
-	log := f.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classic.Options{Role: classic.LoadBalancer})
+	log := f.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classiclog.Options{Role: classiclog.LoadBalancer})
 	tls, err := secure.Open(c.Context(), f.tls, log)
 	if err != nil {
 		return cli.Exit(cli.Usage, err)
@@ -158,7 +158,7 @@ func (f *flags) serve(c *cobra.Command) error {
 	defer traces.Close()
 	f.legacy.TracerProvider = traces.Tracers()
 	f.legacy.Log, f.legacy.TLS, f.legacy.HandshakeTimeout = log, tls.Config(), f.tls.HandshakeLimit
-	a, err := legacy.Listen(f.legacy)
+	a, err := textport.Listen(f.legacy)
 	if err != nil {
 		if _, network := errors.AsType[*net.OpError](err); !network {
 			err = cli.Exit(cli.Usage, err)

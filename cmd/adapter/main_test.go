@@ -14,14 +14,14 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/client"
-	"reparto/internal/classic/classictest"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/border/textport"
+	"reparto/internal/border/textport/classiclog/classictest"
+	"reparto/internal/border/textport/report"
 	"reparto/internal/cli"
-	"reparto/internal/dispatch"
-	"reparto/internal/functions"
-	"reparto/internal/legacy"
-	"reparto/internal/legacy/report"
-	"reparto/internal/rpc"
-	"reparto/internal/testkit"
+	"reparto/internal/cli/functions"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 	"reparto/repartotest"
 	"reparto/worker"
 )
@@ -51,7 +51,7 @@ func startBalancerAt(t *testing.T, at string) (d *dispatch.Dispatcher, address s
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := rpc.NewServer(d, rpc.Options{})
+	s := grpcport.NewServer(d, grpcport.Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	stop = sync.OnceFunc(func() {
@@ -192,7 +192,7 @@ func TestUsage_Error_IsOneLine(t *testing.T) {
 }
 
 func TestFlags_Zero_MeansNoLimit(t *testing.T) {
-	f := flags{balancer: cli.Peer{Target: cli.DefaultBalancer}, legacy: legacy.Options{
+	f := flags{balancer: cli.Peer{Target: cli.DefaultBalancer}, legacy: textport.Options{
 		ClientAddress: "localhost:0", MaxLine: 64, MaxConnections: 1, MaxInFlight: 1, MaxInFlightBytes: 1,
 		Quiet: time.Second, MessageTimeout: time.Second, WriteTimeout: time.Second, TaskTimeout: time.Second, ConnectTimeout: time.Second, KeepAlive: time.Second, MaxPeers: 1,
 	}}

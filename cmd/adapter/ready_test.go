@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"reparto/internal/cli"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestReadyFile_WhileServing_HasTheTextPorts(t *testing.T) {

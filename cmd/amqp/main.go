@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client"
-	"reparto/internal/amqp"
-	"reparto/internal/classic"
+	"reparto/internal/border/amqp"
+	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
-	"reparto/internal/link/rabbit"
-	"reparto/internal/redact"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/link/rabbit"
+	"reparto/internal/host/redact"
 )
 
 func main() { os.Exit(cli.Main(run)) }
@@ -118,7 +118,7 @@ func (f *flags) serve(c *cobra.Command) error {
 	if err := f.check(); err != nil {
 		return cli.Exit(cli.Usage, err)
 	}
-	log := f.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classic.Options{})
+	log := f.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classiclog.Options{})
 	traces, err := cli.Traces(ctx, "amqp", log)
 	if err != nil {
 		return err

@@ -18,10 +18,10 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/clitest"
-	"reparto/internal/functions"
-	"reparto/internal/secure/securetest"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/cli/functions"
+	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 	"reparto/repartotest"
 	"reparto/worker"
 )
@@ -83,7 +83,7 @@ func start(t *testing.T, args ...string) (log *testkit.Output, stop func() int) 
 }
 
 // open opens a channel to a server, and declares a queue and a queue for replies.
-func open(t *testing.T, r *services.RabbitMQ) (ch *amqp.Channel, queue, replies string) {
+func open(t *testing.T, r *servers.RabbitMQ) (ch *amqp.Channel, queue, replies string) {
 	t.Helper()
 	conn, err := amqp.Dial(r.URL(""))
 	if err != nil {
@@ -106,7 +106,7 @@ func open(t *testing.T, r *services.RabbitMQ) (ch *amqp.Channel, queue, replies 
 // was killed, each message gets its reply, and its task runs once.
 func TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce(t *testing.T) {
 	testkit.Slow(t)
-	r := services.SharedRabbitMQ(t)
+	r := servers.SharedRabbitMQ(t)
 	ch, queue, replies := open(t, r)
 	var mu sync.Mutex
 	runs := map[string]int{}
@@ -165,7 +165,7 @@ func TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce(t *testing.T) {
 }
 
 func TestAMQP_TLSAndPassword_AreTakenFromTheURL(t *testing.T) {
-	r := services.SharedRabbitMQ(t)
+	r := servers.SharedRabbitMQ(t)
 	ch, queue, replies := open(t, r)
 	ca := securetest.NewCA("mq")
 	address := testkit.FreePort(t)
@@ -217,7 +217,7 @@ func TestDocumentation_Examples_AreTrue(t *testing.T) {
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import pika").CombinedOutput(); err != nil {
 		testkit.Missing(t, "pika", fmt.Errorf("%w: %s", err, out))
 	}
-	r := services.SharedRabbitMQ(t)
+	r := servers.SharedRabbitMQ(t)
 	ch, _, replies := open(t, r)
 	raw, err := os.ReadFile("../../docs/guides/amqp.md")
 	if err != nil {

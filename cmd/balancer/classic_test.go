@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"reparto/internal/classic/classictest"
+	"reparto/internal/border/textport/classiclog/classictest"
 	"reparto/internal/cli"
 )
 

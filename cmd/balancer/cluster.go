@@ -10,13 +10,9 @@ import (
 	"reparto/internal/cli"
 )
 
-// waitingTaskBytes is about how much memory a waiting durable task takes without its payload.
-const waitingTaskBytes = 650
-
 // addClusterFlags defines the flags for a store that several balancers share.
 func (o *settings) addClusterFlags(f *pflag.FlagSet) {
 	c := &o.Cluster
-	c.OnAdopt = func(tasks int) { cli.ExpectGrowth(tasks * waitingTaskBytes) }
 	f.StringVar(&c.Node, "node", "", "with a postgres: store or --link: name of this balancer, which no other one has; the default is the name of the host")
 	f.StringVar(&c.Name, "cluster", "reparto", "with a postgres: store or --link: name of the group of balancers; others are refused or ignored")
 	f.DurationVar(&c.Lease, "lease", 15*time.Second, "with a postgres: store: how long a balancer that hangs may be silent before another one adopts its tasks; a third of it if its connection has ended too; the same for all balancers")

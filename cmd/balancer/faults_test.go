@@ -14,7 +14,7 @@ import (
 	"reparto/internal/store/faultfs"
 )
 
-// TestMain runs the balancer itself, with a faulty disk, if the tests of internal/e2e
+// TestMain runs the balancer itself, with a faulty disk, if the tests of internal/test/e2e
 // start this binary with REPARTO_TEST_FAULTS.
 func TestMain(m *testing.M) {
 	if os.Getenv("REPARTO_TEST_FAULTS") != "" {

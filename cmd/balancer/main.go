@@ -16,15 +16,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"reparto/internal/admission"
 	"reparto/internal/api"
-	"reparto/internal/classic"
+	"reparto/internal/api/admission"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
-	"reparto/internal/rpc"
-	"reparto/internal/secure"
+	"reparto/internal/core/task"
+	"reparto/internal/host/secure"
 	"reparto/internal/server"
+	"reparto/internal/server/trace"
 	"reparto/internal/store/file"
-	"reparto/internal/task"
 )
 
 func main() { os.Exit(cli.Main(run)) }
@@ -89,7 +90,7 @@ func newSettings() (*cobra.Command, *settings) {
 		if err := o.check(cmd.Flags()); err != nil {
 			return cli.Exit(cli.Usage, err)
 		}
-		o.Log = o.log.Logger(cmd.OutOrStdout(), cmd.ErrOrStderr(), classic.Options{Role: classic.LoadBalancer})
+		o.Log = o.log.Logger(cmd.OutOrStdout(), cmd.ErrOrStderr(), classiclog.Options{Role: classiclog.LoadBalancer})
 		o.limitMemory()
 		o.RPC.Version, o.Commit = cli.ShortVersion(), cli.Commit()
 		var err error
@@ -102,7 +103,9 @@ func newSettings() (*cobra.Command, *settings) {
 			return err
 		}
 		defer traces.Close()
-		o.Dispatch.Tracer, o.Legacy.TracerProvider = traces.Balancer(), traces.Tracers()
+		if p := traces.Tracers(); p != nil {
+			o.Dispatch.Tracer, o.Legacy.TracerProvider = trace.NewBalancer(p), p
+		}
 		s, err := server.ListenContext(cmd.Context(), o.Options)
 		if err != nil && errors.Is(err, context.Canceled) && cmd.Context().Err() != nil {
 			o.Log.Info("stopped before anything was served")
@@ -150,7 +153,7 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 	if err := o.size(); err != nil {
 		return err
 	}
-	if least := cmp.Or(o.Dispatch.MaxPayload, task.DefaultMaxPayload) + rpc.Envelope; o.RPC.MaxMessage != 0 && o.RPC.MaxMessage < least {
+	if least := cmp.Or(o.Dispatch.MaxPayload, task.DefaultMaxPayload) + grpcport.Envelope; o.RPC.MaxMessage != 0 && o.RPC.MaxMessage < least {
 		return cli.Usagef("--max-message is %d; give at least %d, so that a task at --max-payload fits with its envelope, or 0", o.RPC.MaxMessage, least)
 	}
 	if o.Disk.Checkpoints < 1 || o.Disk.CheckpointLimit <= 0 {
@@ -313,7 +316,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 
 // addLimits defines the limits for one principal and one address. For some of them, 0
 // means no limit, for others a default; see their help.
-func addLimits(f *pflag.FlagSet, o *rpc.Options) {
+func addLimits(f *pflag.FlagSet, o *grpcport.Options) {
 	p, a := &o.PrincipalLimits, &o.AddressLimits
 	f.IntVar(&p.TasksInFlight, "principal-tasks", 0, "with --auth: tasks without an outcome that a principal may have; 0 is half of --max-queued-tasks")
 	f.Int64Var(&p.QueuedBytes, "principal-bytes", 0, "with --auth: bytes in them; 0 is half of --max-bytes")

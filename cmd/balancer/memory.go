@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
-	"reparto/internal/memory"
+	"reparto/internal/host/heap"
 )
 
 // addMemoryFlags defines --memory, from which limits in bytes are derived, and the limits
@@ -25,7 +25,7 @@ func (o *settings) available() (bytes int, source string) {
 	if o.memory > 0 {
 		return o.memory, "flag"
 	}
-	return memory.Available(os.DirFS("/"))
+	return heap.Available(os.DirFS("/"))
 }
 
 const (
@@ -36,7 +36,7 @@ const (
 // size derives the limits in bytes that were not set, and checks the others.
 func (o *settings) size() error {
 	bytes, _ := o.available()
-	l := memory.Derive(bytes)
+	l := heap.Derive(bytes)
 	set := func(to *int, derived int) {
 		if *to == 0 {
 			*to = derived
@@ -70,7 +70,7 @@ func (o *settings) limitMemory() {
 	bytes, source := o.available()
 	b := &o.Dispatch.Balance
 	o.Log.Info("limits derived from the memory", "memory", bytes, "source", source,
-		"gomemlimit", memory.LimitHeap(memory.Derive(bytes).Heap),
+		"gomemlimit", heap.LimitHeap(heap.Derive(bytes).Heap),
 		"intake-limit", o.RPC.IntakeLimit, "stream-window", o.RPC.Window,
 		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
 		"max-enqueue-bytes", o.RPC.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"reparto/internal/cli"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func runWithReadyFile(ctx context.Context, file string, log io.Writer) int {

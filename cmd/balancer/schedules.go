@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
-	"reparto/internal/scheduler"
+	"reparto/internal/engine/scheduler"
 	"reparto/internal/server"
 )
 

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/functions"
-	"reparto/internal/rpc"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/cli/functions"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/worker"
 )
@@ -37,7 +37,7 @@ func startBalancer(t *testing.T, handlers worker.Handlers) *balancer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := rpc.NewServer(d, rpc.Options{})
+	s := grpcport.NewServer(d, grpcport.Options{})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient(l.Addr().String(), worker.DialOptions(nil)...)

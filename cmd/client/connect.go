@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/internal/cli"
-	"reparto/internal/failover"
+	"reparto/internal/wire/failover"
 )
 
 // connect returns a connection on which a balancer has answered. It retries until within

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"reparto/internal/parse"
+	"reparto/internal/host/location"
 	"reparto/internal/store/archive"
 	"reparto/internal/store/file"
 	"reparto/internal/store/postgres"
@@ -31,7 +31,7 @@ func newCopy() *cobra.Command {
 	cluster := clusterFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for i := range args {
-			store, err := parse.Location(args[i])
+			store, err := location.Location(args[i])
 			if err != nil || !isPostgres(store) {
 				store, err = directory(args[i])
 				store = "file:" + store

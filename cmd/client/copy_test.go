@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/postgres"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
+	"reparto/internal/test/testkit/servers"
 )
 
 func TestStore_CopyToPostgresAndBack_IsTheSame(t *testing.T) {
-	url := services.SharedPostgres(t).Database(t)
+	url := servers.SharedPostgres(t).Database(t)
 	first, second := filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")
 	s := openStore(t, first)
 	running, done := storetest.Full("a", task.Running), storetest.Full("b", task.Succeeded)
@@ -46,7 +46,7 @@ func TestStore_CopyToPostgresAndBack_IsTheSame(t *testing.T) {
 }
 
 func TestStore_CopyFails_BalancersRefuseDatabaseUntilItSucceeds(t *testing.T) {
-	url := services.SharedPostgres(t).Database(t)
+	url := servers.SharedPostgres(t).Database(t)
 	f, err := postgres.Create(t.Context(), url, postgres.Options{Node: "copy"}) // as a killed copy leaves it
 	if err != nil {
 		t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/internal/cli"
-	"reparto/internal/doctor"
-	"reparto/internal/redact"
+	"reparto/internal/cli/doctor"
+	"reparto/internal/host/redact"
 )
 
 // doctorFlags are the command's flags, with those for the balancer.

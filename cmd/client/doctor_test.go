@@ -15,7 +15,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"reparto/internal/cli"
-	"reparto/internal/secure/securetest"
+	"reparto/internal/host/secure/securetest"
 )
 
 func TestDoctor_HealthyBalancer_ReportsNoFault(t *testing.T) {

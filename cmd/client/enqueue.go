@@ -15,7 +15,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
-	"reparto/internal/parse"
+	"reparto/internal/core/parse"
 )
 
 const enqueueLong = `enqueue stores tasks that survive the end of this command and of the balancer.

@@ -13,8 +13,8 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
-	"reparto/internal/parse"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/host/textfile"
 )
 
 const idsFromStdin = `With - as the only ID, the ids are read from standard input, one per line, as
@@ -36,10 +36,10 @@ func taskIDs(ctx context.Context, args []string, stdin io.Reader) ([]string, err
 	done := make(chan result, 1)
 	go func() {
 		var r result
-		words := bufio.NewScanner(parse.NewText(stdin))
+		words := bufio.NewScanner(textfile.NewText(stdin))
 		words.Split(bufio.ScanWords)
 		for words.Scan() {
-			if id := strings.TrimPrefix(words.Text(), parse.ByteOrderMark); id != "" { // files may have been joined
+			if id := strings.TrimPrefix(words.Text(), textfile.ByteOrderMark); id != "" { // files may have been joined
 				r.ids = append(r.ids, id)
 			}
 		}

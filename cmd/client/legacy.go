@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"reparto/internal/border/textport/report"
 	"reparto/internal/cli"
-	"reparto/internal/legacy/report"
 )
 
 const legacyLong = `legacy lists the addresses that still speak the old text protocol through any

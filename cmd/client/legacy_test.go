@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
-	"reparto/internal/legacy/report"
+	"reparto/internal/border/textport/report"
 	"reparto/worker"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client/admin"
+	"reparto/internal/api/limitform"
 	"reparto/internal/cli"
-	"reparto/internal/limitform"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 const limitsLong = `limits changes the limits of a function that the flags name, and prints all its

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
-	"reparto/internal/redact"
+	"reparto/internal/host/redact"
 	"reparto/internal/store/postgres"
 )
 

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"reparto/internal/cli"
-	"reparto/internal/services"
+	"reparto/internal/test/testkit/servers"
 )
 
 func TestStoreMigrate_EmptyDatabase_CreatesTheTablesOnce(t *testing.T) {
-	database := services.SharedPostgres(t).Database(t)
+	database := servers.SharedPostgres(t).Database(t)
 	for _, c := range []struct {
 		args []string
 		code int

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"reparto/internal/parse"
+	"reparto/internal/host/textfile"
 )
 
 // maxLine is the longest accepted line of standard input, without its line feed. The
@@ -25,7 +25,7 @@ type payloads struct {
 
 func source(given []string, fromStdin bool, stdin io.Reader) *payloads {
 	if fromStdin {
-		return &payloads{lines: bufio.NewReaderSize(parse.NewText(stdin), 64<<10)}
+		return &payloads{lines: bufio.NewReaderSize(textfile.NewText(stdin), 64<<10)}
 	}
 	return &payloads{given: given, single: len(given) == 1}
 }

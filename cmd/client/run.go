@@ -15,7 +15,7 @@ import (
 
 	"reparto/client"
 	"reparto/internal/cli"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 const runLong = `run stores a task that survives the end of this command and of the balancer,

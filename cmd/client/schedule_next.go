@@ -9,7 +9,7 @@ import (
 
 	"reparto/client/schedules"
 	"reparto/internal/cli"
-	"reparto/internal/schedule"
+	"reparto/internal/core/schedule"
 )
 
 const scheduleNextLong = `next prints the next times of cron expressions, in their zone and in UTC. It

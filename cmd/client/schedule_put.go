@@ -11,8 +11,8 @@ import (
 
 	"reparto/client/schedules"
 	"reparto/internal/cli"
-	"reparto/internal/parse"
-	"reparto/internal/smallfile"
+	"reparto/internal/core/parse"
+	"reparto/internal/host/smallfile"
 )
 
 const schedulePutLong = `put creates a schedule, or replaces its whole definition: flags that are left

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
-	"reparto/internal/parse"
-	"reparto/internal/redact"
+	"reparto/internal/host/location"
+	"reparto/internal/host/redact"
 	"reparto/internal/store/archive"
 	"reparto/internal/store/file"
 )
@@ -147,7 +147,7 @@ func importStore(ctx context.Context, dir string, from io.Reader, progress func(
 // directory returns the directory of a store that is given as "DIRECTORY" or
 // "file:DIRECTORY".
 func directory(store string) (string, error) {
-	location, err := parse.Location(store)
+	location, err := location.Location(store)
 	if err != nil {
 		return "", cli.Usagef("store %.100q: %w", store, err)
 	}

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/file"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // stores runs a subcommand of "client store".

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 
 	"reparto/client"
-	"reparto/internal/classic"
+	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
 )
 
@@ -84,7 +84,7 @@ func (r *submission) feed(ctx context.Context, payloads *payloads) error {
 			continue
 		}
 		if r.debug {
-			r.log.Debug("task sent", "task_id", t.ID, "payload", classic.Data(payload))
+			r.log.Debug("task sent", "task_id", t.ID, "payload", classiclog.Data(payload))
 		}
 		r.client.SubmitFunc(ctx, t, func(out client.Outcome, err error) { r.window.settle(number, out, err) })
 	}
@@ -99,7 +99,7 @@ func (r *submission) taskID(n int, single bool) string {
 	case r.ownIDs:
 		return numberedID(r.id, n)
 	case r.classic:
-		return classic.NewTaskID()
+		return classiclog.NewTaskID()
 	}
 	return ""
 }
@@ -162,9 +162,9 @@ func (r *submission) printOne(show *printer, e *entry) error {
 		}
 	}
 	if r.debug {
-		result := classic.Data(e.out.Result)
+		result := classiclog.Data(e.out.Result)
 		if e.err != nil {
-			result = classic.Data("ERROR: " + e.err.Error())
+			result = classiclog.Data("ERROR: " + e.err.Error())
 		}
 		r.log.Debug("result received", "task_id", e.out.TaskID, "result", result)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
-	"reparto/internal/classic"
+	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
 )
 
@@ -210,7 +210,7 @@ func (f *submitFlags) check() error {
 // submit submits the tasks and blocks until all have finished or ctx ends.
 func (f *submitFlags) submit(ctx context.Context, function string, payloads []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	out := &watched{w: stdout}
-	log := f.log.Logger(out, stderr, classic.Options{Role: classic.Client})
+	log := f.log.Logger(out, stderr, classiclog.Options{Role: classiclog.Client})
 	notices := stderr
 	if f.log.Classic() {
 		notices = io.Discard

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"reparto/internal/auth"
+	"reparto/internal/api/auth"
 	"reparto/internal/cli"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/auth"
+	"reparto/internal/api/auth"
 	"reparto/internal/cli"
 )
 

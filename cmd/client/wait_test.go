@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/functions"
-	"reparto/internal/rpc"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/cli/functions"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
 	"reparto/worker"
 )
@@ -36,7 +36,7 @@ func runBalancer(t *testing.T, dir, address string, waits chan<- struct{}) (at s
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := rpc.NewServer(d, rpc.Options{UnaryInterceptors: []grpc.UnaryServerInterceptor{
+	s := grpcport.NewServer(d, grpcport.Options{UnaryInterceptors: []grpc.UnaryServerInterceptor{
 		func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			if info.FullMethod == pb.TaskService_WaitTask_FullMethodName {
 				select {

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
-	"reparto/internal/conformance"
-	"reparto/internal/conformance/godriver"
-	"reparto/internal/parse"
+	"reparto/internal/cli/conformance"
+	"reparto/internal/cli/conformance/godriver"
+	"reparto/internal/host/textfile"
 )
 
 func main() { os.Exit(cli.Main(run)) }
@@ -77,7 +77,7 @@ func (f *flags) check() ([]conformance.Row, error) {
 	if f.known != "" {
 		text, err := os.ReadFile(f.known)
 		if err == nil {
-			text, err = parse.Text(text)
+			text, err = textfile.Text(text)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("--known: %w", err)

@@ -20,10 +20,10 @@ import (
 	"reparto/client"
 	"reparto/client/admin"
 	"reparto/internal/cli"
-	"reparto/internal/dispatch"
-	"reparto/internal/functions"
+	"reparto/internal/cli/functions"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/server"
-	"reparto/internal/services"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -39,8 +39,8 @@ const (
 // checks that the other one finishes them.
 func cluster(ctx context.Context, out io.Writer) (err error) {
 	fmt.Fprintln(out, "Starting PostgreSQL, two balancers and a worker …")
-	db, err := services.StartPostgres()
-	if errors.Is(err, services.ErrNotInstalled) {
+	db, err := servers.StartPostgres()
+	if errors.Is(err, servers.ErrNotInstalled) {
 		return cli.Exit(cli.Failed, fmt.Errorf("%w: install it first, on Debian with: apt install postgresql", err))
 	}
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/internal/cli"
-	"reparto/internal/dispatch"
-	"reparto/internal/functions"
+	"reparto/internal/cli/functions"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/server"
 	"reparto/worker"
 )

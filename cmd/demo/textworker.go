@@ -8,7 +8,7 @@ import (
 	"net"
 	"strings"
 
-	"reparto/internal/functions"
+	"reparto/internal/cli/functions"
 	"reparto/worker"
 )
 

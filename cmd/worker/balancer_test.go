@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/rpc"
-	"reparto/internal/testkit"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
@@ -36,7 +36,7 @@ func startBalancer(t *testing.T, address string) *balancer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := rpc.NewServer(d, rpc.Options{})
+	s := grpcport.NewServer(d, grpcport.Options{})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient(l.Addr().String(), worker.DialOptions(nil)...)

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/internal/cli"
-	"reparto/internal/functions"
+	"reparto/internal/cli/functions"
 )
 
 func main() {

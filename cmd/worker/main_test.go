@@ -9,7 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/internal/cli"
-	"reparto/internal/functions"
+	"reparto/internal/cli/functions"
 )
 
 func TestMain(m *testing.M) {

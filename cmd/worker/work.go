@@ -18,17 +18,17 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/classic"
+	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
-	"reparto/internal/functions"
-	"reparto/internal/task"
+	"reparto/internal/cli/functions"
+	"reparto/internal/core/task"
 	"reparto/worker"
 )
 
 // work runs the workers until ctx ends or one of them fails.
 func (f *flags) work(c *cobra.Command) error {
 	ctx, id := c.Context(), cmp.Or(f.id, newID())
-	log := f.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classic.Options{Role: classic.Worker, WorkerID: id})
+	log := f.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classiclog.Options{Role: classiclog.Worker, WorkerID: id})
 	streams := map[string]worker.StreamHandler{}
 	handlers, err := f.handlers(functions.ExecOptions{Env: cli.CommandEnvironment(c.Flags()), Stopping: ctx.Done(), Log: log}, streams)
 	if err != nil {
@@ -215,10 +215,10 @@ func (f *flags) check(id string) error {
 // classicLines makes a handler log its payloads and errors, as the old worker did.
 func classicLines(log *slog.Logger, handler worker.Handler) worker.Handler {
 	return func(ctx context.Context, t worker.Task) ([]byte, error) {
-		log.DebugContext(ctx, "task begun", "task_id", t.ID, "payload", classic.Data(t.Payload[:min(len(t.Payload), maxPrinted)]))
+		log.DebugContext(ctx, "task begun", "task_id", t.ID, "payload", classiclog.Data(t.Payload[:min(len(t.Payload), maxPrinted)]))
 		result, err := handler(ctx, t)
 		if err != nil {
-			log.DebugContext(ctx, "handler failed", "task_id", t.ID, "error", classic.Data(err.Error()))
+			log.DebugContext(ctx, "handler failed", "task_id", t.ID, "error", classiclog.Data(err.Error()))
 		}
 		return result, err
 	}
@@ -245,7 +245,7 @@ func classicSum(log *slog.Logger) worker.Handler {
 			}
 			b.WriteString(n.String())
 		}
-		log.DebugContext(ctx, "sum computed", "task_id", t.ID, "numbers", classic.Data("["+b.String()+"]"), "result", classic.Data(result))
+		log.DebugContext(ctx, "sum computed", "task_id", t.ID, "numbers", classiclog.Data("["+b.String()+"]"), "result", classiclog.Data(result))
 		return result, nil
 	}
 }

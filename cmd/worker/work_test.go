@@ -17,7 +17,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/cli"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestWorker_NoExec_OffersBuiltInFunctions(t *testing.T) {

@@ -18,13 +18,13 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/auth"
-	"reparto/internal/dispatch"
-	"reparto/internal/feature"
-	"reparto/internal/payloads"
-	"reparto/internal/scheduler"
-	"reparto/internal/textpeers"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/auth"
+	"reparto/internal/api/textpeers"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/payloads"
+	"reparto/internal/engine/scheduler"
+	"reparto/internal/wire/feature"
 )
 
 // Options configures Services. Only the first three fields are required.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"reparto/internal/dispatch"
-	"reparto/internal/scheduler"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/scheduler"
 )
 
 // Backend accepts tasks and workers from every border. It is a dispatch.Dispatcher, or a

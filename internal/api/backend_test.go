@@ -18,9 +18,9 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
-	"reparto/internal/dispatch"
-	"reparto/internal/rpc"
-	"reparto/internal/testkit"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -94,7 +94,7 @@ func work(t *testing.T, b api.Backend, name string, slots int) {
 // dial serves a backend over gRPC until the test ends.
 func dial(t *testing.T, b api.Backend) pb.TaskServiceClient {
 	t.Helper()
-	s, l := rpc.NewServer(b, rpc.Options{}), bufconn.Listen(1<<20)
+	s, l := grpcport.NewServer(b, grpcport.Options{}), bufconn.Listen(1<<20)
 	var served sync.WaitGroup
 	served.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient("passthrough:backend", grpc.WithTransportCredentials(insecure.NewCredentials()),

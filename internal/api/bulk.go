@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // Limits of a call about many tasks.

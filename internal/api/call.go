@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/auth"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/auth"
 )
 
 // rightTo maps each method to the right that it requires. Methods not listed require the

@@ -4,8 +4,8 @@ import (
 	"maps"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
 )
 
 // maxTraceParent is more than any valid traceparent has, in bytes.

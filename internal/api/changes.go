@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // maxChangesBytes limits the approximate size of the changes that wait for one client.

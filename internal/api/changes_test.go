@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 func changed(id string, state task.State, result int) *task.Record {

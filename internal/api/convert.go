@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // taskFields are the fields that SubmitRequest, StreamTask and EnqueueTask share.

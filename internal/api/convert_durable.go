@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // Fixed limits of durable tasks. Limits that operators can set are options of the

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 func TestStates_Numbers_MatchTheContract(t *testing.T) {

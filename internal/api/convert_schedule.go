@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/dispatch"
-	"reparto/internal/schedule"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/schedule"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // nextTimes is how many ticks a schedule reports.

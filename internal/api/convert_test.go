@@ -9,8 +9,8 @@ import (
 	"github.com/google/uuid"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 func TestMillis_LongDuration_DoesNotOverflow(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // Limits of WaitTask's timeout.

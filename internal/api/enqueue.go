@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // maxEnqueue is the largest number of tasks in a batch.

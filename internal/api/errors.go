@@ -17,11 +17,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/dispatch"
-	"reparto/internal/scheduler"
-	"reparto/internal/task"
-	"reparto/internal/textpeers"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/textpeers"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/scheduler"
 )
 
 // domain is the ErrorInfo domain of all errors of the balancer.

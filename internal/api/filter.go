@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
 )
 
 // listFilter returns the filter of a ListTasks request, whose state and function may be

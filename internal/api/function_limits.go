@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/limitform"
-	"reparto/internal/task"
+	"reparto/internal/api/limitform"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 func (s *Services) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {

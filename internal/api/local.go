@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/peer"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/auth"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/auth"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // Local is the border for code in the balancer's own process, such as the text adapter.

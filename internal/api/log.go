@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // taskLog logs each task and each client connection at level debug. At other levels it

@@ -15,11 +15,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/dispatch"
-	"reparto/internal/method"
-	"reparto/internal/parse"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/parse"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/method"
 )
 
 // AnyMethod stands for the gRPC methods of all workers, in Call and in metrics. Their real

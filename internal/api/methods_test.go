@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/dispatch"
+	"reparto/internal/engine/dispatch"
 )
 
 // All calls have the same task ID: one that has timed out must leave no outcome for the next.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 func (s *Services) PauseFunction(ctx context.Context, req *pb.PauseFunctionRequest) (*pb.PauseFunctionResponse, error) {

@@ -4,7 +4,7 @@ import (
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Answer is the outcome of a task on its way to a client. Err is set if the task was

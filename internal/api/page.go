@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Limits of a page.

@@ -11,11 +11,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
+	"reparto/internal/api/admission"
 	"reparto/internal/blob"
-	"reparto/internal/dispatch"
-	"reparto/internal/payloads"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/payloads"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"reparto/internal/admission"
+	"reparto/internal/api/admission"
 )
 
 // Refused is the code and reason of a refusal. All invalid fields share the reason

@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 	"errors"
 
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // The fingerprint of a task depends on whether its payload came with it or as an upload, and

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/feature"
-	"reparto/internal/schedule"
-	"reparto/internal/scheduler"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/schedule"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/scheduler"
+	"reparto/internal/wire/feature"
 )
 
 // Scheduler returns the scheduler. The owner of the Services must run it.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/auth"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/auth"
 )
 
 // Setting is a flag of the balancer. Value contains no secret, and Source says where it

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/dispatch"
-	"reparto/internal/task"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 )
 
 // call is the dispatch.Waiter of one task. A pool reuses it.

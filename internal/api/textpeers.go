@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/admission"
-	"reparto/internal/task"
-	"reparto/internal/textpeers"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/textpeers"
+	"reparto/internal/core/task"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/entries"
+	"reparto/internal/wire/entries"
 )
 
 // undecoded is the refusal of a message with too many entries.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 )
 

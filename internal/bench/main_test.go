@@ -21,7 +21,7 @@ import (
 	"runtime/pprof"
 	"testing"
 
-	"reparto/internal/cli"
+	"reparto/internal/host/heap"
 )
 
 // roleVariable selects the role of a process. configVariable holds its config as JSON.
@@ -82,7 +82,7 @@ type memory struct {
 }
 
 func runRole(name string) error {
-	cli.TuneGC()
+	heap.TuneGC()
 	var c config
 	if err := json.Unmarshal([]byte(os.Getenv(configVariable)), &c); err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/rawsocket"
 	"reparto/internal/server"
-	"reparto/internal/socket"
 )
 
 // frameTasks is the maximum number of tasks in a frame.
@@ -34,7 +34,7 @@ func runRelay(ctx context.Context, _ config, say func(string, any)) error {
 	r := &relay{}
 	s := grpc.NewServer(
 		grpc.StaticStreamWindowSize(1<<20), grpc.StaticConnWindowSize(1<<20),
-		grpc.ReadBufferSize(socket.MaxRead), grpc.WriteBufferSize(socket.MaxWrite),
+		grpc.ReadBufferSize(rawsocket.MaxRead), grpc.WriteBufferSize(rawsocket.MaxWrite),
 	)
 	defer s.Stop()
 	pb.RegisterTaskServiceServer(s, relayTasks{relay: r})

@@ -27,7 +27,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/smallfile"
+	"reparto/internal/host/smallfile"
 )
 
 // Exit codes. Scripts rely on them.

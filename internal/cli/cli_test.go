@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/classic"
+	"reparto/internal/border/textport/classiclog"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -50,7 +50,7 @@ func (s *sample) run(t *testing.T, args ...string) int {
 	s.log = AddLogFlags(f, slog.LevelInfo)
 	sub.RunE = func(c *cobra.Command, _ []string) error {
 		s.ran = true
-		log := s.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classic.Options{Role: classic.Client})
+		log := s.log.Logger(c.OutOrStdout(), c.ErrOrStderr(), classiclog.Options{Role: classiclog.Client})
 		if s.logLine != "" {
 			log.Info(s.logLine)
 		}

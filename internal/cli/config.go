@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"reparto/internal/parse"
-	"reparto/internal/yamlfile"
+	"reparto/internal/core/parse"
+	"reparto/internal/host/yamlfile"
 )
 
 // Config implements the flags --config and --print-config. The file is YAML, and its

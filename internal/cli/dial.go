@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/resolver"
 
-	"reparto/internal/loopback"
-	"reparto/internal/parse"
-	"reparto/internal/secure"
+	"reparto/internal/host/secure"
+	"reparto/internal/wire/dial"
+	"reparto/internal/wire/netaddr"
 	"reparto/worker"
 )
 
@@ -103,17 +103,17 @@ func (p *Peer) addAccess(f *pflag.FlagSet) {
 // Check returns an error if the balancer's address is invalid. It names the flag to
 // change. It replaces a URL in Target with its host and port; https:// turns TLS on.
 func (p *Peer) Check() error {
-	target, transport, err := parse.Target(p.Target)
+	target, transport, err := netaddr.Target(p.Target)
 	if err == nil {
 		err = CheckTarget(target)
 	}
-	if err == nil && transport == parse.Plaintext && p.tls.Enabled() {
+	if err == nil && transport == netaddr.Plaintext && p.tls.Enabled() {
 		err = fmt.Errorf("the scheme of %.100q means no TLS, but a flag for TLS is set; give %.100s", p.Target, target)
 	}
 	if err != nil {
 		return fmt.Errorf("--balancer: %w", err)
 	}
-	p.Target, p.tls.TLS = target, p.tls.TLS || transport == parse.TLS
+	p.Target, p.tls.TLS = target, p.tls.TLS || transport == netaddr.TLS
 	return nil
 }
 
@@ -131,7 +131,7 @@ func (p *Peer) Dial(ctx context.Context, log *slog.Logger, more ...grpc.DialOpti
 	options := worker.DialOptions(p.client.Credentials())
 	if t := p.token; t != nil {
 		t.secure = p.tls.Enabled()
-		if !t.secure && !p.Insecure && !loopback.Target(p.Target) {
+		if !t.secure && !p.Insecure && !dial.Loopback(p.Target) {
 			return nil, Usagef("a token is set (by %s), and would pass in the clear to %s, where others can read it: give --tls or --tls-ca FILE, or allow it with --insecure", t.from, p.Target)
 		}
 		options = append(options, grpc.WithPerRPCCredentials(t))

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"reparto/internal/secure"
-	"reparto/internal/secure/securetest"
+	"reparto/internal/host/secure"
+	"reparto/internal/host/secure/securetest"
 )
 
 func TestCheckTarget_EachAddress_IsAcceptedOrCorrected(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"reparto/internal/parse"
+	"reparto/internal/core/parse"
 )
 
 func TestParseDuration_Units_AddUp(t *testing.T) {

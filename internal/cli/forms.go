@@ -9,7 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"reparto/internal/parse"
+	"reparto/internal/core/parse"
+	"reparto/internal/host/location"
 )
 
 // reading converts what a user has typed to what a flag of pflag reads.
@@ -17,8 +18,8 @@ type reading func(typed string) (plain string, err error)
 
 // textReadings has the flags whose text has a normal form. A name means the same in all programs.
 var textReadings = map[string]reading{
-	"store": parse.Location, "blobs": parse.Location, "database": parse.Location, "link": parse.Location, "rabbitmq": parse.Location,
-	"auth": parse.Path, "schedules": parse.Path,
+	"store": location.Location, "blobs": location.Location, "database": location.Location, "link": location.Location, "rabbitmq": location.Location,
+	"auth": location.Path, "schedules": location.Path,
 	"migrate": lowerCase, "http-metrics": lowerCase, "tls-client-auth": lowerCase,
 }
 
@@ -48,7 +49,7 @@ func readingOf(f *pflag.Flag) reading {
 		return via(read, func(n int64) string { return strconv.FormatInt(n, 10) })
 	case "string":
 		if strings.Contains(placeholder, "FILE") {
-			return parse.Path
+			return location.Path
 		}
 		return textReadings[f.Name]
 	}

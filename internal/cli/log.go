@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"reparto/internal/classic"
+	"reparto/internal/border/textport/classiclog"
 )
 
 // Log implements the flags --log and --log-level, and --log-rate if AddRateFlag was
@@ -40,14 +40,14 @@ func (l *Log) Classic() bool { return l.form.Value == "classic" }
 // Logger returns the logger that the flags select. Formats text and json go to stderr,
 // classic goes to stdout as in the old programs; there, warnings and errors for which the
 // old programs had no line go to stderr as text. o configures the classic format.
-func (l *Log) Logger(stdout, stderr io.Writer, o classic.Options) *slog.Logger {
+func (l *Log) Logger(stdout, stderr io.Writer, o classiclog.Options) *slog.Logger {
 	options := &slog.HandlerOptions{Level: &l.level, ReplaceAttr: shortenValue}
 	var h slog.Handler
 	from := slog.LevelInfo
 	switch l.form.Value {
 	case "classic":
 		o.Other = slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: shortenValue})
-		h, from = classic.New(stdout, o), slog.LevelWarn // scripts count the lines about workers, which have level info
+		h, from = classiclog.New(stdout, o), slog.LevelWarn // scripts count the lines about workers, which have level info
 	case "json":
 		h = slog.NewJSONHandler(stderr, options)
 	default:

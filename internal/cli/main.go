@@ -7,6 +7,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"reparto/internal/host/heap"
 )
 
 // sameSignal is how long after the first signal further ones count as the same request. One
@@ -19,7 +21,7 @@ const sameSignal = 500 * time.Millisecond
 // (see IsClosedOutput) and does not end the process by SIGPIPE. Only main may call Main,
 // and only once.
 func Main(run func(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int) int {
-	TuneGC()
+	heap.TuneGC()
 	// Use Notify instead of Ignore: the commands that a worker runs would inherit an
 	// ignored signal. The channel needs no reader, because signals are dropped when it
 	// is full.

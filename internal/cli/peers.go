@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"reparto/internal/parse"
+	"reparto/internal/wire/netaddr"
 )
 
 // Peers are the balancers that a command serves at the same time. They share all
@@ -33,10 +33,10 @@ func (p *Peers) Check() error {
 		if err := one.Check(); err != nil {
 			return err
 		}
-		if slices.Contains(seen, parse.HostPort(one.Target)) {
+		if slices.Contains(seen, netaddr.HostPort(one.Target)) {
 			return fmt.Errorf("--balancer: %s is given twice; give each balancer once", one.Target)
 		}
-		seen = append(seen, parse.HostPort(one.Target))
+		seen = append(seen, netaddr.HostPort(one.Target))
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"reparto/internal/smallfile"
+	"reparto/internal/host/smallfile"
 )
 
 // Reloader applies a changed configuration while a command runs.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"reparto/internal/secure/securetest"
+	"reparto/internal/host/secure/securetest"
 )
 
 // TestDial_EndlessFile_IsAnErrorAtOnce: no flag that names a file reads more than the

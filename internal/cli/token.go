@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/smallfile"
+	"reparto/internal/host/smallfile"
 )
 
 // TokenVariable names the environment variable for the token itself.

@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"reparto/internal/secure"
-	"reparto/internal/secure/securetest"
+	"reparto/internal/host/secure"
+	"reparto/internal/host/secure/securetest"
 )
 
 // bouncer is a server that records the credentials of its callers.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 // overwrite enqueues a task for sum with FreshId and the ID of a finished task of other.

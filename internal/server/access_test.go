@@ -26,9 +26,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/auth"
-	"reparto/internal/legacy"
-	"reparto/internal/testkit"
+	"reparto/internal/api/auth"
+	"reparto/internal/border/textport"
+	"reparto/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -91,7 +91,7 @@ func newTown(t *testing.T, text string) *town {
 	s, err := Listen(Options{
 		Log: w.log.Logger(slog.LevelWarn), Blobs: Blobs{Location: "file:" + t.TempDir()},
 		Address: "127.0.0.1:0", Auth: w.file, DrainTimeout: time.Second, HTTP: HTTP{Address: "127.0.0.1:0", Pprof: true},
-		Legacy: legacy.Options{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0", ReportInterval: 20 * time.Millisecond},
+		Legacy: textport.Options{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0", ReportInterval: 20 * time.Millisecond},
 	})
 	if err != nil {
 		t.Fatal(err)

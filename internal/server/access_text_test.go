@@ -11,7 +11,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 // TestTextPorts_EachRight_IsEnforced uses both text ports with each right that their principal can

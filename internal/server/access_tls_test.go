@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/secure"
-	"reparto/internal/secure/securetest"
-	"reparto/internal/testkit"
+	"reparto/internal/host/secure"
+	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
 )
 
 const tlsYAML = `principals:

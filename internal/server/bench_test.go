@@ -18,9 +18,9 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/auth"
-	"reparto/internal/secure"
-	"reparto/internal/secure/securetest"
+	"reparto/internal/api/auth"
+	"reparto/internal/host/secure"
+	"reparto/internal/host/secure/securetest"
 	"reparto/worker"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"reparto/internal/blob"
 	"reparto/internal/blob/stores"
-	"reparto/internal/dispatch"
-	"reparto/internal/payloads"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/payloads"
 )
 
 // Blobs configures the store for payloads and results that are too large for messages.

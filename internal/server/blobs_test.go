@@ -26,9 +26,9 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dialing"
-	"reparto/internal/testkit"
-	"reparto/internal/transfer"
+	"reparto/internal/blob/transfer"
+	"reparto/internal/test/testkit"
+	"reparto/internal/wire/dial"
 	"reparto/worker"
 )
 
@@ -360,7 +360,7 @@ func (zeros) ReadAt(p []byte, _ int64) (int, error) { clear(p); return len(p), n
 // as returns a connection with the token of a principal.
 func (b *blobServer) as(t *testing.T, name string) *grpc.ClientConn {
 	t.Helper()
-	token, err := dialing.Token("secret-of-"+name, b.Addr().String())
+	token, err := dial.Token("secret-of-"+name, b.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,8 +21,8 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
-	"reparto/internal/auth"
-	"reparto/internal/testkit"
+	"reparto/internal/api/auth"
+	"reparto/internal/test/testkit"
 )
 
 // httpBorder serves the unary calls as JSON over HTTP: POST

@@ -13,7 +13,7 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 

@@ -8,10 +8,10 @@ import (
 	"log/slog"
 	"net"
 
-	"reparto/internal/auth"
-	"reparto/internal/listen"
-	"reparto/internal/secure"
-	"reparto/internal/web"
+	"reparto/internal/api/auth"
+	"reparto/internal/border/httpport"
+	"reparto/internal/host/listen"
+	"reparto/internal/host/secure"
 )
 
 // Check returns the first mistake that shows in the options alone. It opens no file and no
@@ -26,7 +26,7 @@ func (o *Options) Check(tls bool) error {
 	if err := checkStore(cmp.Or(o.Store, "memory:")); err != nil && o.Dispatch.Store == nil {
 		return err
 	}
-	if err := web.CheckOrigins(o.HTTP.Origins); err != nil {
+	if err := httpport.CheckOrigins(o.HTTP.Origins); err != nil {
 		return fmt.Errorf("--http-origin: %w", err)
 	}
 	if err := o.checkLink(); err != nil {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"reparto/internal/api"
-	"reparto/internal/cluster"
-	"reparto/internal/dispatch"
-	"reparto/internal/metrics"
-	"reparto/internal/redact"
+	"reparto/internal/engine/cluster"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/redact"
+	"reparto/internal/server/metrics"
 	"reparto/internal/store/postgres"
 )
 
@@ -32,8 +32,6 @@ type Cluster struct {
 	// KeepTables refuses a database if its tables are missing or outdated. Default: they are
 	// created or changed.
 	KeepTables bool
-	// OnAdopt is described in cluster.Options.
-	OnAdopt func(tasks int)
 }
 
 // openShared opens a store in PostgreSQL and sets o.Store. The returned function gives
@@ -53,7 +51,7 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	}
 	closeStore = func() error { return p.Close(cmp.Or(o.StoreLimit, 10*time.Second)) }
 	refresh := func() { s.rpc.Services().Scheduler().Refresh() }
-	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, OnAdopt: c.OnAdopt, Log: s.o.Log}); err != nil {
+	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, Log: s.o.Log}); err != nil {
 		_ = closeStore()
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"reparto/client"
-	"reparto/internal/services"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -13,11 +13,11 @@ import (
 // change the rate of Submit with 1,024 in flight. "same/alone" compares two equal balancers,
 // and so shows the error of the measurement.
 func BenchmarkSubmitInCluster(b *testing.B) {
-	link := Link{URL: services.SharedRabbitMQ(b).URL("")}
+	link := Link{URL: servers.SharedRabbitMQ(b).URL("")}
 	linkBalancer(b, "peer", link)
 	names := []string{"alone", "same", "postgres", "link"}
 	var loads []func(time.Duration) float64
-	for i, o := range []Options{{}, {}, {Store: services.SharedPostgres(b).Database(b)}, {Link: link}} {
+	for i, o := range []Options{{}, {}, {Store: servers.SharedPostgres(b).Database(b)}, {Link: link}} {
 		s := namedBalancer(b, names[i], o)
 		s.work(worker.Handlers{"f": quick}, 2048)
 		loads = append(loads, closedLoop(1024, func() error {

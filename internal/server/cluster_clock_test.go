@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/postgres"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
 // The test writes the records of a balancer whose clock is an hour ahead or behind. That is
 // all that others see of a balancer's clock.
 func TestCluster_ClocksAnHourApart_AdoptedTasksRunAtOnce(t *testing.T) {
-	url := services.SharedPostgres(t).Database(t)
+	url := servers.SharedPostgres(t).Database(t)
 	b := namedBalancer(t, "b", Options{Store: url})
 	b.work(worker.Handlers{"f": quick}, 1)
 	a, err := postgres.Open(t.Context(), url, postgres.Options{Node: "a", Cluster: t.Name(), Migrate: true})

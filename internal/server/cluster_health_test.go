@@ -9,12 +9,12 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 func TestHealth_BeatsFail_StoreIsReportedUntilTheyWork(t *testing.T) {
-	url := services.SharedPostgres(t).Database(t)
+	url := servers.SharedPostgres(t).Database(t)
 	w := watch(t, Options{Store: url, Cluster: Cluster{Node: "a", Lease: 3 * time.Second}})
 	db, err := pgx.Connect(t.Context(), url)
 	if err != nil {

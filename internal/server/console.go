@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"reparto/internal/console"
-	"reparto/internal/web"
+	"reparto/internal/border/console"
+	"reparto/internal/border/httpport"
 )
 
 // newConsole returns the console, which makes its calls within this process.
@@ -14,7 +14,7 @@ func (s *Server) newConsole() *console.Console {
 	return console.New(console.Options{
 		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots,
 		Connect: func(r *http.Request, token string) grpc.ClientConnInterface {
-			caller := web.CallerOf(r)
+			caller := httpport.CallerOf(r)
 			if token != "" {
 				caller.Header = http.Header{"Authorization": {"Bearer " + token}}
 			}

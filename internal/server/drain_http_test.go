@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"reparto/internal/limitform"
-	"reparto/internal/smallfile"
-	"reparto/internal/task"
+	"reparto/internal/api/limitform"
+	"reparto/internal/core/task"
+	"reparto/internal/host/smallfile"
 )
 
 // functionsInterval is how often the file of Options.Functions is checked for changes.

@@ -17,8 +17,8 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -79,7 +79,7 @@ func TestFunctionsFile_Changes_AreAppliedUnlessInvalid(t *testing.T) {
 
 func TestFunctionLimits_SharedPostgres_ReachAllBalancers(t *testing.T) {
 	t.Parallel()
-	o := Options{Store: services.SharedPostgres(t).Database(t)}
+	o := Options{Store: servers.SharedPostgres(t).Database(t)}
 	o.Dispatch.StoreLimit, o.Cluster.Lease = time.Minute, time.Minute // a busy machine can stall the database
 	a, b := namedBalancer(t, "a", o), namedBalancer(t, "b", o)
 	l := admin.FunctionLimits{KeyMaxRunning: 1, Rate: admin.Rate{Count: 50, Per: time.Second}, KeyWeights: []admin.KeyWeight{{Pattern: "a*", Weight: 2}}}

@@ -11,11 +11,11 @@ import (
 	"runtime"
 	"time"
 
-	"reparto/internal/admission"
-	"reparto/internal/console"
-	"reparto/internal/listen"
-	"reparto/internal/metrics"
-	"reparto/internal/web"
+	"reparto/internal/api/admission"
+	"reparto/internal/border/console"
+	"reparto/internal/border/httpport"
+	"reparto/internal/host/listen"
+	"reparto/internal/server/metrics"
 )
 
 // HTTP configures the port for browsers and curl, probes, metrics and profiles.
@@ -108,7 +108,7 @@ func (s *Server) openBorder() {
 		return
 	}
 	o := &s.o.HTTP
-	s.http = web.New(s.rpc.Services(), web.Options{
+	s.http = httpport.New(s.rpc.Services(), httpport.Options{
 		Origins: o.Origins, Hosts: o.Hosts, CheckHost: s.auth == nil, RequireCertificate: o.TLS && s.o.TLS.RequiresCertificate(),
 		MaxBodies: s.o.RPC.MaxEnqueueBytes, // which follows the memory of the machine
 		Observe:   s.metrics.HTTPRequest, Log: s.o.Log,

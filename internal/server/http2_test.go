@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/secure"
-	"reparto/internal/secure/securetest"
-	"reparto/internal/testkit"
+	"reparto/internal/host/secure"
+	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
 )
 
 // TestHTTP_Browser_GetsHTTP2: by HTTP/1.1, a browser opens only six connections to a site,

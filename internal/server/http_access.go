@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"reparto/internal/admission"
-	"reparto/internal/web"
+	"reparto/internal/api/admission"
+	"reparto/internal/border/httpport"
 )
 
 // statusOf maps each kind of refusal to its HTTP status.
@@ -40,7 +40,7 @@ func (s *Server) permit(right admission.Right, page http.Handler) http.Handler {
 }
 
 func (s *Server) admit(right admission.Right, r *http.Request) (context.Context, *admission.Caller, error) {
-	shown := web.CallerOf(r).Credentials()
+	shown := httpport.CallerOf(r).Credentials()
 	return s.rpc.Services().Admission().Admit(r.Context(), admission.Request{Credentials: shown, Remote: r.RemoteAddr, Right: right})
 }
 

@@ -25,13 +25,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/auth"
-	"reparto/internal/balance"
-	"reparto/internal/dispatch"
-	"reparto/internal/rpc"
+	"reparto/internal/api/auth"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
@@ -326,7 +326,7 @@ func TestPprof_OnlyIfEnabled(t *testing.T) {
 // TestChannelz_OnlyIfEnabled: the service grpc.channelz.v1 exists only if it is enabled.
 func TestChannelz_OnlyIfEnabled(t *testing.T) {
 	for _, served := range []bool{true, false} {
-		w := watch(t, Options{RPC: rpc.Options{Channelz: served}})
+		w := watch(t, Options{RPC: grpcport.Options{Channelz: served}})
 		resp, err := channelzpb.NewChannelzClient(w.conn).GetServers(t.Context(), &channelzpb.GetServersRequest{})
 		if served && (err != nil || len(resp.GetServer()) == 0) || !served && status.Code(err) != codes.Unimplemented {
 			t.Errorf("served %v: %v, %v", served, resp, err)

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"reparto/internal/blob/stores"
-	"reparto/internal/dispatch"
-	"reparto/internal/link"
-	"reparto/internal/link/rabbit"
-	"reparto/internal/metrics"
-	"reparto/internal/redact"
-	"reparto/internal/task"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/link"
+	"reparto/internal/engine/link/rabbit"
+	"reparto/internal/host/redact"
+	"reparto/internal/server/metrics"
 )
 
 // Link configures the exchange of tasks with other balancers.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"reparto/client"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -20,8 +20,8 @@ import (
 // each of them has sent it a task.
 func TestLink_ThreeBalancersWantOneSlot_TwoTasksReturnUncounted(t *testing.T) {
 	t.Parallel()
-	r := services.SharedRabbitMQ(t)
-	relay := services.NewRelay(t, "127.0.0.1:"+r.Port)
+	r := servers.SharedRabbitMQ(t)
+	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
 	g := newGate()
 	linkBalancer(t, "peer", Link{URL: "amqp://" + relay.Address}).work(worker.Handlers{"f": g.run}, 1)
 	var owners []*linked
@@ -39,7 +39,7 @@ func TestLink_ThreeBalancersWantOneSlot_TwoTasksReturnUncounted(t *testing.T) {
 	for _, b := range owners {
 		b.meet("f")
 	}
-	relay.Set(services.HoldAnswers)
+	relay.Set(servers.HoldAnswers)
 	var calls sync.WaitGroup
 	t.Cleanup(calls.Wait)
 	for _, b := range owners {
@@ -50,7 +50,7 @@ func TestLink_ThreeBalancersWantOneSlot_TwoTasksReturnUncounted(t *testing.T) {
 		})
 	}
 	testkit.Eventually(t, "three tasks are on their way", func() bool { sent, _ := count(); return sent >= 3 })
-	relay.Set(services.None)
+	relay.Set(servers.None)
 	testkit.Eventually(t, "two tasks have come back", func() bool { _, returned := count(); return returned >= 2 })
 	g.wait(t, 1)
 	close(g.open)
@@ -63,7 +63,7 @@ func TestLink_ThreeBalancersWantOneSlot_TwoTasksReturnUncounted(t *testing.T) {
 // BenchmarkLinkBalance measures how long tasks wait while a slot for them is free at any of
 // three balancers. For 4 s, these get bursts of tasks for 80 % of all slots.
 func BenchmarkLinkBalance(b *testing.B) {
-	url := services.SharedRabbitMQ(b).URL("")
+	url := servers.SharedRabbitMQ(b).URL("")
 	for _, c := range []struct {
 		name  string
 		slots [3]int // at each balancer; 20 in all

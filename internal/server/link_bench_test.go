@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"reparto/client"
-	"reparto/internal/services"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -17,7 +17,7 @@ import (
 // at one of their own, and with messages through RabbitMQ without any balancer. All are
 // measured in turn, in this process. Ratios are medians.
 func BenchmarkLink(b *testing.B) {
-	broker := services.SharedRabbitMQ(b)
+	broker := servers.SharedRabbitMQ(b)
 	url := broker.URL("")
 	here := startLinked(b, url, "here")
 	startLinked(b, url, "there")

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -131,7 +131,7 @@ func opened() *gate {
 // slot, then workers move between them.
 func TestLink_WorkersComeAndGo_TasksRunWhereSlotsAre(t *testing.T) {
 	t.Parallel()
-	url := services.SharedRabbitMQ(t).URL("")
+	url := servers.SharedRabbitMQ(t).URL("")
 	var all []*linked
 	for i := range 4 {
 		all = append(all, linkBalancer(t, fmt.Sprint("b", i), Link{URL: url}))
@@ -179,8 +179,8 @@ func TestLink_WorkersComeAndGo_TasksRunWhereSlotsAre(t *testing.T) {
 // TestLink_PeerKilled_TasksRunElsewhere: 100 tasks run there.
 func TestLink_PeerKilled_TasksRunElsewhere(t *testing.T) {
 	t.Parallel()
-	r := services.SharedRabbitMQ(t)
-	relay := services.NewRelay(t, "127.0.0.1:"+r.Port)
+	r := servers.SharedRabbitMQ(t)
+	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
 	a := linkBalancer(t, "a", Link{URL: r.URL(""), Silence: 3 * time.Second})
 	b := linkBalancer(t, "b", Link{URL: "amqp://" + relay.Address})
 	dead, alive := newGate(), opened()
@@ -188,7 +188,7 @@ func TestLink_PeerKilled_TasksRunElsewhere(t *testing.T) {
 	a.meet("f")
 	succeeded := a.submit("f", 100)
 	dead.wait(t, 100)
-	relay.Set(services.Cut) // it sends nothing any more
+	relay.Set(servers.Cut) // it sends nothing any more
 	a.work(worker.Handlers{"f": alive.run}, 100)
 	succeeded()
 	if n := alive.runs.Load(); n != 100 {
@@ -199,8 +199,8 @@ func TestLink_PeerKilled_TasksRunElsewhere(t *testing.T) {
 // TestLink_OwnerKilled_TasksAreCancelled: the tasks have lost their clients.
 func TestLink_OwnerKilled_TasksAreCancelled(t *testing.T) {
 	t.Parallel()
-	r := services.SharedRabbitMQ(t)
-	relay := services.NewRelay(t, "127.0.0.1:"+r.Port)
+	r := servers.SharedRabbitMQ(t)
+	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
 	a := linkBalancer(t, "a", Link{URL: "amqp://" + relay.Address})
 	b := linkBalancer(t, "b", Link{URL: r.URL(""), Silence: 3 * time.Second, Grace: 3 * time.Second})
 	g := newGate()
@@ -208,39 +208,39 @@ func TestLink_OwnerKilled_TasksAreCancelled(t *testing.T) {
 	a.meet("f")
 	go func() { _, _ = a.Submit(t.Context(), client.Task{Function: "f"}) }()
 	g.wait(t, 1)
-	relay.Set(services.Cut)
+	relay.Set(servers.Cut)
 	testkit.Eventually(t, "the task is cancelled", func() bool { return g.cancelled.Load() == 1 })
 }
 
 // TestLink_Disturbed_TasksKeepRunningOnce: a peer has a task when something goes wrong, and
 // ends it before that is over. The result arrives later, and local work goes on.
 func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel: all notice a full memory
-	r := services.SharedRabbitMQ(t)
+	r := servers.SharedRabbitMQ(t)
 	for _, c := range []struct {
 		name  string
-		fault func(t *testing.T, a, b *linked, here, there *services.Relay) (end func())
+		fault func(t *testing.T, a, b *linked, here, there *servers.Relay) (end func())
 	}{
-		{"network cut at owner", func(_ *testing.T, _, _ *linked, here, _ *services.Relay) func() {
-			here.Set(services.Cut)
-			return func() { here.Set(services.None) }
+		{"network cut at owner", func(_ *testing.T, _, _ *linked, here, _ *servers.Relay) func() {
+			here.Set(servers.Cut)
+			return func() { here.Set(servers.None) }
 		}},
-		{"network cut at peer", func(_ *testing.T, _, _ *linked, _, there *services.Relay) func() {
-			there.Set(services.Cut)
-			return func() { there.Set(services.None) }
+		{"network cut at peer", func(_ *testing.T, _, _ *linked, _, there *servers.Relay) func() {
+			there.Set(servers.Cut)
+			return func() { there.Set(servers.None) }
 		}},
-		{"RabbitMQ unreachable", func(_ *testing.T, _, _ *linked, here, there *services.Relay) func() {
-			here.Set(services.Cut)
-			there.Set(services.Cut)
-			return func() { here.Set(services.None); there.Set(services.None) }
+		{"RabbitMQ unreachable", func(_ *testing.T, _, _ *linked, here, there *servers.Relay) func() {
+			here.Set(servers.Cut)
+			there.Set(servers.Cut)
+			return func() { here.Set(servers.None); there.Set(servers.None) }
 		}},
-		{"memory full", func(t *testing.T, _, _ *linked, _, _ *services.Relay) func() {
+		{"memory full", func(t *testing.T, _, _ *linked, _, _ *servers.Relay) func() {
 			t.Cleanup(func() { r.FillMemory(t, false) })
 			r.FillMemory(t, true)
 			return func() { r.FillMemory(t, false) }
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			here, there := services.NewRelay(t, "127.0.0.1:"+r.Port), services.NewRelay(t, "127.0.0.1:"+r.Port)
+			here, there := servers.NewRelay(t, "127.0.0.1:"+r.Port), servers.NewRelay(t, "127.0.0.1:"+r.Port)
 			a, b := linkBalancer(t, "a", Link{URL: "amqp://" + here.Address}), linkBalancer(t, "b", Link{URL: "amqp://" + there.Address})
 			g := newGate()
 			b.work(worker.Handlers{"f": g.run}, 5)
@@ -268,10 +268,10 @@ func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel:
 func TestLink_ServerKilledAndStopped_TasksKeepRunningOnce(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	r := services.NewRabbitMQ(t)
+	r := servers.NewRabbitMQ(t)
 	l := Link{URL: r.URL(""), Grace: 10 * time.Minute}
 	a, b := linkBalancer(t, "a", l), linkBalancer(t, "b", l)
-	for _, stop := range []func(services.T){r.Kill, r.Stop} {
+	for _, stop := range []func(servers.T){r.Kill, r.Stop} {
 		g := newGate()
 		leave := b.work(worker.Handlers{"f": g.run}, 5)
 		a.meet("f")
@@ -295,7 +295,7 @@ func TestLink_ServerKilledAndStopped_TasksKeepRunningOnce(t *testing.T) {
 // TestLink_QueueDeleted_TasksKeepRunningOnce: the queues of both balancers are deleted.
 func TestLink_QueueDeleted_TasksKeepRunningOnce(t *testing.T) {
 	t.Parallel()
-	r := services.SharedRabbitMQ(t)
+	r := servers.SharedRabbitMQ(t)
 	a, b := linkBalancer(t, "a", Link{URL: r.URL("")}), linkBalancer(t, "b", Link{URL: r.URL("")})
 	g := newGate()
 	b.work(worker.Handlers{"f": g.run}, 5)
@@ -315,7 +315,7 @@ func TestLink_QueueDeleted_TasksKeepRunningOnce(t *testing.T) {
 // must not stop the exchange.
 func TestLink_StrangeMessages_AreIgnored(t *testing.T) {
 	t.Parallel()
-	url := services.SharedRabbitMQ(t).URL("")
+	url := servers.SharedRabbitMQ(t).URL("")
 	a, b := linkBalancer(t, "a", Link{URL: url}), linkBalancer(t, "b", Link{URL: url})
 	b.work(worker.Handlers{"f": opened().run}, 1)
 	a.meet("f")

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/dispatch"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 // TestMetrics_ReservedFunction_Scraped: new tasks for the reserved function "_other" are

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/auth"
-	"reparto/internal/testkit"
+	"reparto/internal/api/auth"
+	"reparto/internal/test/testkit"
 )
 
 // openCalls returns calls that stay open. Each function starts one and returns a function

@@ -8,8 +8,8 @@ import (
 	_ "time/tzdata" // for machines without a database of time zones
 
 	"reparto/internal/api"
-	"reparto/internal/schedulefile"
-	"reparto/internal/smallfile"
+	"reparto/internal/host/smallfile"
+	"reparto/internal/server/schedulefile"
 )
 
 // ReadSchedules returns the content of a file for Options.Schedules, if it is valid.

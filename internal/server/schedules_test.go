@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/auth"
-	"reparto/internal/testkit"
+	"reparto/internal/api/auth"
+	"reparto/internal/test/testkit"
 )
 
 func yearly(id, function string) *pb.Schedule {

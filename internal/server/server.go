@@ -13,17 +13,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"reparto/internal/auth"
-	"reparto/internal/cluster"
-	"reparto/internal/dispatch"
-	"reparto/internal/legacy"
-	"reparto/internal/listen"
-	"reparto/internal/local"
-	"reparto/internal/metrics"
-	"reparto/internal/rpc"
-	"reparto/internal/secure"
+	"reparto/internal/api/auth"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/border/httpport"
+	"reparto/internal/border/textport"
+	"reparto/internal/border/textport/inprocess"
+	"reparto/internal/engine/cluster"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/listen"
+	"reparto/internal/host/secure"
+	"reparto/internal/server/metrics"
 	"reparto/internal/store/file"
-	"reparto/internal/web"
 )
 
 // Options configures a balancer. The zero value of a field means its default, unless the
@@ -47,27 +47,27 @@ type Options struct {
 	// Dispatch and RPC configure the dispatcher and the gRPC border. Fields that the
 	// other options determine, such as Log, are overwritten.
 	Dispatch dispatch.Options
-	RPC      rpc.Options
+	RPC      grpcport.Options
 	// Legacy configures the text protocol, which is off if no address is set. Fields that
 	// the other options determine, such as Log, are overwritten.
-	Legacy legacy.Options
+	Legacy textport.Options
 	// TLS enables TLS for gRPC, and with LegacyTLS also for the text ports. Default:
 	// none.
 	TLS       *secure.Server
 	LegacyTLS bool
 	// Auth is the path of the file with the principals and their rights; see
-	// internal/auth. Default: callers are not identified and may do everything.
+	// internal/api/auth. Default: callers are not identified and may do everything.
 	Auth string
 	// Functions is the path of a file with limits of functions, which is read again when it
 	// changes; see limitform.ParseFile. Default: none.
 	Functions string
-	// Schedules is the path of a file with schedules; see internal/schedulefile. Default: none.
+	// Schedules is the path of a file with schedules; see internal/server/schedulefile. Default: none.
 	Schedules string
 	// LegacyPrincipal is the principal of the text ports. Default: "text".
 	LegacyPrincipal string
 	// HTTP configures the port for metrics and health. Default: no port.
 	HTTP HTTP
-	// BypassScheduler makes the gRPC and text ports read and write as internal/socket
+	// BypassScheduler makes the gRPC and text ports read and write as internal/host/rawsocket
 	// does. Default: off.
 	BypassScheduler bool
 	// Commit is the commit of the build, as reported in the metrics.
@@ -90,12 +90,12 @@ type Options struct {
 type Server struct {
 	o        Options
 	dispatch *dispatch.Dispatcher
-	rpc      *rpc.Server
+	rpc      *grpcport.Server
 	auth     *auth.Directory // nil if callers are not identified
 	listener net.Listener
-	legacy   *legacy.Adapter // nil if the text protocol is off
-	web      net.Listener    // nil if there is no HTTP port
-	http     *web.Border     // nil if there is no HTTP port
+	legacy   *textport.Adapter // nil if the text protocol is off
+	web      net.Listener      // nil if there is no HTTP port
+	http     *httpport.Border  // nil if there is no HTTP port
 	metrics  *metrics.Metrics
 	cluster  *cluster.Cluster // nil unless several balancers share the store
 	link     *exchange        // nil unless tasks are exchanged with other balancers
@@ -107,7 +107,7 @@ type Server struct {
 	scheduleFile []byte
 	// closeStore closes the store. Call it after closing the dispatcher.
 	closeStore func() error
-	border     atomic.Pointer[rpc.Server] // the same as rpc; set once OnStore may use it
+	border     atomic.Pointer[grpcport.Server] // the same as rpc; set once OnStore may use it
 }
 
 // Listen is ListenContext with a context that never ends.
@@ -145,7 +145,7 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 		return nil, fmt.Errorf("gRPC: %w", err)
 	}
 	if o.servesText() {
-		if s.legacy, err = legacy.Listen(o.Legacy); err != nil {
+		if s.legacy, err = textport.Listen(o.Legacy); err != nil {
 			return nil, errors.Join(err, s.listener.Close())
 		}
 	}
@@ -218,7 +218,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}
 	s.o.RPC.Nodes, s.o.RPC.LinkError = s.nodes, s.LinkError
-	s.rpc = rpc.NewServer(backend, s.o.RPC)
+	s.rpc = grpcport.NewServer(backend, s.o.RPC)
 	s.openBorder()
 	if s.metrics != nil {
 		s.metrics.Watch(s.dispatch, s.rpc.Services())
@@ -276,7 +276,7 @@ func (s *Server) HTTPAddr() net.Addr {
 }
 
 // Legacy returns the text adapter; nil if it is off.
-func (s *Server) Legacy() *legacy.Adapter { return s.legacy }
+func (s *Server) Legacy() *textport.Adapter { return s.legacy }
 
 // Run serves until ctx ends, then drains: the health becomes NOT_SERVING, new tasks are
 // refused, and running tasks may finish within the drain timeout. Run waits for
@@ -348,7 +348,7 @@ func (s *Server) runLegacy(ctx context.Context, failed chan<- error) (wait func(
 	}
 	var done sync.WaitGroup
 	done.Go(func() {
-		if err := s.legacy.ServeFor(ctx, local.New(s.rpc.Services().Local())); err != nil {
+		if err := s.legacy.ServeFor(ctx, inprocess.New(s.rpc.Services().Local())); err != nil {
 			failed <- err
 		}
 	})

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/dispatch"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/task"
 )
 
 // hangingStore is a store whose Load blocks until answer is closed.

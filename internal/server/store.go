@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/dispatch"
-	"reparto/internal/redact"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/redact"
 	"reparto/internal/store/file"
 	"reparto/internal/store/memory"
-	"reparto/internal/task"
 )
 
 // ErrStore means that the store cannot be opened, although its name is valid.

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/legacy"
-	"reparto/internal/rpc"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/border/textport"
 )
 
 // A balancer needs no TCP port: each of its ports can be a Unix socket, without TLS and
@@ -24,8 +24,8 @@ import (
 func TestServer_UnixSockets_ServeEachPort(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return "unix:" + dir + "/" + name }
-	o := Options{Address: at("grpc"), HTTP: HTTP{Address: at("http")}, Legacy: legacy.Options{ClientAddress: at("clients"), WorkerAddress: at("workers"), AckGap: -1}}
-	o.RPC = rpc.Options{MaxStreams: 100}
+	o := Options{Address: at("grpc"), HTTP: HTTP{Address: at("http")}, Legacy: textport.Options{ClientAddress: at("clients"), WorkerAddress: at("workers"), AckGap: -1}}
+	o.RPC = grpcport.Options{MaxStreams: 100}
 	o.RPC.AddressLimits.Connections, o.RPC.AddressLimits.Streams = 1, 1 // these are for the network
 	s, err := Listen(o)
 	if err != nil {

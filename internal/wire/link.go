@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	linkpb "reparto/gen/reparto/link/v1"
-	"reparto/internal/entries"
+	"reparto/internal/wire/entries"
 )
 
 // MarshalLink encodes a message between balancers. It must not contain unknown fields.

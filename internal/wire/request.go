@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
-	"reparto/internal/entries"
+	"reparto/internal/wire/entries"
 )
 
 // Request is a message from a peer that is not trusted; pass a *Request to the Codec.

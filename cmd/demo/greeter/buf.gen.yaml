@@ -3,9 +3,9 @@ version: v2
 inputs:
   - directory: cmd/demo/greeter
 plugins:
-  - local: ["go", "tool", "-modfile=internal/tools/go.mod", "protoc-gen-go"]
+  - local: ["go", "tool", "-modfile=internal/tools/pinned/go.mod", "protoc-gen-go"]
     out: cmd/demo
     opt: Mgreeter.proto=./greeter
-  - local: ["go", "tool", "-modfile=internal/tools/go.mod", "protoc-gen-go-grpc"]
+  - local: ["go", "tool", "-modfile=internal/tools/pinned/go.mod", "protoc-gen-go-grpc"]
     out: cmd/demo
     opt: Mgreeter.proto=./greeter

@@ -8,13 +8,13 @@ import (
 )
 
 const printed = `goos: linux
-pkg: reparto/internal/balance
+pkg: reparto/internal/core/balance
 BenchmarkGrowth/tasks=100000-2   	 1000	 1900 ns/op	 0.0100 allocs/task	 1900 ns/task	 0 B/op	 0 allocs/op
 BenchmarkGrowth/tasks=10-2       	 1000	 400.2 ns/op	 0 allocs/task	 400.2 ns/task	 0 B/op	 0 allocs/op
 BenchmarkGrowth/tasks=10-2       	 1000	 420.2 ns/op	 0 allocs/task	 420.2 ns/task	 0 B/op	 0 allocs/op
 BenchmarkGrowth/tasks=10-2       	 1000	 9000 ns/op	 0 allocs/task	 9000 ns/task	 0 B/op	 0 allocs/op
 PASS
-pkg: reparto/internal/dispatch
+pkg: reparto/internal/engine/dispatch
 BenchmarkGrowth/tasks=10-2       	 1000	 1234 ns/op	 2 allocs/task	 1234 ns/task	 64 B/op	 2 allocs/op
 `
 

@@ -62,7 +62,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) error {
 // benchmark runs the benchmarks and also prints their output while they run.
 func benchmark(ctx context.Context, root string, count int, benchtime string, stderr io.Writer) ([]byte, error) {
 	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, "go", "test", "./internal/balance", "./internal/dispatch", "-run", "^$",
+	cmd := exec.CommandContext(ctx, "go", "test", "./internal/core/balance", "./internal/engine/dispatch", "-run", "^$",
 		"-bench", "^BenchmarkGrowth$", "-benchtime", benchtime, "-count", strconv.Itoa(count), "-p", "1")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = root, io.MultiWriter(&out, stderr), stderr
 	if err := cmd.Run(); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"reparto/internal/freeport"
+	"reparto/internal/test/testkit/freeport"
 )
 
 // broker is a running server with its addresses for clients and workers.

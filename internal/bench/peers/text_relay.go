@@ -8,7 +8,7 @@ import (
 	"net"
 	"sync"
 
-	"reparto/internal/freeport"
+	"reparto/internal/test/testkit/freeport"
 )
 
 // lineRelay measures the pure cost of forwarding lines. It sends tasks to the workers

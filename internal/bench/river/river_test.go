@@ -27,8 +27,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
@@ -75,7 +75,7 @@ var balancer = sync.OnceValues(func() (path string, err error) {
 
 func start(b *testing.B, works bool) *pair {
 	b.Helper()
-	server := services.NewPostgres(b)
+	server := servers.NewPostgres(b)
 	theirs, ours := server.Database(b), server.Database(b)
 	pool, err := pgxpool.New(b.Context(), theirs+"&pool_max_conns=20")
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 	"reparto/internal/blob"
 	"reparto/internal/blob/blobtest"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

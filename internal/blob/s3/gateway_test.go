@@ -8,13 +8,13 @@ import (
 
 	"reparto/internal/blob"
 	"reparto/internal/blob/blobtest"
-	"reparto/internal/services"
+	"reparto/internal/test/testkit/servers"
 )
 
 func TestStore_Versitygw_Suite(t *testing.T) {
-	location := services.SharedS3(t).Bucket(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
+	location := servers.SharedS3(t).Bucket(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
 	s := at(t, location, time.Minute)
 	for _, c := range append(blobtest.Cases, blobtest.ListAfterMissing) {
 		t.Run(c.Name, func(t *testing.T) { c.Run(t, s) })
@@ -29,9 +29,9 @@ var leftUploads = flag.Int("uploads", 30, "how many uploads are begun and left, 
 
 // The balancer aborts uploads while it lists them, in several pages.
 func TestUnfinished_ManyUploadsLeft_AllAreAborted(t *testing.T) {
-	location := services.SharedS3(t).Bucket(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
+	location := servers.SharedS3(t).Bucket(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
 	s := at(t, location, time.Minute)
 	s.uploadsPerPage = new(int32(min(*leftUploads/10, 1000)))
 	for i := range *leftUploads {

@@ -12,15 +12,15 @@ import (
 
 	"reparto/internal/blob"
 	"reparto/internal/blob/blobtest"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // standIn returns the URL of a proxy that makes a real server behave like that of a provider. Like
 // MinIO, it keeps the expiration of a lifecycle rule and drops the part that aborts uploads.
 func standIn(t *testing.T, between middle) string {
 	t.Helper()
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: services.SharedS3(t).Address})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: servers.SharedS3(t).Address})
 	transport := &http.Transport{DisableCompression: true}
 	proxy.Transport = transport
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -37,12 +37,12 @@ func standIn(t *testing.T, between middle) string {
 // behind returns a store in a new bucket behind a stand-in.
 func behind(t *testing.T, between middle, publicEndpoint string) *Store {
 	t.Helper()
-	l, err := Parse(services.SharedS3(t).Bucket(t))
+	l, err := Parse(servers.SharedS3(t).Bucket(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("AWS_ACCESS_KEY_ID", services.S3AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", services.S3Secret)
+	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	location := "s3://" + l.Bucket + "?path-style=1&endpoint=" + standIn(t, between)
 	if publicEndpoint != "" {

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/internal/blob/blobtest"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -24,7 +24,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 const (

@@ -15,10 +15,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/file"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 func silent(Counts) {}

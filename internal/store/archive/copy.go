@@ -3,7 +3,7 @@ package archive
 import (
 	"context"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Copy copies a whole store into an empty one of any kind, and calls progress after each

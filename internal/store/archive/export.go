@@ -8,8 +8,8 @@ import (
 	"hash/crc32"
 	"io"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // Export writes the whole store to w and calls progress after each task. The archive is

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // DamagedError means that an archive differs from what Export wrote.

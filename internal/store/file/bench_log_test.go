@@ -15,9 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // renewer gives tasks ascending IDs, and payloads that can't be compressed.

@@ -3,8 +3,8 @@ package file
 import (
 	"errors"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // withCallback adds an outcome and its callback to the same batch, which is atomic. Like the

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // filled returns the file system of a balancer that was killed. Its tables have the

@@ -9,10 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/faultfs"
 	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // rotations are the operations with which the database replaces its files during normal

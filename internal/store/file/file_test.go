@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/faultfs"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // open opens a store and closes it when the test ends.

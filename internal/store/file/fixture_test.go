@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // formatOne returns the content of testdata/format-1. A balancer of format 1 wrote it,

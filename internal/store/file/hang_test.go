@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // hangs makes a file system with a disk that stops answering.

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Opening the database for writing needs disk space. If there is none, an interim instance

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // Keys, by their prefix:

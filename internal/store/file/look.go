@@ -7,8 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // refusal is an error that concerns only one change, with the code of its verdict. The

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // Load returns a page of the unfinished tasks in the order of their ids. Payloads and

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // A read looks at several keys, and the task may move more than once meanwhile. More threads

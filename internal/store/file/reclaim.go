@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 const (

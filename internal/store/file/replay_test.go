@@ -15,9 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 func isSync(op errorfs.Op) bool {

@@ -1,8 +1,8 @@
 package file
 
 import (
+	"reparto/internal/core/task"
 	"reparto/internal/store/segment"
-	"reparto/internal/task"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // As the disk fills, the store gives up one kind of write after another, so that those which

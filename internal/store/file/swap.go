@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 var errSwap = &refusal{errors.New(task.SwapConflict.Reason), task.Conflict}

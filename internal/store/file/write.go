@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // maxBatch is the size, in bytes, at which a batch is committed and the next one

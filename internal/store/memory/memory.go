@@ -13,7 +13,7 @@ import (
 	"slices"
 	"sync"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Store keeps all tasks in memory and has no size limit. Its methods may be called

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // maxLooks is the maximum number of tasks that one List reads. It limits how long a

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // journal is a journal of a shared store. content.mu guards it.

@@ -6,7 +6,7 @@ import (
 	"context"
 	"slices"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // swap applies a Swap whose condition holds. The caller holds s.mu.

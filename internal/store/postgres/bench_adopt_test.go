@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
 )
 
 // BenchmarkAdoption lets a balancer adopt 500,000 tasks while a client submits a task

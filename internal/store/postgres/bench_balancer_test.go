@@ -16,8 +16,8 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/services"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // BenchmarkBalancer compares calls of the SDK with the bare program. The balancer and the
@@ -34,7 +34,7 @@ func BenchmarkBalancer(b *testing.B) {
 // benchmarkOne reports median times with one task in flight. "relay" is the least that a
 // server can do: it answers a gRPC call after the bare commit. delay is added to each commit.
 func benchmarkOne(b *testing.B, programs *testkit.Binaries, delay time.Duration) {
-	server := services.NewPostgres(b)
+	server := servers.NewPostgres(b)
 	execute(b, server.URL("postgres"), "ALTER SYSTEM SET commit_siblings = 0", fmt.Sprint("ALTER SYSTEM SET commit_delay = ", delay.Microseconds()))
 	_, bare, _ := openBesideAt(b, server)
 	sdk, _ := startBalancer(b, programs, server.Database(b), false)
@@ -100,7 +100,7 @@ func (r relay) Enqueue(context.Context, *pb.EnqueueRequest) (*pb.EnqueueResponse
 // its tasks have outcomes.
 func benchmarkMany(b *testing.B, programs *testkit.Binaries, finish bool) {
 	const callers, tasks, group = 1024, 32768, 256
-	server := services.NewPostgres(b)
+	server := servers.NewPostgres(b)
 	_, bare, c := openBesideAt(b, server)
 	sdk, _ := startBalancer(b, programs, server.Database(b), finish)
 	for b.Loop() {

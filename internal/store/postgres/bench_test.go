@@ -12,11 +12,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // The benchmarks compare the Store with a bare program that runs the same statements on
@@ -130,7 +130,7 @@ func BenchmarkLife(b *testing.B) {
 // prevents vacuum, compared with that in a database without one. Run it for a minute.
 func BenchmarkSnapshot(b *testing.B) {
 	const group = 256
-	server := services.NewPostgres(b)
+	server := servers.NewPostgres(b)
 	var stores [2]*Store
 	for i := range stores {
 		url := server.Database(b)
@@ -211,10 +211,10 @@ INSERT INTO bare_outcome SELECT * FROM ended`
 // openBeside opens a store, and a connection to the same database with the tables of the bare
 // program.
 func openBeside(b *testing.B) (*Store, *pgx.Conn, *comparison) {
-	return openBesideAt(b, services.NewPostgres(b))
+	return openBesideAt(b, servers.NewPostgres(b))
 }
 
-func openBesideAt(b *testing.B, server *services.Postgres) (*Store, *pgx.Conn, *comparison) {
+func openBesideAt(b *testing.B, server *servers.Postgres) (*Store, *pgx.Conn, *comparison) {
 	url := server.Database(b)
 	s := open(b, url, "a")
 	execute(b, url, "ALTER SYSTEM SET fsync = on", "SELECT pg_reload_conf()",

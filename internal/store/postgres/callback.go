@@ -1,6 +1,6 @@
 package postgres
 
-import "reparto/internal/task"
+import "reparto/internal/core/task"
 
 // insertCallbacks stores the callbacks of those tasks ($1) whose outcome is stored as expected
 // ($2). So it needs no answer of the balancer to skip changes that were in conflict.

@@ -3,8 +3,8 @@ package postgres
 import (
 	"encoding/binary"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // columns are the values of several tasks, as arrays for a statement. Each statement uses

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // entry is the effect of all changes of one task, or of one setting, in a Write: the rows to

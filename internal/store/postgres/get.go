@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // maxGets is how many calls of Get share a query.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 func TestGet_CallsShareAQuery_EachHasItsOwnResult(t *testing.T) {

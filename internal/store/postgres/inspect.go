@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Inspection describes a database as the balancers would use it.

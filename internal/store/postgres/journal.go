@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // lockSession takes the lock that shows others that this process is connected. It is

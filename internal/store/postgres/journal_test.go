@@ -14,10 +14,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // journalOf returns the journal that s has for new tasks, as observer sees it.
@@ -265,7 +265,7 @@ func TestBeat_AdoptedJournalIsEmpty_DropsIt(t *testing.T) {
 
 func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
 	url := database(t)
-	relay, through := relayed(t, services.SharedPostgres(t), url)
+	relay, through := relayed(t, servers.SharedPostgres(t), url)
 	a, b, observer := open(t, url, "a"), open(t, through, "b"), open(t, url, "c")
 	journal := journalOf(t, a, b)
 	crash(t, a)
@@ -278,11 +278,11 @@ func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
 	var beat sync.WaitGroup
 	beat.Go(func() { _, _ = b.Beat(t.Context()) })
 	waiting(t, observer, 1)
-	relay.Set(services.Cut)
+	relay.Set(servers.Cut)
 	beat.Wait()
 	proceed()
 	testkit.Eventually(t, "the journal is deleted", func() bool { return count(t, observer, "journal") == 2 })
-	relay.Set(services.None)
+	relay.Set(servers.None)
 	if _, err := b.Beat(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -290,7 +290,7 @@ func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
 
 func TestBeat_DeletionOfJournalRunsLate_IsNotFenced(t *testing.T) {
 	url := database(t)
-	relay, through := relayed(t, services.SharedPostgres(t), url)
+	relay, through := relayed(t, servers.SharedPostgres(t), url)
 	a, b, observer := open(t, url, "a"), open(t, through, "b"), open(t, url, "c")
 	journal := journalOf(t, a, b)
 	crash(t, a)
@@ -308,9 +308,9 @@ func TestBeat_DeletionOfJournalRunsLate_IsNotFenced(t *testing.T) {
 	var beat sync.WaitGroup
 	beat.Go(func() { _, _ = b.Beat(t.Context()) })
 	waiting(t, observer, 1)
-	relay.Set(services.Cut)
+	relay.Set(servers.Cut)
 	beat.Wait()
-	relay.Set(services.None)
+	relay.Set(servers.None)
 	b.writing <- struct{}{} // as during a Write, when Beat deletes nothing
 	_, err := b.Beat(t.Context())
 	<-b.writing

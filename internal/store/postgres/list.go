@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/record"
-	"reparto/internal/task"
 )
 
 // Limits of the number of tasks that one List reads if it filters. It takes some

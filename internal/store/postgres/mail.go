@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // channel is the name under which all balancers listen. A notification contains its kind

@@ -13,9 +13,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
+	"reparto/internal/test/testkit/servers"
 )
 
 // plans returns the plans that the server logs for the sessions of s while f runs. Each
@@ -27,7 +27,7 @@ func plans(t *testing.T, url string, s *Store, f func()) (all []string) {
 	}
 	s.reads.Reset()
 	s.writes.Reset()
-	path := filepath.Join(services.SharedPostgres(t).Dir, "log")
+	path := filepath.Join(servers.SharedPostgres(t).Dir, "log")
 	before, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)

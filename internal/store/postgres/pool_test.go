@@ -6,17 +6,17 @@ import (
 	"strings"
 	"testing"
 
-	"reparto/internal/secure/securetest"
-	"reparto/internal/services"
+	"reparto/internal/core/task"
+	"reparto/internal/host/secure/securetest"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // TestStore_ServerBecomesAReader_LeavesItWithAllConnections: the old writer keeps its
 // connections, and the name leads to it for a while longer.
 func TestStore_ServerBecomesAReader_LeavesItWithAllConnections(t *testing.T) {
-	old := services.NewPostgres(t)
+	old := servers.NewPostgres(t)
 	name, url := relayed(t, old, old.URL("postgres"))
 	s := open(t, url, "a")
 	if _, err := s.Receive(t.Context()); err != nil { // the first call returns at once
@@ -68,7 +68,7 @@ func TestStore_ServerBecomesAReader_LeavesItWithAllConnections(t *testing.T) {
 }
 
 func TestStore_PasswordAndCertificatesRotated_NewConnectionsUseThem(t *testing.T) {
-	p := services.NewPostgres(t)
+	p := servers.NewPostgres(t)
 	dir := t.TempDir()
 	// install lets the server write a file, which must belong to its user.
 	install := func(name string, text []byte) {

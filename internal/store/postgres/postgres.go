@@ -23,7 +23,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Options of a Store. The zero Options work, if the database has the tables.

@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/goleak"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
+	"reparto/internal/test/testkit/servers"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -23,7 +23,7 @@ var createTables sync.Once
 // half the time of creating them.
 func database(t testing.TB) (url string) {
 	t.Helper()
-	server := services.SharedPostgres(t)
+	server := servers.SharedPostgres(t)
 	const tables = "tables"
 	createTables.Do(func() {
 		execute(t, server.URL("postgres"), "CREATE DATABASE "+tables)
@@ -85,10 +85,10 @@ func lockTable(t testing.TB, url string) (unlock func()) {
 }
 
 // relayed returns a relay to the server, and the URL of the database through it.
-func relayed(t testing.TB, p *services.Postgres, url string) (*services.Relay, string) {
+func relayed(t testing.TB, p *servers.Postgres, url string) (*servers.Relay, string) {
 	t.Helper()
 	server := "127.0.0.1:" + p.Port
-	r := services.NewRelay(t, server)
+	r := servers.NewRelay(t, server)
 	return r, strings.Replace(url, server, r.Address, 1)
 }
 
@@ -97,7 +97,7 @@ func TestStore_KeepsThePromise(t *testing.T) {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
 			direct := database(t)
-			relay, url := relayed(t, services.SharedPostgres(t), direct)
+			relay, url := relayed(t, servers.SharedPostgres(t), direct)
 			s := open(t, url, "a")
 			execute(t, direct, "ALTER TABLE reparto.task ADD CHECK (function <> 'refused')")
 			refused := storetest.Full("refused", task.Queued)
@@ -105,8 +105,8 @@ func TestStore_KeepsThePromise(t *testing.T) {
 			c.Run(t, storetest.Backend{
 				Store: s, Refused: []*task.Record{refused}, Expires: true, Journal: s.own,
 				Break: func(f storetest.Fault) (mend func()) {
-					relay.Set([...]services.Fault{storetest.Fails: services.Cut, storetest.FailsAfter: services.LoseAnswers, storetest.Hangs: services.Hang}[f])
-					return func() { relay.Set(services.None) }
+					relay.Set([...]servers.Fault{storetest.Fails: servers.Cut, storetest.FailsAfter: servers.LoseAnswers, storetest.Hangs: servers.Hang}[f])
+					return func() { relay.Set(servers.None) }
 				},
 				Share: func() (storetest.Store, error) { return open(t, direct, "b"), nil },
 				Reopen: func() storetest.Store {

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 // partitions returns the number of partitions with a day.

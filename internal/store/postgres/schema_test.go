@@ -11,14 +11,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
-	server := services.SharedPostgres(t)
+	server := servers.SharedPostgres(t)
 	migrated := database(t)
 	foreign := server.Database(t)
 	execute(t, foreign, "CREATE SCHEMA reparto", "CREATE TABLE reparto.orders (id int)")
@@ -54,7 +54,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 }
 
 func TestOpen_URLWithoutHost_UsesTheVariablesOfPsql(t *testing.T) {
-	server := services.SharedPostgres(t)
+	server := servers.SharedPostgres(t)
 	u, err := pgx.ParseConfig(database(t))
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestOpen_URLWithoutHost_UsesTheVariablesOfPsql(t *testing.T) {
 // TestMigrate_OlderTables_KeepTheirTasks: a later version adds a step. Balancers of this
 // version can use its tables while readsFrom allows it.
 func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
-	url := services.SharedPostgres(t).Database(t)
+	url := servers.SharedPostgres(t).Database(t)
 	from, to, err := Migrate(t.Context(), url, "")
 	if err != nil || from != 0 || to != len(steps) {
 		t.Fatalf("migrated from %d to %d, error %v", from, to, err)
@@ -104,7 +104,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 }
 
 func TestOpen_ManyAtOnce_CreateTheTablesOnce(t *testing.T) {
-	url := services.SharedPostgres(t).Database(t)
+	url := servers.SharedPostgres(t).Database(t)
 	opened := make(chan error)
 	const balancers = 5
 	for i := range balancers {
@@ -126,7 +126,7 @@ func TestOpen_ManyAtOnce_CreateTheTablesOnce(t *testing.T) {
 // TestOpen_PgBouncer accepts a pooler that keeps a connection for each session only.
 func TestOpen_PgBouncer_NeedsSessionMode(t *testing.T) {
 	program := testkit.Program(t, "pgbouncer")
-	server := services.SharedPostgres(t)
+	server := servers.SharedPostgres(t)
 	for _, mode := range []string{"session", "transaction"} {
 		t.Run(mode, func(t *testing.T) {
 			direct := database(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // The statements of swaps. Each changes one row of the settings, or nothing at all. It needs

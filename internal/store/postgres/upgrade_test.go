@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 const publish = "CREATE PUBLICATION changes FOR ALL TABLES"
@@ -40,7 +40,7 @@ func ask(t *testing.T, conn *pgx.Conn, query string) (value string) {
 // It has the failed task "failed".
 func versionOne(t *testing.T) (url string, s *Store) {
 	t.Helper()
-	url = services.SharedPostgres(t).Database(t)
+	url = servers.SharedPostgres(t).Database(t)
 	if _, _, err := migrate(t.Context(), session(t, url), defaultCluster, steps[:1]); err != nil {
 		t.Fatal(err)
 	}

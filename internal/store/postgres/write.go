@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 const (

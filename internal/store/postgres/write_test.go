@@ -15,10 +15,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/services"
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
-	"reparto/internal/testkit"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // verdict writes one change and returns the verdict on it.
@@ -83,7 +83,7 @@ func TestWrite_TwoBalancersRetryATask_OneHasIt(t *testing.T) {
 // TestWrite_AfterALostAnswer_FindsTheTask: the caller can't know that a change took effect,
 // and continues from the state before it.
 func TestWrite_AfterALostAnswer_FindsTheTask(t *testing.T) {
-	relay, url := relayed(t, services.SharedPostgres(t), database(t))
+	relay, url := relayed(t, servers.SharedPostgres(t), database(t))
 	s := open(t, url, "a")
 	for _, c := range []struct {
 		name              string
@@ -98,11 +98,11 @@ func TestWrite_AfterALostAnswer_FindsTheTask(t *testing.T) {
 		storetest.Write(t, s, storetest.New(storetest.Full("first", c.stored)))
 		storetest.Write(t, s, storetest.Later(storetest.Full("first", c.lost), c.stored))
 		storetest.Write(t, s, task.Change{Forget: "first"}, storetest.New(storetest.Full(c.name, c.stored)))
-		relay.Set(services.LoseAnswers)
+		relay.Set(servers.LoseAnswers)
 		if _, err := s.Write(t.Context(), []task.Change{storetest.Later(storetest.Full(c.name, c.lost), c.stored)}); err == nil {
 			t.Fatal("the Write did not fail")
 		}
-		relay.Set(services.None)
+		relay.Set(servers.None)
 		storetest.Want(t, s, c.name, storetest.Full(c.name, c.lost)) // it took effect
 		storetest.Write(t, s, storetest.Later(storetest.Full(c.name, c.now), c.stored))
 		storetest.Want(t, s, c.name, storetest.Full(c.name, c.now))
@@ -142,7 +142,7 @@ func TestWrite_EarlierOneStillUnderWay_TakesEffectFirstOrNever(t *testing.T) {
 func TestWrite_ServerFaults_FailUntilMended(t *testing.T) {
 	t.Run("stopped, then killed", func(t *testing.T) {
 		t.Parallel()
-		p := services.NewPostgres(t)
+		p := servers.NewPostgres(t)
 		stop := p.Stop
 		failUntilMended(t, p.Database(t), func() (mend func()) {
 			stop(t)
@@ -150,7 +150,7 @@ func TestWrite_ServerFaults_FailUntilMended(t *testing.T) {
 			return func() { p.Start(t) }
 		})
 	})
-	admin := services.SharedPostgres(t).URL("postgres")
+	admin := servers.SharedPostgres(t).URL("postgres")
 	for name, fault := range map[string]func(t *testing.T, url, name string) (mend func()){
 		"connections ended": func(t *testing.T, _, name string) func() {
 			execute(t, admin, "ALTER DATABASE "+name+" ALLOW_CONNECTIONS false", endSessions+"'"+name+"'")
@@ -178,7 +178,7 @@ func TestWrite_ServerFaults_FailUntilMended(t *testing.T) {
 
 // TestWrite_DiskFull_FailsUntilThereIsSpace has a database on a small disk, without its log.
 func TestWrite_DiskFull_FailsUntilThereIsSpace(t *testing.T) {
-	server := services.SharedPostgres(t)
+	server := servers.SharedPostgres(t)
 	dir, err := os.MkdirTemp(server.Dir, "disk-")
 	if err != nil {
 		t.Fatal(err)

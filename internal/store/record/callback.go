@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // appendCallback sorts the metadata, so that equal records have equal bytes.

@@ -7,7 +7,7 @@ import (
 	"math"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // ErrDamaged marks values that differ from those written.

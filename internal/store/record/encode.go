@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // encoding is the first version of the two encodings below. The version is the first

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/task"
 )
 
 func TestNanos_OutOfRange_ReturnsNearest(t *testing.T) {

@@ -3,7 +3,7 @@ package record
 import (
 	"fmt"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // AppendTask appends all of r to b, including ID, payload, result and messages.

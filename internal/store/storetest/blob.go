@@ -3,7 +3,7 @@ package storetest
 import (
 	"reflect"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // blobs: a payload and a result in the blob store are known after a restart and after later

@@ -3,7 +3,7 @@ package storetest
 import (
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // withCallback returns a task that asks for a callback.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // forgetNew deletes a task after its first Write failed.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Faulty forwards all calls to another store, and fails on request. Its methods may be

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // shared is a store that several balancers share; see cluster.Journals.

@@ -1,6 +1,6 @@
 package storetest
 
-import "reparto/internal/task"
+import "reparto/internal/core/task"
 
 // keys: the key of a task is known after a restart, to all reads.
 func keys(t T, b Backend) {

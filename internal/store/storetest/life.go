@@ -3,7 +3,7 @@ package storetest
 import (
 	"bytes"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // check compares the store with want, before and after reopening it.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // wantList lists all pages and compares the ids with want.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // loadAll loads all pages.

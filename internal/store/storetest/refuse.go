@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // verdictsOf writes the changes and returns a verdict for each.

@@ -14,7 +14,7 @@ import (
 	"reflect"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 // Store has the same methods as dispatch.Store, which documents the required behaviour.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"reparto/internal/task"
+	"reparto/internal/core/task"
 )
 
 func swapOf(name, from, to string) task.Change {

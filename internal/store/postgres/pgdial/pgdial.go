@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"reparto/internal/redact"
+	"reparto/internal/host/redact"
 )
 
 // Server is where a database is. Use New.

@@ -1,0 +1,39 @@
+package admission
+
+import "reparto/internal/api/auth"
+
+// Limits of each end user, if the directory sets none. Every account at the issuer is an end
+// user, and sign-up there may be public.
+const (
+	DefaultUserTasks = 100
+	DefaultUserBytes = 64 << 20
+)
+
+// Owner returns the name under which the caller owns its tasks: that of its principal, or
+// of an end user. It is "" if callers are not identified.
+func (c *Caller) Owner() string {
+	if c == nil {
+		return ""
+	}
+	if identity := c.identity.Load(); identity != nil {
+		return identity.Owner()
+	}
+	return ""
+}
+
+// userLimits returns the limits of each end user of a principal.
+func userLimits(p *auth.Principal) Limits {
+	return limitsOf(&auth.Principal{Limits: p.PerSubject}, Limits{TasksInFlight: DefaultUserTasks, QueuedBytes: DefaultUserBytes})
+}
+
+// ofUser returns the limits of the end user that makes a call, without those that the
+// backend enforces. They are 0 if it is no end user.
+func (c *Caller) ofUser() Limits {
+	identity := c.identity.Load()
+	if identity == nil || identity.User == "" {
+		return Limits{}
+	}
+	l := userLimits(identity.Principal)
+	l.TasksInFlight, l.QueuedBytes = 0, 0
+	return l
+}

@@ -1,0 +1,121 @@
+package limitform
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"reparto/internal/core/parse"
+	"reparto/internal/core/task"
+	"reparto/internal/host/yamlfile"
+)
+
+// ParseFile returns the valid limits in a YAML file, by function:
+//
+//	functions:
+//	  sum:
+//	    key-rate: 50/s
+//	    key-weight: {"paid-*": 5}
+//
+// An empty file is an error, because it may be about to be written. Errors begin with path.
+func ParseFile(path string, text []byte) (map[string]task.FunctionLimits, error) {
+	top, err := yamlfile.Parse(text)
+	if err != nil && !errors.Is(err, yamlfile.ErrEmpty) {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if err != nil || top.Kind != yaml.MappingNode || len(top.Content) != 2 || top.Content[0].Value != "functions" || top.Content[1].Kind != yaml.MappingNode {
+		return nil, fmt.Errorf("%s: want only the key functions, with an entry for each function below it; write functions: {} for none", path)
+	}
+	entries, err := byKey(top.Content[1])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	all := map[string]task.FunctionLimits{}
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		l, line, err := parseEntry(entries[name])
+		if err == nil {
+			err = task.CheckFunction(name)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: %.128s: %w", path, line, name, err)
+		}
+		all[name] = l
+	}
+	return all, nil
+}
+
+// byKey returns the values of a mapping. A missing value counts as an empty mapping.
+func byKey(n *yaml.Node) (map[string]*yaml.Node, error) {
+	if n.Kind != yaml.MappingNode && n.ShortTag() != "!!null" {
+		return nil, errors.New("want lines of KEY: VALUE")
+	}
+	values := map[string]*yaml.Node{}
+	for key, value := range yamlfile.Pairs(n) {
+		if values[key.Value] != nil {
+			return nil, fmt.Errorf("line %d: the key %.64q is already defined", key.Line, key.Value)
+		}
+		values[key.Value] = value
+	}
+	return values, nil
+}
+
+// parseEntry returns the limits of one function, and the line that an error refers to.
+func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
+	values, err := byKey(entry)
+	if err != nil {
+		return l, entry.Line, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) { // the API and the file of schedules have underscores
+		if name := strings.ReplaceAll(key, "_", "-"); name != key {
+			if _, twice := values[name]; twice {
+				return l, values[key].Line, fmt.Errorf("%.64q is given twice", name)
+			}
+			values[name] = values[key]
+			delete(values, key)
+		}
+	}
+	var names []string
+	for _, f := range Fields {
+		names = append(names, f.Name)
+		value, given := values[f.Name]
+		if !given {
+			continue
+		}
+		delete(values, f.Name)
+		text, err := textOf(f.Name, value)
+		if err == nil {
+			err = f.Set(&l, text)
+		}
+		if err != nil {
+			return l, value.Line, err
+		}
+	}
+	if unknown := slices.Sorted(maps.Keys(values)); len(unknown) > 0 {
+		return l, values[unknown[0]].Line, fmt.Errorf("there is no key %.64q; the keys are %s%s", unknown[0], strings.Join(names, ", "), parse.Suggestion(unknown[0], names))
+	}
+	return l, entry.Line, l.Check()
+}
+
+// textOf returns a value in the form that Field.Set reads.
+func textOf(name string, value *yaml.Node) (text string, err error) {
+	if name != Weights {
+		if text, _ = yamlfile.Text(value); text == "" {
+			return "", fmt.Errorf("%s wants one value", name)
+		}
+		return text, nil
+	}
+	weights, err := byKey(value)
+	if err != nil {
+		return "", fmt.Errorf("%s wants lines of PATTERN: WEIGHT below it, each pattern once", name)
+	}
+	var lines []string
+	for _, pattern := range slices.Sorted(maps.Keys(weights)) {
+		weight, _ := yamlfile.Text(weights[pattern]) // Field.Set refuses an empty one
+		lines = append(lines, pattern+"="+weight)
+	}
+	return strings.Join(lines, "\n"), nil
+}

@@ -1,0 +1,101 @@
+package limitform
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+)
+
+const example = `functions:
+  sum: &all
+    max-running: 100
+    rate: 100/15m
+    burst: 20
+    key-max-running: 3
+    key-rate: 50/s
+    key_burst: 7
+    key-weight: {"paid-*": 5, a=b: 2}
+    on-limit: keep-latest
+    admit: WOULD_MEET_DEADLINE
+  /pkg.Service/Method: *all
+  free: {}
+`
+
+func TestParseFile_EveryField_IsRead(t *testing.T) {
+	want := task.FunctionLimits{
+		MaxRunning: 100, Rate: task.Rate{Count: 100, Per: 15 * time.Minute, Burst: 20}, KeyMaxRunning: 3, KeyRate: task.Rate{Count: 50, Per: time.Second, Burst: 7},
+		Weights: []task.KeyWeight{{Pattern: "a=b", Weight: 2}, {Pattern: "paid-*", Weight: 5}}, OnLimit: task.KeepLatest, Admit: task.AdmitInTime,
+	}
+	all, err := ParseFile("f.yaml", []byte(example))
+	if err != nil || len(all) != 3 || !want.Equal(new(all["sum"])) || !want.Equal(new(all["/pkg.Service/Method"])) {
+		t.Errorf("%+v, %v", all, err)
+	}
+	if w := ToWire(&want); w.OnLimit != pb.OnLimit_ON_LIMIT_KEEP_LATEST || w.Admit != pb.Admit_ADMIT_WOULD_MEET_DEADLINE {
+		t.Errorf("on the wire: %v", w)
+	}
+	if l := FromWire(&pb.FunctionLimits{OnLimit: pb.OnLimit_ON_LIMIT_WAIT}); !l.IsZero() {
+		t.Errorf("WAIT became %+v", l)
+	}
+}
+
+func weights(n int) string {
+	var all []string
+	for i := range n {
+		all = append(all, fmt.Sprintf("k%d: 1000", i))
+	}
+	return "key-weight: {" + strings.Join(all, ", ") + "}"
+}
+
+func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
+	for entry, problem := range map[string]string{
+		"max-running: 1000000": "", "max-running: 1000001": "max_running is 1000001", "key-max-running: -1": "key_max_running is -1",
+		"max-running: many": "give a whole number", "max-running: ": "wants one value", "rate: [1]": "wants one value",
+		"rate: 1000000/ms": "", "rate: 1000001/s": "count of rate", "rate: 1/999us": "period of rate", "key-rate: 1/25h": "period of key_rate",
+		"rate: 50": "such as 50/s", "rate: 0/s": "or 0 for no limit", "rate: 0": "", "burst: 5": "give the rate too",
+		"burst: 365, rate: 1/24h": "", "burst: 366, rate: 1/24h": "at most 365", "burst: 1000001, rate: 1/s": "burst of rate",
+		weights(100): "", weights(101): "101 entries", "key-weight: {a: 1001}": "give 1 to 1000", "key-weight: {a: 0}": "give 1 to 1000",
+		"key-weight: {'*a': 1}": "followed by *", "key-weight: {a: 1, a: 2}": "each pattern once", "key-weight: {a: b}": "whole number",
+		"on-limit: drop": "one of wait, refuse, keep-latest", "keyrate: 1/s": `no key "keyrate"`, "rate: 1/s, rate: 2/s": "already defined",
+		"key_rate: 1/s, key-rate: 2/s": "given twice",
+	} {
+		_, err := ParseFile("f.yaml", []byte("functions:\n  sum: {"+entry+"}"))
+		if (err == nil) != (problem == "") || err != nil && (!strings.HasPrefix(err.Error(), "f.yaml:2: sum: ") || !strings.Contains(err.Error(), problem)) {
+			t.Errorf("%.60s: %v, want %q", entry, err, problem)
+		}
+	}
+}
+
+func TestParseFile_WrongShape_IsRefused(t *testing.T) {
+	for _, text := range []string{
+		"", "# soon", "functions:", "sum: {}", "functions: {}\nmore: 1", "functions: {}\n---\nfunctions: {}", "[", "functions: {a: {}, a: {}}",
+		"functions: {a b: {}}", "functions: {a: 1}",
+	} {
+		if all, err := ParseFile("f.yaml", []byte(text)); err == nil {
+			t.Errorf("%q was read as %v", text, all)
+		}
+	}
+}
+
+// FuzzParseFile checks that all valid limits survive their text and the wire.
+func FuzzParseFile(f *testing.F) {
+	f.Add(example)
+	f.Add("functions: {a: {rate: 3/1500ms, key-rate: 1/24h, on-limit: refuse}}")
+	f.Fuzz(func(t *testing.T, text string) {
+		all, _ := ParseFile("f.yaml", []byte(text))
+		for _, l := range all {
+			var again task.FunctionLimits
+			for _, part := range Fields {
+				if err := part.Set(&again, part.Get(&l)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if sent := FromWire(ToWire(&l)); !l.Equal(&again) || !l.Equal(&sent) {
+				t.Errorf("%+v became %+v as text, and %+v on the wire", l, again, sent)
+			}
+		}
+	})
+}

@@ -1,0 +1,126 @@
+// Package limitform converts the limits of a function to and from their other forms: text, for
+// the command line and the console; the file of balancer --functions; and the contract.
+//
+//	for _, f := range limitform.Fields {
+//		err := f.Set(&l, form[f.Name])
+//	}
+//	err = l.Check()
+//
+// Package balance applies them.
+package limitform
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"reparto/internal/core/parse"
+	"reparto/internal/core/task"
+)
+
+// Field is one part of the limits as text. The empty text is its default.
+type Field struct {
+	// Name is that of the flag, and of the key in the file.
+	Name string
+	// Usage is the help of the flag.
+	Usage string
+	// Choices are the allowed texts, the default first; nil if there are too many to list.
+	Choices []string
+	Get     func(*task.FunctionLimits) string
+	// Set checks only the syntax; see task.FunctionLimits.Check.
+	Set func(l *task.FunctionLimits, text string) error
+}
+
+// Weights is the name of the Field that has a line PATTERN=WEIGHT for each weight.
+const Weights = "key-weight"
+
+// Fields are all parts of the limits, in the order in which they are shown.
+var Fields = []Field{
+	number("max-running", "at most `N` tasks of the function run at a time", func(l *task.FunctionLimits) *int { return &l.MaxRunning }),
+	rate("rate", "tasks of the function start at this `RATE` at most, such as 50/s or 100/15m", func(l *task.FunctionLimits) *task.Rate { return &l.Rate }),
+	number("burst", "after a pause, `N` tasks may start at once (default 1 more than the rate allows in 100ms)", func(l *task.FunctionLimits) *int { return &l.Rate.Burst }),
+	number("key-max-running", "at most `N` tasks of each key run at a time", func(l *task.FunctionLimits) *int { return &l.KeyMaxRunning }),
+	rate("key-rate", "tasks of each key start at this `RATE` at most", func(l *task.FunctionLimits) *task.Rate { return &l.KeyRate }),
+	number("key-burst", "after a pause, `N` tasks of a key may start at once (default as for --burst)", func(l *task.FunctionLimits) *int { return &l.KeyRate.Burst }),
+	{Name: Weights, Usage: "give keys more turns by a `PATTERN=WEIGHT`, such as acme=2 or paid-*=5; repeat it for each weight", Get: getWeights, Set: setWeights},
+	choice("on-limit", "`ACTION` for a new task at a limit: wait, refuse, or keep-latest, which cancels older queued tasks of its key",
+		[]string{"wait", "refuse", "keep-latest"}, func(l *task.FunctionLimits) *task.OnLimit { return &l.OnLimit }),
+	choice("admit", "which `TASKS` are accepted: all, or would-meet-deadline",
+		[]string{"all", "would-meet-deadline"}, func(l *task.FunctionLimits) *task.Admit { return &l.Admit }),
+}
+
+func number(name, usage string, at func(*task.FunctionLimits) *int) Field {
+	return Field{Name: name, Usage: usage,
+		Get: func(l *task.FunctionLimits) string { return strings.TrimPrefix(strconv.Itoa(*at(l)), "0") },
+		Set: func(l *task.FunctionLimits, text string) error {
+			n, err := parse.Int(cmp.Or(strings.TrimSpace(text), "0"), strconv.IntSize)
+			if *at(l) = int(n); err != nil {
+				return fmt.Errorf("%s is %.64q; give a whole number", name, text)
+			}
+			return nil
+		},
+	}
+}
+
+// rate returns the Field of a rate. Removing the rate removes its burst too.
+func rate(name, usage string, at func(*task.FunctionLimits) *task.Rate) Field {
+	return Field{Name: name, Usage: usage,
+		Get: func(l *task.FunctionLimits) string { return at(l).String() },
+		Set: func(l *task.FunctionLimits, text string) error {
+			if text = strings.TrimSpace(text); text == "" || text == "0" {
+				*at(l) = task.Rate{}
+				return nil
+			}
+			n, per, err := parse.Rate(text)
+			if err != nil || n == 0 {
+				return fmt.Errorf("%s is %.64q; give a number of tasks per time, such as 50/s, 100/15m or 1000/1d, or 0 for no limit", name, text)
+			}
+			at(l).Count, at(l).Per = n, per
+			return nil
+		},
+	}
+}
+
+// choice returns the Field of an enumeration. It also accepts the spelling of the contract,
+// such as KEEP_LATEST.
+func choice[T ~int32](name, usage string, choices []string, at func(*task.FunctionLimits) *T) Field {
+	return Field{Name: name, Usage: usage, Choices: choices,
+		Get: func(l *task.FunctionLimits) string {
+			if i := int(*at(l)); i > 0 && i < len(choices) {
+				return choices[i]
+			}
+			return ""
+		},
+		Set: func(l *task.FunctionLimits, text string) error {
+			i := slices.Index(choices, cmp.Or(strings.ReplaceAll(strings.ToLower(strings.TrimSpace(text)), "_", "-"), choices[0]))
+			if i < 0 {
+				return fmt.Errorf("%s is %.64q; give one of %s", name, text, strings.Join(choices, ", "))
+			}
+			*at(l) = T(i)
+			return nil
+		},
+	}
+}
+
+func getWeights(l *task.FunctionLimits) string {
+	var lines []string
+	for _, w := range l.Weights {
+		lines = append(lines, w.Pattern+"="+strconv.Itoa(w.Weight))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func setWeights(l *task.FunctionLimits, text string) error {
+	l.Weights = nil
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		i := strings.LastIndexByte(line, '=')
+		weight, err := parse.Int(line[i+1:], strconv.IntSize)
+		if i < 0 || err != nil {
+			return fmt.Errorf("%s is %.64q; give a pattern and a whole number, such as paid-*=5", Weights, line)
+		}
+		l.Weights = append(l.Weights, task.KeyWeight{Pattern: line[:i], Weight: int(weight)})
+	}
+	return nil
+}

@@ -1,0 +1,49 @@
+package limitform
+
+import (
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+)
+
+// ToWire converts valid limits; it returns nil if they are zero.
+func ToWire(l *task.FunctionLimits) *pb.FunctionLimits {
+	if l.IsZero() {
+		return nil
+	}
+	to := &pb.FunctionLimits{
+		MaxRunning: int32(l.MaxRunning), Rate: rateToWire(l.Rate), KeyMaxRunning: int32(l.KeyMaxRunning), KeyRate: rateToWire(l.KeyRate),
+		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit),
+	}
+	for _, w := range l.Weights {
+		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: int32(w.Weight)})
+	}
+	return to
+}
+
+func rateToWire(r task.Rate) *pb.Rate {
+	if r.Count == 0 {
+		return nil
+	}
+	return &pb.Rate{Count: int32(r.Count), Per: durationpb.New(r.Per), Burst: int32(r.Burst)}
+}
+
+// FromWire converts limits, which may be nil. It does not check them.
+func FromWire(l *pb.FunctionLimits) task.FunctionLimits {
+	to := task.FunctionLimits{
+		MaxRunning: int(l.GetMaxRunning()), Rate: rateFromWire(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateFromWire(l.GetKeyRate()),
+		OnLimit: task.OnLimit(l.GetOnLimit()), Admit: task.Admit(l.GetAdmit()),
+	}
+	if l.GetOnLimit() == pb.OnLimit_ON_LIMIT_WAIT {
+		to.OnLimit = task.Wait
+	}
+	for _, w := range l.GetKeyWeights() {
+		to.Weights = append(to.Weights, task.KeyWeight{Pattern: w.GetPattern(), Weight: int(w.GetWeight())})
+	}
+	return to
+}
+
+func rateFromWire(r *pb.Rate) task.Rate {
+	return task.Rate{Count: int(r.GetCount()), Per: r.GetPer().AsDuration(), Burst: int(r.GetBurst())}
+}

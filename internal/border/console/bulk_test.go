@@ -1,0 +1,61 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+	"reparto/internal/store/storetest"
+)
+
+// endless is a balancer that always has more tasks to retry.
+type endless struct{ grpc.ClientConnInterface }
+
+func (endless) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
+	if r, ok := reply.(*pb.RetryTasksResponse); ok {
+		time.Sleep(5 * time.Second)
+		r.Changed, r.NextPageToken = 10_000, "next"
+	}
+	return nil
+}
+
+func TestBulk_TimeRunsOut_SaysThatTasksRemain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(Options{Connect: func(*http.Request, string) grpc.ClientConnInterface { return endless{} }})
+		form := httptest.NewRequest(http.MethodPost, "/console/bulk", strings.NewReader("do=retry&state=FAILED"))
+		form.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		changed, shown := httptest.NewRecorder(), httptest.NewRecorder()
+		c.ServeHTTP(changed, form)
+		c.ServeHTTP(shown, httptest.NewRequest(http.MethodGet, changed.Header().Get("Location"), nil))
+		if !strings.Contains(shown.Body.String(), "70,000. "+words["MoreRemain"].en) {
+			t.Errorf("the page is %s", shown.Body)
+		}
+	})
+}
+
+func TestBulk_Delete_RemovesOnlyFinishedTasksThatMatch(t *testing.T) {
+	store, waits := memory.New(), full("a-waits", task.Queued)
+	waits.Deadline = time.Now().Add(time.Hour)
+	storetest.Write(t, store, storetest.New(waits), storetest.New(full("a-failed", task.Failed)), storetest.New(full("b-failed", task.Failed)))
+	s := open(t, store, nil)
+	if _, _, text := s.get("bulk?do=delete&id=a-"); !strings.Contains(text, "would be deleted: 1.") {
+		t.Errorf("the dry run: %s", text)
+	}
+	if _, _, text := s.post("bulk", "do", "delete", "id", "a-"); !strings.Contains(text, "Tasks deleted: 1.") {
+		t.Errorf("after deleting: %s", text)
+	}
+	for id, want := range map[string]int{"a-failed": http.StatusNotFound, "a-waits": http.StatusOK, "b-failed": http.StatusOK} {
+		if code, _, _ := s.get("tasks/" + id); code != want {
+			t.Errorf("%s: status %d, want %d", id, code, want)
+		}
+	}
+}

@@ -1,0 +1,177 @@
+// Package console serves web pages for operators: a balancer's functions, workers, tasks and
+// settings.
+//
+//	c := console.New(console.Options{Connect: connect})
+//	mux.Handle("/console/", c)
+//	defer c.Close()
+//
+// A Console makes all its calls as the signed-in caller, so it shows and does nothing that
+// this caller could not do by gRPC. Only the charts and the number of slots come directly from
+// the balancer, on pages whose calls need the right to observe.
+//
+// The pages are HTML from templates; forms and links work
+// without a script. The script only updates numbers on open pages.
+//
+// Large because it has a file for each page, and all their words in two languages.
+package console
+
+import (
+	"embed"
+	"html/template"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"reparto/internal/core/parse"
+)
+
+// Options configures a Console.
+type Options struct {
+	// Connect returns a connection that makes calls on behalf of the sender of a request.
+	// token is the one that the caller has signed in with; if it is empty, the request may
+	// identify the caller in another way, such as by a client certificate.
+	Connect func(r *http.Request, token string) grpc.ClientConnInterface
+	// Balancer is the address of the gRPC port, for the command lines that pages show.
+	Balancer string
+	// TraceURL is the address of a trace in a viewer, with {trace_id} in place of its ID; see
+	// CheckTraceURL. Default: pages show the ID without a link.
+	TraceURL string
+	// Sample returns the balancer's present numbers. It is called every 5 s until Close, also
+	// while no page is open. Default: the charts are empty.
+	Sample func() Sample
+	// Slots returns the number of all slots and of the free ones. It is called concurrently.
+	// Default: the overview shows no number.
+	Slots func() (all, free int)
+	// Interval is the time between two updates of an open page. Default: 1 s.
+	Interval time.Duration
+	// Log receives a line for each change that a user makes or tries. Default: none.
+	Log *slog.Logger
+}
+
+// Console serves the pages below /console/. Its methods may be called concurrently.
+type Console struct {
+	o         Options
+	routes    *http.ServeMux
+	origins   http.CrossOriginProtection
+	templates *template.Template
+	sessions  sessions
+	shared    sharedUpdates
+	history   history
+	assets    map[string]asset
+
+	closing sync.Once
+	closed  chan struct{} // ends all streams
+}
+
+//go:embed templates/*.html
+var templates embed.FS
+
+// New returns a Console. The caller must close it.
+func New(o Options) *Console {
+	if o.Interval == 0 {
+		o.Interval = time.Second
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	c := &Console{o: o, routes: http.NewServeMux(), assets: readAssets(), closed: make(chan struct{})}
+	c.sessions.byID, c.sessions.attempts = map[string]*session{}, map[string]int{}
+	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }, "segment": parse.Segment}
+	c.templates = template.Must(template.New("").Funcs(functions).Option("missingkey=error").ParseFS(templates, "templates/*.html"))
+	c.addRoutes()
+	if o.Sample != nil {
+		go c.history.record(o.Sample, c.closed)
+	}
+	return c
+}
+
+// Close ends the updates of all open pages, and the sampling. It does not block.
+func (c *Console) Close() { c.closing.Do(func() { close(c.closed) }) }
+
+func (c *Console) addRoutes() {
+	for _, a := range c.assets {
+		c.routes.Handle("GET "+a.path, a)
+	}
+	c.routes.HandleFunc("GET /console/signin", c.signInPage)
+	c.routes.HandleFunc("POST /console/signin", c.signIn)
+	c.routes.HandleFunc("GET /console/signedin", c.signedIn)
+	c.routes.HandleFunc("POST /console/signout", c.signOut)
+	c.routes.HandleFunc("POST /console/language", c.setLanguage)
+
+	c.page("/console/{$}", view{"overview", "Overview", true, (*page).overview})
+	c.page("/console/functions", view{"functions", "Functions", true, (*page).functions})
+	c.page("/console/function", view{"function", "Function", true, (*page).function})
+	c.page("/console/limits", view{"limits", "LimitsAndKeys", false, (*page).limits})
+	c.page("/console/workers", view{"workers", "Workers", true, (*page).workers})
+	c.page("/console/worker", view{"worker", "Worker", true, (*page).worker})
+	c.page("/console/tasks", view{"tasks", "Tasks", false, filtered((*page).listTasks)})
+	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
+	c.page("/console/bulk", view{"bulk", "ChangeTasks", false, filtered((*page).dryRun)})
+	c.page("/console/failures", view{"failures", "FailedTasks", false, filtered((*page).failures)})
+	c.page("/console/schedules", view{"schedules", "Schedules", false, (*page).listSchedules})
+	c.page("/console/schedule", view{"schedule", "Schedule", false, (*page).schedule})
+	c.page("/console/moving", view{"table", "Moving", false, (*page).moving})
+	c.page("/console/cluster", view{"table", "Cluster", false, (*page).cluster})
+	c.page("/console/settings", view{"table", "Settings", false, (*page).settings})
+	c.page("/console/try", view{"try", "TryIt", false, (*page).try})
+	c.routes.HandleFunc("GET /console/tasks/{id}/{part}", c.download)
+
+	c.action("/console/tasks/{id}/{do}", (*page).changeTask)
+	c.action("/console/tasks/selected", (*page).changeSelected)
+	c.action("/console/bulk", (*page).changeAll)
+	c.action("/console/functions/pause", (*page).pause)
+	c.action("/console/limits", (*page).setLimits)
+	c.action("/console/workers/drain", (*page).drain)
+	c.action("/console/schedule/{do}", (*page).changeSchedule)
+	c.action("/console/try", (*page).submit)
+}
+
+// filtered returns load for a page whose query is a filter.
+func filtered(load func(*page) (any, error)) func(*page) (any, error) {
+	return func(p *page) (any, error) {
+		if err := p.checkQuery(); err != nil {
+			return nil, err
+		}
+		return load(p)
+	}
+}
+
+// policy allows a page nothing but the Console's own files, and no script to write HTML.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; " +
+	"base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// ServeHTTP implements http.Handler.
+func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", policy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	if err := c.origins.Check(r); err != nil {
+		c.o.Log.Warn("console: refused a form of another site", "path", r.URL.Path, "remote", r.RemoteAddr, "error", err)
+		http.Error(w, "This form was sent by another site.", http.StatusForbidden)
+		return
+	}
+	most := int64(maxForm)
+	if r.URL.Path == "/console/try" {
+		most = maxPayloadForm
+	}
+	if r.Method == http.MethodPost {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(formTime)) // fails without a connection, as in tests
+	}
+	http.MaxBytesHandler(c.routes, most).ServeHTTP(w, r)
+}
+
+// Sizes of the largest forms, in bytes. Those without a payload are small, because some are
+// read before the caller is identified. A payload may triple when it is encoded.
+const (
+	maxForm        = 256 << 10
+	maxPayloadForm = 16 << 20
+)
+
+// formTime is how long a form may take to arrive.
+const formTime = time.Minute

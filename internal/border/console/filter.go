@@ -1,0 +1,164 @@
+package console
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/parse"
+)
+
+// filter has the fields of the form above the list of tasks. It is the query of the page's
+// address, so it can be shared as a link.
+type filter struct{ ID, State, Function, Reason, Owner, Worker, From, To, Metadata string }
+
+// parameters are the names of the filter's fields in forms and addresses, and in words.
+func (f *filter) parameters() []struct {
+	name, word string
+	value      *string
+} {
+	return []struct {
+		name, word string
+		value      *string
+	}{
+		{"id", "IDBegins", &f.ID}, {"state", "State", &f.State}, {"function", "Function", &f.Function}, {"reason", "Reason", &f.Reason},
+		{"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
+		{"metadata", "Metadata", &f.Metadata},
+	}
+}
+
+func (p *page) filter() *filter {
+	f := &filter{}
+	for _, field := range f.parameters() {
+		*field.value = strings.TrimSpace(p.r.FormValue(field.name))
+	}
+	f.State = strings.ToUpper(f.State)
+	return f
+}
+
+// checkQuery refuses a misspelt field of a filter, which would select more tasks than it should.
+func (p *page) checkQuery() error {
+	known := []string{"page", "notice", "n", "more", "do"}
+	for _, field := range new(filter).parameters() {
+		known = append(known, field.name)
+	}
+	for name := range p.r.URL.Query() {
+		if !slices.Contains(known, name) {
+			return status.Errorf(codes.InvalidArgument, "this page has no parameter %q%s", short(name, 50), parse.Suggestion(name, known))
+		}
+	}
+	return nil
+}
+
+// Any reports whether the filter selects by anything.
+func (f *filter) Any() bool { return *f != filter{} }
+
+// More reports whether a field is set that the form hides at first.
+func (f *filter) More() bool { return f.Owner+f.Worker+f.From+f.To+f.Metadata != "" }
+
+// query returns the fields that are set.
+func (f *filter) query() url.Values {
+	query := url.Values{}
+	for _, field := range f.parameters() {
+		if *field.value != "" {
+			query.Set(field.name, *field.value)
+		}
+	}
+	return query
+}
+
+// timeLayouts are the forms of a time without a zone, as browsers send it. The pages show UTC.
+var timeLayouts = []string{"2006-01-02T15:04", "2006-01-02T15:04:05"}
+
+func parseTime(s string) (*timestamppb.Timestamp, error) {
+	if s == "" {
+		return nil, nil
+	}
+	for _, layout := range timeLayouts {
+		if t, err := time.Parse(layout, strings.Replace(s, " ", "T", 1)); err == nil {
+			return timestamppb.New(t), nil
+		}
+	}
+	if t, err := parse.Time(s); err == nil {
+		return timestamppb.New(t), nil
+	}
+	return nil, status.Errorf(codes.InvalidArgument, "%q is no time; give one such as 2026-12-24T18:00", short(s, 50))
+}
+
+// wire returns the filter for the balancer.
+func (f *filter) wire() (to *pb.TaskFilter, err error) {
+	to = &pb.TaskFilter{
+		State: pb.TaskState(pb.TaskState_value["TASK_STATE_"+f.State]), Function: f.Function, Owner: f.Owner, WorkerId: f.Worker,
+		Reason: f.Reason, IdPrefix: f.ID,
+	}
+	if f.State != "" && to.State == 0 { // which would select all
+		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))
+	}
+	if to.EnqueuedFrom, err = parseTime(f.From); err != nil {
+		return nil, err
+	}
+	if to.EnqueuedBefore, err = parseTime(f.To); err != nil {
+		return nil, err
+	}
+	for pair := range strings.FieldsSeq(f.Metadata) {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, status.Errorf(codes.InvalidArgument, "%q is no metadata; give key=value", short(pair, 50))
+		}
+		if to.Metadata == nil {
+			to.Metadata = map[string]string{}
+		}
+		to.Metadata[key] = value
+	}
+	return to, nil
+}
+
+// conditions returns the fields that are set, with their labels.
+func (p *page) conditions(f *filter) (all []named) {
+	for _, field := range f.parameters() {
+		value := *field.value
+		if field.name == "state" && value != "" {
+			value = p.T[value]
+		}
+		if value != "" {
+			all = append(all, named{p.T[field.word], short(value, 200)})
+		}
+	}
+	return all
+}
+
+type option struct {
+	Value, Name string
+	Selected    bool
+}
+
+// states are the states of a task, in the order of its life.
+var states = []string{"SCHEDULED", "QUEUED", "RUNNING", "SUCCEEDED", "FAILED", "CANCELLED", "EXPIRED"}
+
+func (p *page) stateOptions(selected string) (all []option) {
+	for _, s := range states {
+		all = append(all, option{s, p.T[s], s == selected})
+	}
+	return all
+}
+
+// stateData is the data of the template "state": a state is a word and a sign, so that its
+// colour is not needed.
+type stateData struct{ Class, Icon, Name string }
+
+var stateIcons = []string{"◷", "⋯", "▶", "✓", "✗", "⊘", "⌛"}
+
+func (p *page) state(s pb.TaskState) stateData {
+	name := strings.TrimPrefix(s.String(), "TASK_STATE_")
+	i := slices.Index(states, name)
+	if i < 0 { // a newer balancer's
+		return stateData{Name: name}
+	}
+	return stateData{strings.ToLower(name), stateIcons[i], p.T[name]}
+}

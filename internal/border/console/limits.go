@@ -1,0 +1,84 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/limitform"
+)
+
+// limitLabels are the keys of the words for limitform.Fields.
+var limitLabels = map[string]string{
+	"max-running": "MaxRunning", "rate": "Rate", "burst": "Burst", "key-max-running": "KeyMaxRunning", "key-rate": "KeyRate",
+	"key-burst": "KeyBurst", limitform.Weights: "KeyWeights", "on-limit": "OnLimit", "admit": "Admit",
+}
+
+// limitField is a field of the form.
+type limitField struct {
+	Name, Label, Value string
+	Choices            []string
+	Lines              bool
+}
+
+// limitsData is the data of the template "limits".
+type limitsData struct {
+	Name, Function, KeysTitle string
+	InFile, ReadOnly          bool
+	Fields                    []limitField
+	Keys                      []keyRow
+}
+
+type keyRow struct {
+	Key, Owner string
+	Limited    bool
+	Numbers    []string
+}
+
+func limitsPath(name string) string { return "/console/limits?name=" + url.QueryEscape(name) }
+
+// limits shows the limits and the keys of a function. The page is not live, because a reload
+// would discard the input in its form.
+func (p *page) limits() (any, error) {
+	name := p.r.FormValue("name")
+	resp, err := p.admin.GetFunctionLimits(p.r.Context(), &pb.GetFunctionLimitsRequest{Function: name})
+	if err != nil {
+		return nil, err
+	}
+	keys, err := p.admin.ListKeys(p.r.Context(), &pb.ListKeysRequest{Function: name})
+	if err != nil {
+		return nil, err
+	}
+	p.Title += ": " + name
+	d := &limitsData{
+		Name: name, Function: functionPath(name), InFile: resp.InFile, ReadOnly: resp.InFile || !p.May.Administer,
+		KeysTitle: fmt.Sprintf(p.T["BusiestKeys"], len(keys.Keys), p.number(keys.Total)),
+	}
+	l := limitform.FromWire(resp.Limits)
+	for _, f := range limitform.Fields {
+		d.Fields = append(d.Fields, limitField{f.Name, p.T[limitLabels[f.Name]], f.Get(&l), f.Choices, f.Name == limitform.Weights})
+	}
+	for _, k := range keys.Keys {
+		d.Keys = append(d.Keys, keyRow{cmp.Or(clean(k.Key), "–"), cmp.Or(clean(k.Owner), "–"), k.Limited, []string{
+			p.number(k.Queued), p.number(k.Running), p.number(int64(k.Weight)), p.span(k.OldestAge),
+		}})
+	}
+	return d, nil
+}
+
+func (p *page) setLimits() (next string, err error) {
+	name, l := p.r.PostFormValue("function"), limitform.FromWire(nil)
+	for _, f := range limitform.Fields {
+		err = cmp.Or(err, f.Set(&l, strings.TrimSpace(p.r.PostFormValue(f.Name))))
+	}
+	if err = cmp.Or(err, l.Check()); err != nil {
+		return "", status.Error(codes.InvalidArgument, err.Error())
+	}
+	_, err = p.admin.SetFunctionLimits(p.r.Context(), &pb.SetFunctionLimitsRequest{Function: name, Limits: limitform.ToWire(&l)})
+	return limitsPath(name) + "&notice=HasSetLimits", err
+}

@@ -1,0 +1,235 @@
+// Package grpcport is the gRPC border. It serves the unary calls of internal/api over gRPC and
+// adds the streaming calls.
+//
+//	s := rpc.NewServer(dispatcher, grpcport.Options{})
+//	go s.Serve(listener)
+//	…
+//	s.Drain(ctx) // refuse new tasks, finish running ones
+//	s.Close()
+package grpcport
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/logging"
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/recovery"
+	"google.golang.org/grpc"
+	channelz "google.golang.org/grpc/channelz/service"
+	"google.golang.org/grpc/experimental"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/stats"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/api/admission"
+	"reparto/internal/border/grpcport/descriptors"
+	"reparto/internal/border/grpcport/intake"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/host/rawsocket"
+	"reparto/internal/wire"
+)
+
+// lifecycle is the state that streams share with their server.
+type lifecycle struct {
+	draining chan struct{} // closed when the server refuses new tasks
+	once     sync.Once
+	streams  sync.WaitGroup // readers and writers
+	log      *slog.Logger
+}
+
+// run starts a stream's reader or writer and sends its error to ended. A panic ends only
+// that stream.
+func (l *lifecycle) run(ctx context.Context, ended chan<- error, f func() error) {
+	l.streams.Go(func() {
+		var err error
+		defer func() {
+			if p := recover(); p != nil {
+				err = api.Panicked(ctx, l.log, p)
+			}
+			ended <- err
+		}()
+		err = f()
+	})
+}
+
+// Server serves the task, worker and admin services, health and reflection.
+type Server struct {
+	services *api.Services
+	grpc     *grpc.Server
+	health   *health.Server
+	streams  streamWatch // of grpc
+	backend  api.Backend
+	events   lifecycle
+	opt      Options
+	unfollow context.CancelFunc // stops services.Run
+	intake   *intake.Gate       // nil without an IntakeLimit
+}
+
+// NewServer returns a Server that is not listening yet. The caller must call Close.
+func NewServer(b api.Backend, o Options) *Server {
+	l := b.Limits()
+	o = o.withDefaults(l.MaxPayload)
+	s := &Server{services: api.New(b, o.services()), backend: b, health: health.NewServer(), opt: o}
+	s.events.draining, s.events.log = make(chan struct{}), o.Log
+	var ctx context.Context
+	ctx, s.unfollow = context.WithCancel(context.Background()) // lasts until Close
+	s.events.streams.Go(func() { s.services.Run(ctx) })
+	if o.IntakeLimit > 0 {
+		s.intake = intake.Open(intake.Options{Limit: o.IntakeLimit, Window: o.Window, Log: o.Log})
+		if o.Credentials != nil {
+			o.Credentials = s.intake.Credentials(o.Credentials)
+		}
+	}
+	s.streams = watchStreams(func() { s.grpc = grpc.NewServer(s.options(o)...) })
+	info, register := b.Info(), registrar{s.grpc}
+	pb.RegisterTaskServiceServer(register, &taskService{Services: s.services, backend: b, limits: l, opt: o, events: &s.events, serverID: info.ID})
+	ack := &pb.Ack{
+		HeartbeatIntervalMs: l.Heartbeat.Milliseconds(), ServerId: info.ID,
+		ReconnectWindowMs: l.ReconnectWindow.Milliseconds(), ClaimWindowMs: l.ClaimWindow.Milliseconds(),
+		Limits: &pb.WorkerLimits{
+			MaxPayloadBytes: int64(l.MaxPayload), MaxMessageBytes: int64(o.MaxMessage), MaxFrameTasks: dispatch.MaxFrameTasks,
+		},
+	}
+	if o.Payloads != nil {
+		ack.Limits.MinBlobBytes = o.Payloads.Min()
+	}
+	described := descriptors.NewRegistry(o.MaxDescriptorBytes)
+	pb.RegisterWorkerServiceServer(register, &workService{services: s.services, backend: b, opt: o, events: &s.events, ack: ack, described: described})
+	pb.RegisterAdminServiceServer(register, s.services)
+	pb.RegisterPayloadServiceServer(register, s.services)
+	pb.RegisterScheduleServiceServer(register, s.services)
+	healthpb.RegisterHealthServer(register, healthService{s.health, s.services, b, s.events.draining})
+	for name := range s.grpc.GetServiceInfo() {
+		s.health.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)
+	}
+	s.StoreHealth(info.Durable && info.StoreError == nil)
+	registerReflection(s.grpc, described)
+	if o.Channelz {
+		channelz.RegisterChannelzServiceToServer(register)
+	}
+	return s
+}
+
+// Services returns the unary calls of the Server, for other borders.
+func (s *Server) Services() *api.Services { return s.services }
+
+// enqueueHealth is the service name for health checks of whether Enqueue can write.
+const enqueueHealth = "reparto.v1.TaskService/Enqueue"
+
+// StoreHealth sets the health of "reparto.v1.TaskService/Enqueue". Call it whenever the
+// store fails or recovers. The health of all other services is unaffected, because Submit
+// works without a store. The initial value comes from the backend's Info; after Drain or
+// Close it stays NOT_SERVING. StoreHealth may be called concurrently and does not block.
+func (s *Server) StoreHealth(ok bool) {
+	status := healthpb.HealthCheckResponse_NOT_SERVING
+	if ok {
+		status = healthpb.HealthCheckResponse_SERVING
+	}
+	s.health.SetServingStatus(enqueueHealth, status)
+}
+
+// SetLimits calls SetLimits of the Services. The limit on connections per address does
+// not change.
+func (s *Server) SetLimits(principal, address admission.Limits) {
+	address.Connections = s.opt.AddressLimits.Connections
+	s.services.SetLimits(principal, address)
+}
+
+// maxHeaders is the maximum size of a call's headers, in bytes. That is ample for a
+// token; all other data travels in messages.
+const maxHeaders = 64 << 10
+
+// options returns gRPC options tuned for many small messages.
+func (s *Server) options(o Options) []grpc.ServerOption {
+	onPanic := recovery.WithRecoveryHandlerContext(func(ctx context.Context, p any) error {
+		return api.Panicked(ctx, o.Log, p)
+	})
+	unary := []grpc.UnaryServerInterceptor{recovery.UnaryServerInterceptor(onPanic)}
+	stream := []grpc.StreamServerInterceptor{recovery.StreamServerInterceptor(onPanic)}
+	options := []grpc.ServerOption{
+		grpc.MaxRecvMsgSize(o.MaxMessage),
+		grpc.MaxHeaderListSize(maxHeaders),
+		grpc.ForceServerCodecV2(wire.Codec{Share: true}), // payloads are never modified
+		experimental.BufferPool(wire.Buffers),
+		grpc.StaticStreamWindowSize(int32(o.Window)),
+		grpc.StaticConnWindowSize(1 << 20),
+		grpc.WriteBufferSize(rawsocket.MaxWrite),
+		grpc.NumStreamWorkers(uint32(o.Workers)),
+		grpc.MaxConcurrentStreams(uint32(o.MaxStreams)),
+		grpc.ConnectionTimeout(o.HandshakeLimit),
+		grpc.WaitForHandlers(true), // Close returns after all handlers
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: o.MinPing, PermitWithoutStream: true}),
+	}
+	if s.intake != nil {
+		//lint:ignore SA1019 its successor is global, and the limit belongs to one server
+		options = append(options, grpc.RPCDecompressor(s.intake.Gzip(o.MaxMessage)))
+	}
+	if o.Credentials != nil {
+		options = append(options, grpc.Creds(o.Credentials))
+	} else { // with TLS, even an idle connection would hold such a buffer
+		options = append(options, grpc.ReadBufferSize(rawsocket.MaxRead))
+	}
+	if o.Log.Enabled(context.Background(), slog.LevelDebug) {
+		calls := logging.LoggerFunc(func(ctx context.Context, _ logging.Level, msg string, fields ...any) {
+			o.Log.DebugContext(ctx, msg, fields...)
+		})
+		events := logging.WithLogOnEvents(logging.FinishCall)
+		unary = append(unary, logging.UnaryServerInterceptor(calls, events))
+		stream = append(stream, logging.StreamServerInterceptor(calls, events))
+		options = append(options, grpc.StatsHandler(connStats{}))
+	}
+	unary, stream = append(unary, o.UnaryInterceptors...), append(stream, o.StreamInterceptors...)
+	if !o.NoMethods {
+		serve := s.methodHandler(unary)
+		options = append(options, grpc.UnknownServiceHandler(serve))
+		stream = append([]grpc.StreamServerInterceptor{divertMethods(serve)}, stream...)
+	}
+	unary, stream = append(unary, s.admitUnary), append(stream, s.admitStream, s.endWithDrain)
+	return append(options, grpc.ChainUnaryInterceptor(unary...), grpc.ChainStreamInterceptor(stream...))
+}
+
+// Serve accepts connections until Close and then returns nil. It may be called for
+// several listeners, each in its own goroutine.
+func (s *Server) Serve(l net.Listener) error {
+	if s.opt.BypassScheduler {
+		l = rawsocket.Listener(l)
+	}
+	l = admission.LimitAddresses(l, s.opt.AddressLimits.Connections, s.opt.Log)
+	if s.intake != nil && s.opt.Credentials == nil {
+		l = s.intake.Listener(l)
+	}
+	return s.grpc.Serve(l)
+}
+
+// Close ends all calls and connections and waits for their goroutines.
+func (s *Server) Close() {
+	s.events.once.Do(func() { close(s.events.draining) })
+	s.health.Shutdown()
+	s.grpc.Stop()
+	if s.intake != nil {
+		s.intake.Close()
+	}
+	s.unfollow()
+	s.events.streams.Wait()
+}
+
+// connStats adds a context for the log to each connection.
+type connStats struct{}
+
+func (connStats) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
+	switch info.RemoteAddr.(type) {
+	case *net.TCPAddr, *net.UnixAddr:
+		return api.WithConnection(ctx)
+	}
+	return ctx
+}
+func (connStats) HandleConn(context.Context, stats.ConnStats)                     {}
+func (connStats) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (connStats) HandleRPC(context.Context, stats.RPCStats)                       {}

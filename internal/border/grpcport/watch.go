@@ -1,0 +1,29 @@
+package grpcport
+
+import (
+	"google.golang.org/grpc"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/engine/dispatch"
+)
+
+// WatchTasks sends changes until the client leaves or stops reading.
+func (s *taskService) WatchTasks(req *pb.WatchTasksRequest, stream grpc.ServerStreamingServer[pb.WatchTasksResponse]) error {
+	sends := startSendWatch(s.limits.SendLimit)
+	defer sends.ticker.Stop()
+	ended := make(chan error, 1)
+	s.events.run(stream.Context(), ended, func() error {
+		return s.Watch(stream.Context(), req, func(m *pb.WatchTasksResponse) error { return sends.send(stream, m) })
+	})
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-sends.ticker.C:
+			if sends.blocked() {
+				return api.Refuse(dispatch.ErrSendBlocked)
+			}
+		}
+	}
+}

@@ -1,0 +1,267 @@
+package grpcport
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/api/admission"
+	"reparto/internal/api/auth"
+	"reparto/internal/border/grpcport/descriptors"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/entries"
+)
+
+// workService implements WorkerService.
+type workService struct {
+	pb.UnimplementedWorkerServiceServer
+	services  *api.Services
+	backend   api.Backend
+	opt       Options
+	ack       *pb.Ack // the part that is the same in every Ack
+	events    *lifecycle
+	described *descriptors.Registry
+	sessions  registrations
+}
+
+// Work serves one session of a worker. The reader, the writer or the backend may end the
+// session; only returning from this method unblocks the others, and lifecycle waits for
+// them.
+func (s *workService) Work(stream pb.WorkerService_WorkServer) error {
+	ses, err := s.register(stream)
+	if err != nil {
+		return err
+	}
+	defer func() { ses.Detach(endOf(admission.From(stream.Context()).Err(), err)) }()
+	ended := make(chan error, 2)
+	s.events.run(stream.Context(), ended, func() error { return s.read(stream, ses) })
+	s.events.run(stream.Context(), ended, func() error { return s.write(stream, ses) })
+	select {
+	case err = <-ended:
+	case <-ses.Ended():
+		err = api.Refuse(ses.Err())
+	}
+	if err == io.EOF { // the worker closed its side
+		return nil
+	}
+	return err
+}
+
+// endOf returns the cause to pass to Detach. err is the error that ended the reader or
+// writer; lost is why the caller has lost its access, or nil.
+func endOf(lost, err error) error {
+	if lost != nil {
+		err = api.Refuse(lost)
+		if e, ok := errors.AsType[*admission.Refusal](lost); ok && e.Reason == auth.TokenExpired {
+			// The worker may return with a new token, so its tasks get the reconnect window.
+			return fmt.Errorf("%w: %w: %w", dispatch.ErrBroken, dispatch.ErrRefused, err)
+		}
+	}
+	if api.IsRefusal(err) {
+		return fmt.Errorf("%w: %w", dispatch.ErrRefused, err)
+	}
+	if err == io.EOF {
+		return dispatch.ErrLeft
+	}
+	return dispatch.ErrBroken
+}
+
+// register waits for the first frame and attaches the worker it registers.
+func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Session, error) {
+	type first struct {
+		frame *pb.WorkRequest
+		err   error
+	}
+	got := make(chan first, 1)
+	s.events.streams.Go(func() {
+		frame, err := stream.Recv()
+		got <- first{frame, err}
+	})
+	waiting, done := s.services.Polls.Context(stream.Context())
+	defer done()
+	timer := time.NewTimer(s.opt.RegisterLimit)
+	defer timer.Stop()
+	var f first
+	select {
+	case f = <-got:
+	case <-waiting.Done():
+		if stream.Context().Err() == nil {
+			return nil, api.Refuse(dispatch.ErrDraining)
+		}
+		f = <-got
+	case <-timer.C:
+		return nil, api.NewRefusal(codes.DeadlineExceeded, "REGISTER_LIMIT",
+			fmt.Sprintf("no registration came within %v; send a frame with register first", s.opt.RegisterLimit))
+	}
+	if f.err == io.EOF {
+		return nil, api.Invalid("register", "the stream ended before a registration; send a frame with register first")
+	}
+	if f.err != nil {
+		return nil, f.err
+	}
+	r := f.frame.GetRegister()
+	if r == nil {
+		return nil, api.Invalid("register", "is missing from the first frame; register before anything else")
+	}
+	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress()) > 0 {
+		return nil, api.Invalid("register", "came with something else; the first frame holds the registration alone")
+	}
+	address := ""
+	if p, ok := peer.FromContext(stream.Context()); ok {
+		address = p.Addr.String()
+	}
+	s.services.WorkerConnected(stream.Context(), address)
+	reg := api.RegistrationFromWire(r, address)
+	caller := admission.From(stream.Context())
+	reg.Principal = caller.Principal()
+	if err := caller.MayWork(reg.Functions); err != nil {
+		return nil, api.Refuse(err)
+	}
+	return s.sessions.admit(stream.Context(), r, func() (dispatch.Session, error) { return s.attach(reg, r.GetDescriptors()) })
+}
+
+// read receives frames until the worker closes its side (io.EOF) or the stream breaks.
+func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Session) error {
+	var results []dispatch.Result
+	frame := &pb.WorkRequest{} // wire.Codec reuses the messages in it
+	for {
+		err := stream.RecvMsg(frame)
+		tooLarge := status.Code(err) == codes.ResourceExhausted // the transport reports a message above MaxMessage this way
+		if excess, ok := errors.AsType[*entries.TooManyError](err); ok && excess.Field == "result_metadata" {
+			tooLarge = true // a handler chooses it, so its task must fail, and not the worker
+		}
+		if err == nil || err == io.EOF || tooLarge {
+			ses.Heard()
+		}
+		if tooLarge {
+			ses.MessageTooLarge(s.opt.MaxMessage)
+			return api.Refuse(ses.Err())
+		}
+		if err != nil {
+			return err
+		}
+		if frame.GetRegister() != nil {
+			return api.Invalid("register", "came a second time; a stream is one session, so dial again to register anew")
+		}
+		if n := len(frame.GetTaskResults()); n > dispatch.MaxFrameTasks {
+			return api.Invalid("task_results", fmt.Sprintf("has %d results; a frame holds at most %d", n, dispatch.MaxFrameTasks))
+		}
+		for _, p := range frame.GetProgress() {
+			ses.Progress(p.GetToken(), progressFromWire(p))
+		}
+		results = results[:0]
+		for _, r := range frame.GetTaskResults() {
+			results = append(results, dispatch.Result{
+				TaskID: api.KnownID(r.GetTaskId()), Attempt: int(r.GetAttempt()), Token: r.GetToken(),
+				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(),
+			})
+			if r.GetResultRef() != "" {
+				s.services.UseUpload(stream.Context(), &results[len(results)-1], r.GetResultRef())
+			}
+		}
+		ses.Results(results)
+		clear(results)
+		clearResults(frame)
+		if frame.GetDrain() != nil {
+			ses.Drain()
+		}
+	}
+}
+
+// clearResults removes large fields from a frame that will be reused.
+func clearResults(frame *pb.WorkRequest) {
+	for _, r := range frame.TaskResults {
+		r.Result, r.Failure, r.ResultMetadata = nil, nil, nil
+	}
+	frame.Progress = nil
+}
+
+// maxProgressMessage is the length to which progress messages are cut, in bytes.
+const maxProgressMessage = 1024
+
+func progressFromWire(p *pb.Progress) dispatch.Progress {
+	percent := p.GetPercent()
+	if !(percent >= 0) { // also true for NaN
+		percent = 0
+	}
+	return dispatch.Progress{Percent: min(percent, 100), Message: api.Cut(p.GetMessage(), maxProgressMessage)}
+}
+
+// write sends the frames of the session. Nothing else sends on the stream.
+func (s *workService) write(stream pb.WorkerService_WorkServer, ses dispatch.Session) error {
+	ack := &pb.Ack{
+		WorkerId: ses.WorkerID(), SessionId: ses.ID(), HeartbeatIntervalMs: s.ack.HeartbeatIntervalMs,
+		Limits: s.ack.Limits, ServerId: s.ack.ServerId, AcknowledgesResults: true, ReconnectWindowMs: s.ack.ReconnectWindowMs, ClaimWindowMs: s.ack.ClaimWindowMs,
+	}
+	if err := stream.Send(&pb.WorkResponse{Ack: ack, AckedTokens: ses.Settled()}); err != nil {
+		return err
+	}
+	var out dispatch.Frame
+	var w workFrame
+	for {
+		if err := ses.Next(&out); err != nil {
+			return api.Refuse(err)
+		}
+		if err := stream.Send(w.fill(&out)); err != nil {
+			return err
+		}
+		w.clear()
+	}
+}
+
+// workFrame builds frames from reused messages: Send has encoded them when it returns.
+type workFrame struct {
+	frame   pb.WorkResponse
+	assign  []*pb.AssignTask
+	cancels []*pb.CancelTask
+}
+
+// clear removes payloads from the sent frame, so that an idle session holds none.
+func (w *workFrame) clear() {
+	for _, a := range w.frame.AssignTasks {
+		a.Payload, a.PayloadDownload, a.Metadata = nil, nil, nil
+	}
+}
+
+func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
+	w.frame.Reset()
+	now := time.Now()
+	for len(w.assign) < len(out.Assign) {
+		w.assign = append(w.assign, &pb.AssignTask{})
+	}
+	for i := range out.Assign {
+		a, to := &out.Assign[i], w.assign[i]
+		to.TaskId, to.Attempt, to.Token = a.TaskID, int32(a.Attempt), a.Token
+		to.Function, to.Payload, to.Metadata = a.Function, a.Payload, a.Metadata
+		to.PayloadDownload, to.UploadResult = api.DownloadToWire(a.Download), a.TakesBlob
+		left := a.Deadline.Sub(now)
+		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0
+		if a.AttemptMargin > 0 {
+			to.AttemptRemainingMs = max((left - a.AttemptMargin).Milliseconds(), 1)
+		}
+	}
+	w.frame.AssignTasks = w.assign[:len(out.Assign)]
+	for len(w.cancels) < len(out.Cancel) {
+		w.cancels = append(w.cancels, &pb.CancelTask{})
+	}
+	for i, c := range out.Cancel {
+		to := w.cancels[i]
+		to.TaskId, to.Token, to.Reason = c.TaskID, c.Token, c.Reason
+	}
+	w.frame.CancelTasks = w.cancels[:len(out.Cancel)]
+	w.frame.AckedTokens = out.Acked // Send encodes it before the outbox reuses it
+	if out.Heartbeat {
+		w.frame.Heartbeat = &pb.Heartbeat{}
+	}
+	if out.Drain {
+		w.frame.Drain = &pb.Drain{ReconnectAfterMs: out.ReconnectAfter.Milliseconds(), Leave: out.Leave}
+	}
+	return &w.frame
+}

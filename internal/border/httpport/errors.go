@@ -1,0 +1,107 @@
+package httpport
+
+import (
+	"encoding/json"
+	"errors"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"reparto/internal/api"
+)
+
+// toConnect converts an error of the api with its details. Retry-After repeats the delay
+// of a RetryInfo, for clients that know only HTTP.
+func toConnect(err error) *connect.Error {
+	if e, ok := errors.AsType[*connect.Error](err); ok {
+		return e
+	}
+	st := status.Convert(err)
+	e := connect.NewError(connect.Code(st.Code()), errors.New(st.Message()))
+	for _, d := range st.Proto().GetDetails() {
+		if detail, err := connect.NewErrorDetail(d); err == nil {
+			e.AddDetail(detail)
+		}
+	}
+	for _, d := range st.Details() {
+		if retry, ok := d.(*errdetails.RetryInfo); ok {
+			e.Meta().Set("Retry-After", strconv.Itoa(int(math.Ceil(retry.GetRetryDelay().AsDuration().Seconds()))))
+		}
+	}
+	if st.Code() == codes.Unauthenticated {
+		e.Meta().Set("WWW-Authenticate", `Bearer realm="reparto"`)
+	}
+	return e
+}
+
+// problem is an error under /v1. Its code is one of Connect's, and its reason one of the
+// contract's.
+type problem struct {
+	Code    string `json:"code,omitempty"`
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+	TaskID  string `json:"task_id,omitempty"`
+}
+
+// statusOf maps codes to HTTP as Connect does.
+var statusOf = map[connect.Code]int{
+	connect.CodeCanceled: 499, connect.CodeInvalidArgument: http.StatusBadRequest, connect.CodeDeadlineExceeded: http.StatusGatewayTimeout,
+	connect.CodeNotFound: http.StatusNotFound, connect.CodeAlreadyExists: http.StatusConflict, connect.CodePermissionDenied: http.StatusForbidden,
+	connect.CodeResourceExhausted: http.StatusTooManyRequests, connect.CodeFailedPrecondition: http.StatusBadRequest, connect.CodeAborted: http.StatusConflict,
+	connect.CodeUnimplemented: http.StatusNotImplemented, connect.CodeUnavailable: http.StatusServiceUnavailable, connect.CodeUnauthenticated: http.StatusUnauthorized,
+}
+
+// refuse answers a request with an error, in the format that its client expects.
+func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	e := toConnect(err)
+	if !strings.HasPrefix(r.URL.Path, "/v1/") && b.errors.IsSupported(r) {
+		_ = b.errors.Write(w, r, e) // fails if the client has disconnected
+		return
+	}
+	for name, values := range e.Meta() {
+		w.Header()[name] = values
+	}
+	to := problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}
+	code := statusOf[e.Code()]
+	switch {
+	case to.Reason == "TASK_NOT_FINISHED": // the request is right, but too early
+		code = http.StatusConflict
+	case code == 0:
+		code = http.StatusInternalServerError
+	}
+	writeJSON(w, code, to)
+}
+
+// reasonOf returns the reason of the contract, or the code if there is none.
+func reasonOf(e *connect.Error) string {
+	for _, d := range e.Details() {
+		if m, err := d.Value(); err == nil {
+			if info, ok := m.(*errdetails.ErrorInfo); ok {
+				return info.GetReason()
+			}
+		}
+	}
+	return strings.ToUpper(e.Code().String())
+}
+
+// writeJSON writes a value as indented JSON.
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	text, err := json.MarshalIndent(v, "", "  ")
+	if err != nil { // never happens with our types
+		status, text = http.StatusInternalServerError, []byte(`{"code": "internal"}`)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(append(text, '\n')) // fails if the client has disconnected
+}
+
+// badHeader returns the error for a request with an invalid header.
+func badHeader(name, problem string) error {
+	return api.NewRefusal(codes.InvalidArgument, "HEADER", name+": "+problem)
+}

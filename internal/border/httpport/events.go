@@ -1,0 +1,114 @@
+package httpport
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"google.golang.org/grpc/codes"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/core/parse"
+)
+
+// lastEvent is the ID of the event after which no other comes. A browser connects again
+// when a stream has ended, and shows the ID of the last event.
+const lastEvent = "done"
+
+// maxEventResult is the largest result in an event, in bytes: thousands of clients may
+// watch one task. Larger ones have a route of their own.
+const maxEventResult = 8 << 10
+
+// sendEvents sends the state of a task now and whenever it changes, as server-sent events,
+// until the task has its outcome.
+func (b *Border) sendEvents(w http.ResponseWriter, r *http.Request) error {
+	seen := r.Header.Get("Last-Event-ID")
+	if seen == lastEvent {
+		w.WriteHeader(http.StatusNoContent) // ends the browser's attempts
+		return nil
+	}
+	s := &events{w: w.(*response), seen: seen}
+	err := b.Watch(r.Context(), CallerOf(r), &pb.WatchTasksRequest{TaskIds: []string{parse.FromSegment(r.PathValue("id"))}}, func(m *pb.WatchTasksResponse) error {
+		return s.task(m.GetTask())
+	})
+	if !s.begun || err == nil {
+		return err
+	}
+	if r.Context().Err() == nil && !errors.Is(err, errUnread) {
+		e := toConnect(err)
+		_ = s.send("", "end", problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}) // the stream ends anyway
+	}
+	return nil
+}
+
+// events is a stream of server-sent events to one client.
+type events struct {
+	w     *response
+	seen  string // the ID of the last event
+	begun bool
+}
+
+// errUnread ends the stream of a client that has gone or does not read.
+var errUnread = errors.New("the client does not read its events")
+
+// task sends the state of a task, unless the client has seen it. A nil task is a sign of
+// life.
+func (s *events) task(t *pb.Task) error {
+	switch {
+	case t == nil && !s.begun: // it is not known yet whether the task exists
+		return nil
+	case t != nil && t.GetState() == 0:
+		return api.NewRefusal(codes.NotFound, "TASK_NOT_FOUND", "no such task was enqueued, or its retention has passed")
+	}
+	if !s.begun {
+		h := s.w.Header()
+		h.Set("Content-Type", "text/event-stream")
+		h.Set("Cache-Control", "no-store")
+		h.Set("X-Accel-Buffering", "no") // Nginx would hold events back
+		s.begun = true
+	}
+	if t == nil {
+		return s.write(": still here\n\n")
+	}
+	id := fmt.Sprintf("%d.%d", len(t.GetAttempts()), t.GetState())
+	if finished(t) {
+		id = lastEvent
+	} else if id == s.seen {
+		return s.write(": no change\n\n")
+	}
+	s.seen = id
+	if len(t.GetResult()) > maxEventResult {
+		t.Result = nil // WatchTasks made this message for this call alone
+	}
+	state, err := stateOf(t)
+	if err != nil {
+		return err
+	}
+	return s.send(id, "task", state)
+}
+
+// send sends one event. Its data is one line.
+func (s *events) send(id, name string, data any) error {
+	text, err := json.Marshal(data)
+	if err != nil {
+		return err
+	}
+	if id != "" {
+		id = "id: " + id + "\n"
+	}
+	return s.write(fmt.Sprintf("%sevent: %s\ndata: %s\n\n", id, name, text))
+}
+
+// write fails if the client has not read earlier events in time.
+func (s *events) write(text string) error {
+	s.w.extend()
+	if _, err := s.w.Write([]byte(text)); err != nil {
+		return errUnread
+	}
+	if err := http.NewResponseController(s.w.ResponseWriter).Flush(); err != nil {
+		return errUnread
+	}
+	return nil
+}

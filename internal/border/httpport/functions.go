@@ -1,0 +1,156 @@
+package httpport
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/parse"
+)
+
+// taskIDHeader carries the ID of a task whose result is the whole body.
+const taskIDHeader = "Reparto-Task-Id"
+
+// runFunction runs a task whose payload is the body of the request, and answers with its
+// result. Prefer makes the task durable.
+func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
+	wait, durable, err := preference(r)
+	if err != nil {
+		return err
+	}
+	t, err := taskOf(r, durable)
+	if err != nil {
+		return err
+	}
+	if durable {
+		return b.runDurable(w, r, &t.EnqueueTask, wait)
+	}
+	req := &pb.SubmitRequest{
+		Function: t.Function, TaskId: t.TaskId, Metadata: t.Metadata, Timeout: t.timeout, Priority: t.Priority, Key: t.Key,
+		MaxAttempts: t.MaxAttempts, AttemptTimeout: t.AttemptTimeout,
+		// A mistyped function would keep the client waiting for minutes.
+		FailFast: t.timeout == nil,
+	}
+	resp, err := doWithBody[*pb.SubmitResponse](b, w, r, pb.TaskService_Submit_FullMethodName, req, &req.Payload)
+	if err != nil {
+		return err
+	}
+	if kind := resp.GetMetadata()["content-type"]; kind == "application/proto" || kind == "application/json" { // no browser runs these
+		w.Header().Set("Content-Type", kind)
+	}
+	writeOutcome(w, resp.GetTaskId(), resp.GetResult(), resp.GetFailure())
+	return nil
+}
+
+// preference reads the header Prefer (RFC 7240). With respond-async or wait=SECONDS the
+// task is durable, and the client waits that long for its outcome.
+func preference(r *http.Request) (wait time.Duration, durable bool, err error) {
+	for part := range strings.SplitSeq(strings.Join(r.Header.Values("Prefer"), ","), ",") {
+		part, _, _ = strings.Cut(part, ";") // parameters have no effect
+		name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
+		switch strings.ToLower(strings.TrimSpace(name)) {
+		case "respond-async":
+			durable = true
+		case "wait":
+			durable = true
+			if wait, err = parseDuration(unquote(strings.TrimSpace(value))); err != nil {
+				return 0, false, badHeader("Prefer", fmt.Sprintf("wait is %.100q; %v", value, err))
+			}
+		default: // the RFC has servers ignore other preferences, but not misspelt ones
+			if near := parse.Suggestion(name, []string{"respond-async", "wait"}); near != "" {
+				return 0, false, badHeader("Prefer", fmt.Sprintf("has the unknown preference %q%s", name, near))
+			}
+		}
+	}
+	return wait, durable, nil
+}
+
+// doWithBody is do for a request that contains the body as its payload. It reads the body after
+// the caller is admitted.
+func doWithBody[Resp proto.Message](b *Border, w http.ResponseWriter, r *http.Request, method string, req proto.Message, payload *[]byte) (resp Resp, err error) {
+	ctx, caller, err := b.admit(r.Context(), CallerOf(r), method)
+	if err != nil {
+		return resp, err
+	}
+	defer caller.Leave()
+	if coding := r.Header.Get("Content-Encoding"); coding != "" {
+		return resp, badHeader("Content-Encoding", fmt.Sprintf("is %q; send the payload without one", coding))
+	}
+	b.receive(w.(*response), r, b.maxPayload)
+	if *payload, err = io.ReadAll(r.Body); err != nil {
+		return resp, err
+	}
+	m, err := b.run(ctx, method, req)
+	resp, _ = m.(Resp)
+	return resp, err
+}
+
+// writeOutcome answers with a worker's verdict: the result as it is, or the failure.
+func writeOutcome(w http.ResponseWriter, id string, result []byte, failure *pb.Failure) {
+	w.Header().Set(taskIDHeader, id)
+	if failure != nil {
+		writeJSON(w, http.StatusUnprocessableEntity, problem{Reason: failure.GetReason(), Message: failure.GetMessage(), TaskID: id})
+		return
+	}
+	kind := "application/octet-stream"
+	if utf8.Valid(result) {
+		kind = "text/plain; charset=utf-8"
+	}
+	// A browser must never show a worker's output as a page of this origin.
+	w.Header().Set("Content-Type", cmp.Or(w.Header().Get("Content-Type"), kind))
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	_, _ = w.Write(result) // fails if the client has disconnected
+}
+
+// unquote returns the value of a header that may be a quoted string.
+func unquote(value string) string {
+	if n := len(value); n >= 2 && value[0] == '"' && value[n-1] == '"' {
+		return value[1 : n-1]
+	}
+	return value
+}
+
+// metadataOf returns the task's metadata: a header Reparto-Meta-Customer: 7 is the entry
+// customer: 7.
+func metadataOf(r *http.Request) (all map[string]string) {
+	const prefix = "Reparto-Meta-"
+	for name, values := range r.Header {
+		key, found := strings.CutPrefix(name, prefix)
+		if found || name == "Traceparent" {
+			if all == nil {
+				all = map[string]string{}
+			}
+			if !found {
+				key = name
+			}
+			all[strings.ToLower(key)] = strings.Join(values, ", ")
+		}
+	}
+	return all
+}
+
+// callbackOf reads the headers Reparto-On-Finish and Reparto-On-Finish-Meta-NAME. It returns nil
+// if there are none.
+func callbackOf(r *http.Request) *pb.Callback {
+	var metadata map[string]string
+	for name, values := range r.Header {
+		if key, found := strings.CutPrefix(name, "Reparto-On-Finish-Meta-"); found {
+			if metadata == nil {
+				metadata = map[string]string{}
+			}
+			metadata[strings.ToLower(key)] = strings.Join(values, ", ")
+		}
+	}
+	function := r.Header.Values("Reparto-On-Finish")
+	if function == nil && metadata == nil {
+		return nil
+	}
+	return &pb.Callback{Function: strings.Join(function, ", "), Metadata: metadata}
+}

@@ -1,0 +1,238 @@
+package httpport
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/core/parse"
+)
+
+// route is a route for clients without a library, such as curl.
+type route struct {
+	handle func(http.ResponseWriter, *http.Request) error
+	names
+}
+
+// plain returns the routes by their patterns. openapi.yaml describes them.
+func (b *Border) plain() map[string]route {
+	waits := names{query: []string{waitParameter.name}}
+	return map[string]route{
+		"POST /v1/functions/{function...}": {b.runFunction, names{headers: functionHeaders}},
+		"GET /v1/tasks":                    {b.listTasks, names{query: append(namesOf(listParameters), "metadata")}},
+		"GET /v1/tasks/{id}":               {b.getTask, waits},
+		"GET /v1/tasks/{id}/result":        {b.getResult, waits},
+		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
+		"POST /v1/tasks/{id}/cancel":       {handle: b.cancelTask},
+		"POST /v1/tasks/{id}/retry":        {handle: b.retryTask},
+		"GET /v1/openapi.yaml":             {handle: describe},
+	}
+}
+
+func (b *Border) addRoutes() {
+	for pattern, route := range b.plain() {
+		b.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			err := route.check(r)
+			if err == nil {
+				err = route.handle(w, r)
+			}
+			if err != nil {
+				b.refuse(w, r, err)
+			}
+		})
+	}
+}
+
+// do makes a call of the contract for the caller of a request.
+func do[Resp proto.Message](ctx context.Context, b *Border, r *http.Request, method string, req proto.Message) (resp Resp, err error) {
+	m, err := b.call(ctx, CallerOf(r), method, req)
+	if err != nil {
+		return resp, err
+	}
+	return m.(Resp), nil
+}
+
+// runDurable enqueues a task and waits for its outcome. If the wait ends before that, the
+// response says where the client can ask for the outcome.
+func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.EnqueueTask, wait time.Duration) error {
+	if t.TaskId == "" { // chosen here, so that it is known even if RunTask fails
+		t.TaskId, t.FreshId = uuid.Must(uuid.NewV7()).String(), true
+	}
+	var now *pb.Task
+	resp, err := doWithBody[*pb.RunTaskResponse](b, w, r, pb.TaskService_RunTask_FullMethodName, &pb.RunTaskRequest{
+		Task: t, Wait: durationpb.New(max(wait, time.Millisecond)), // 0 would be the default
+	}, &t.Payload)
+	if err == nil {
+		now = resp.GetTask()
+	} else if now, err = b.unfinished(r, t.GetTaskId(), err); err != nil {
+		return err
+	}
+	if finished(now) && (wait > 0 || resp.GetExisted()) {
+		return writeResult(w, now)
+	}
+	w.Header().Set("Location", "/v1/tasks/"+parse.Segment(now.GetTaskId()))
+	w.Header().Set(taskIDHeader, now.GetTaskId())
+	return writeTask(w, http.StatusAccepted, now)
+}
+
+// unfinished returns the task whose wait ended with an error because the balancer is
+// stopping, so that the client can ask the next balancer, or because its result is too large
+// for a message. It returns other errors unchanged.
+func (b *Border) unfinished(r *http.Request, id string, err error) (*pb.Task, error) {
+	if reason := reasonOf(toConnect(err)); reason == "DRAINING" || reason == resultIsBlob {
+		if t, _ := b.taskNow(r, id); t != nil {
+			return t, nil
+		}
+	}
+	return nil, err
+}
+
+// resultIsBlob is the reason of the error for a result that is too large for a message.
+const resultIsBlob = "RESULT_IS_BLOB"
+
+// taskNow returns a task in its current state, without a result that is too large for a
+// message.
+func (b *Border) taskNow(r *http.Request, id string) (*pb.Task, error) {
+	req := &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_BASIC}
+	resp, err := do[*pb.GetTaskResponse](r.Context(), b, r, pb.TaskService_GetTask_FullMethodName, req)
+	if err != nil && reasonOf(toConnect(err)) == resultIsBlob {
+		req = &pb.GetTaskRequest{TaskId: id, Blobs: true}
+		resp, err = do[*pb.GetTaskResponse](r.Context(), b, r, pb.TaskService_GetTask_FullMethodName, req)
+	}
+	return resp.GetTask(), err
+}
+
+// waited returns the task of a request: at once, or with the parameter wait when it has its
+// outcome or that time has passed.
+func (b *Border) waited(r *http.Request) (*pb.Task, error) {
+	id := parse.FromSegment(r.PathValue("id"))
+	var wait time.Duration
+	if _, err := waitParameter.apply(&wait, r.URL.Query()[waitParameter.name]); err != nil {
+		return nil, api.Invalid("wait", err.Error())
+	}
+	if wait == 0 { // WaitTask would use its default
+		return b.taskNow(r, id)
+	}
+	resp, err := do[*pb.WaitTaskResponse](r.Context(), b, r, pb.TaskService_WaitTask_FullMethodName, &pb.WaitTaskRequest{
+		TaskId: id, Timeout: durationpb.New(wait), View: pb.TaskView_TASK_VIEW_BASIC,
+	})
+	if err != nil {
+		return b.unfinished(r, id, err)
+	}
+	return resp.GetTask(), nil
+}
+
+func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
+	t, err := b.waited(r)
+	if err != nil {
+		return err
+	}
+	return writeTask(w, http.StatusOK, t)
+}
+
+func (b *Border) getResult(w http.ResponseWriter, r *http.Request) error {
+	t, err := b.waited(r)
+	if err != nil {
+		return err
+	}
+	return writeResult(w, t)
+}
+
+func (b *Border) cancelTask(w http.ResponseWriter, r *http.Request) error {
+	resp, err := do[*pb.CancelTaskResponse](r.Context(), b, r, pb.TaskService_CancelTask_FullMethodName, &pb.CancelTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))})
+	if err != nil {
+		return err
+	}
+	return writeTask(w, http.StatusOK, resp.GetTask())
+}
+
+func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
+	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, &pb.RetryTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))})
+	if err != nil {
+		return err
+	}
+	return writeTask(w, http.StatusOK, resp.GetTask())
+}
+
+func (b *Border) listTasks(w http.ResponseWriter, r *http.Request) error {
+	req, err := listOf(r)
+	if err != nil {
+		return err
+	}
+	resp, err := do[*pb.ListTasksResponse](r.Context(), b, r, pb.TaskService_ListTasks_FullMethodName, req)
+	if err != nil {
+		return err
+	}
+	page, err := protoNames.Marshal(resp)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, json.RawMessage(page))
+	return nil
+}
+
+// protoNames writes fields under their names in the contract, as all documents do, and
+// empty lists too.
+var protoNames = protojson.MarshalOptions{UseProtoNames: true}
+
+// finished reports whether a task has its outcome.
+func finished(t *pb.Task) bool { return t.GetState() >= pb.TaskState_TASK_STATE_SUCCEEDED }
+
+// taskState is a task in JSON. Text repeats the result if that is text, since JSON has
+// bytes only in base64.
+type taskState struct {
+	Done bool            `json:"done"`
+	Text *string         `json:"text,omitempty"`
+	Task json.RawMessage `json:"task"`
+}
+
+func stateOf(t *pb.Task) (taskState, error) {
+	s := taskState{Done: finished(t)}
+	t.Payload = nil // CancelTask and RetryTask return it
+	if len(t.GetResult()) > 0 && utf8.Valid(t.GetResult()) {
+		s.Text = proto.String(string(t.GetResult()))
+	}
+	var err error
+	s.Task, err = protoNames.Marshal(t)
+	return s, err
+}
+
+func writeTask(w http.ResponseWriter, status int, t *pb.Task) error {
+	s, err := stateOf(t)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, status, s)
+	return nil
+}
+
+// writeResult answers with the outcome of a durable task, as runFunction does for others.
+func writeResult(w http.ResponseWriter, t *pb.Task) error {
+	if size := t.GetResultBlob().GetSizeBytes(); size > int64(len(t.GetResult())) {
+		return api.NewRefusal(codes.FailedPrecondition, resultIsBlob, fmt.Sprintf("the result has %d bytes and is in the blob store; get it with: client wait -o FILE -- %s", size, t.GetTaskId()))
+	}
+	if t.GetContentWithheld() && t.GetState() == pb.TaskState_TASK_STATE_SUCCEEDED {
+		return api.NewRefusal(codes.PermissionDenied, "CONTENT_WITHHELD", "the task has succeeded, but the caller may not see its result: give its principal payloads: true")
+	}
+	switch t.GetState() {
+	case pb.TaskState_TASK_STATE_SUCCEEDED, pb.TaskState_TASK_STATE_FAILED:
+		writeOutcome(w, t.GetTaskId(), t.GetResult(), t.GetFailure())
+		return nil
+	case pb.TaskState_TASK_STATE_CANCELLED:
+		return api.NewRefusal(codes.Canceled, "TASK_CANCELLED", "the task was cancelled")
+	case pb.TaskState_TASK_STATE_EXPIRED:
+		return api.NewRefusal(codes.DeadlineExceeded, "TASK_EXPIRED", "the time limit of the task has passed")
+	}
+	return api.NewRefusal(codes.FailedPrecondition, "TASK_NOT_FINISHED", "the task has no outcome yet: wait with ?wait=25s, or ask again later")
+}

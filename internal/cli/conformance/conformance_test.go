@@ -1,0 +1,90 @@
+package conformance
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"reparto/internal/cli"
+	"reparto/internal/cli/conformance/godriver"
+	"reparto/internal/test/testkit"
+)
+
+// TestMain also acts as a driver: "driver" is the Go SDK's, and "print LINE…" prints the
+// lines and ignores all operations.
+func TestMain(m *testing.M) {
+	switch args := append(os.Args[1:], ""); args[0] {
+	case "driver":
+		os.Exit(cli.Main(func(ctx context.Context, _ []string, stdin io.Reader, stdout, _ io.Writer) int {
+			if err := godriver.Run(ctx, stdin, stdout, slog.Default()); err != nil {
+				panic(err)
+			}
+			return cli.OK
+		}))
+	case "print":
+		fmt.Print(strings.Join(args[1:], "\n"))
+		_, _ = io.Copy(io.Discard, os.Stdin)
+	default:
+		goleak.VerifyTestMain(m)
+	}
+}
+
+func printing(lines ...string) []string { return append([]string{os.Args[0], "print"}, lines...) }
+
+func TestExam_GoSDK_PassesEveryRow(t *testing.T) {
+	testkit.Slow(t)
+	report, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{})
+	if err != nil || report.Count(Passed) != len(allRows) {
+		t.Fatalf("%v\n%s", err, report.Text())
+	}
+}
+
+func TestRun_InvalidDriver_IsAnError(t *testing.T) {
+	for want, command := range map[string][]string{
+		"command is empty": nil,
+		"not found":        {"no-such-driver"},
+		"is not an event":  printing("starting"),
+		"unknown event":    printing(`{"ev":"hi"}`),
+		"has no sdk":       printing(`{"ev":"hello"}`),
+		"only a may row":   printing(`{"ev":"hello","sdk":"X","skips":{"tls/worker":"no TLS"}}`),
+	} {
+		if _, err := Run(t.Context(), command, nil, Options{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestRun_EachKindOfRow_GetsItsVerdict(t *testing.T) {
+	waits := func(x *scene) {
+		x.timeout = time.Millisecond
+		x.registration()
+	}
+	slow := func(x *scene) { x.check(x.millis(1) > 1, "too slow") }
+	rows := []Row{
+		{"waits", "", must, waits}, {"timed", "", must | timed, slow}, {"untimed", "", must, slow},
+		{"enqueue/batch", "", may, waits}, {"known", "", must, waits}, {"mended", "", must, func(*scene) {}},
+	}
+	driver := printing(`{"ev":"hello","sdk":"X","skips":{"enqueue/batch":"one per call"}}`)
+	report, err := Run(t.Context(), driver, rows, Options{Known: rows[4:]})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []Verdict{Failed, Passed, Failed, Skipped, Known, Failed} {
+		if got := report.Results[i]; got.Verdict != want {
+			t.Errorf("%s: got %s, want %s", got.Name, got.Verdict, want)
+		}
+	}
+	output := report.Text() + Markdown([]Report{report})
+	for _, want := range []string{"waited 1ms for a Work stream", `"ev":"hello"`, "| `waits` | must |  | FAIL |", "- X, `enqueue/batch`: one per call"} {
+		if !strings.Contains(output, want) {
+			t.Errorf("%q is not in\n%s", want, output)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package godriver
+
+import (
+	"context"
+	"errors"
+
+	"reparto/client"
+	"reparto/internal/cli/conformance/script"
+)
+
+func (d *driver) connect(c script.Connection) error {
+	creds, err := transport(c)
+	if err != nil {
+		return err
+	}
+	d.client, err = client.Dial(c.Balancer, client.WithTransportCredentials(creds), client.WithDialOptions(token(c)), client.WithLog(d.log))
+	return err
+}
+
+func (d *driver) call(ctx context.Context, op script.Op) {
+	var out client.Outcome
+	var err error
+	switch op.Op {
+	case "submit":
+		out, err = d.client.Submit(ctx, client.Task{
+			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Metadata: op.Metadata,
+			Timeout: duration(op.TimeoutMs), Priority: op.Priority, MaxAttempts: op.MaxAttempts, Idempotent: op.Idempotent,
+		})
+	case "enqueue":
+		out.TaskID, err = d.client.Enqueue(ctx, client.DurableTask{
+			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs),
+		})
+	case "wait":
+		out, err = d.client.Wait(ctx, op.ID)
+	}
+	done := describe(err)
+	done.Ev, done.Call, done.Task, done.Result = "done", op.Number, out.TaskID, string(out.Result)
+	d.emit(done)
+}
+
+// describe returns the fields of a done event for a call's error.
+func describe(err error) script.Event {
+	var failed *client.TaskError
+	var other *client.Error
+	switch {
+	case err == nil:
+		return script.Event{}
+	case errors.Is(err, context.Canceled):
+		return script.Event{Kind: "cancelled"}
+	case errors.Is(err, client.ErrFateUnknown):
+		return script.Event{Kind: "fate_unknown"}
+	case errors.As(err, &failed):
+		return script.Event{Kind: "failed", Reason: failed.Reason, Message: failed.Message}
+	case errors.As(err, &other):
+		return script.Event{
+			Kind: "no_verdict", Code: int(other.Code), Reason: other.Reason, Message: other.Message,
+			RetryAfterMs: float64(other.RetryAfter.Milliseconds()),
+		}
+	}
+	return script.Event{Kind: "no_verdict", Message: err.Error()}
+}

@@ -1,0 +1,96 @@
+package godriver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"reparto/internal/cli/conformance/script"
+	"reparto/worker"
+)
+
+func (d *driver) start(ctx context.Context, op script.Op) error {
+	creds, err := transport(op.Connection)
+	if err != nil {
+		return err
+	}
+	conn, err := grpc.NewClient(op.Balancer, append(worker.DialOptions(creds), token(op.Connection))...)
+	if err != nil {
+		return err
+	}
+	handlers := worker.Handlers{}
+	for _, name := range op.Functions {
+		handlers[name] = d.handle
+	}
+	go func() {
+		exit := script.Event{Ev: "exit"}
+		err := worker.Run(ctx, conn, handlers, worker.Options{
+			ID: op.ID, Slots: op.Slots, Prefetch: op.Prefetch, DrainTimeout: duration(op.DrainTimeoutMs), Log: d.log,
+		})
+		if err = errors.Join(err, conn.Close()); err != nil {
+			exit.Error = err.Error()
+		}
+		d.emit(exit)
+	}()
+	return nil
+}
+
+func (d *driver) handle(ctx context.Context, t worker.Task) ([]byte, error) {
+	released, release := context.WithCancel(context.WithoutCancel(ctx))
+	d.releases.Store(t.ID, release)
+	d.emit(script.Event{Ev: "begin", Task: t.ID, Attempt: t.Attempt})
+	defer func() {
+		end := script.Event{Ev: "end", Task: t.ID}
+		if cause := context.Cause(ctx); cause != nil {
+			end.Cause = cause.Error()
+		}
+		d.emit(end)
+	}()
+	return act(ctx, t, released.Done())
+}
+
+func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, error) {
+	var a script.Action
+	if err := json.Unmarshal(t.Payload, &a); err != nil {
+		return nil, err
+	}
+	switch a.Do {
+	case "return":
+	case "big":
+		return bytes.Repeat([]byte("x"), a.N), nil
+	case "echo_metadata":
+		return json.Marshal(t.Metadata)
+	case "fail":
+		return nil, worker.Fail(a.Reason, errors.New(a.Message))
+	case "retry":
+		return nil, worker.Retry(errors.New(a.Message), duration(a.AfterMs))
+	case "panic":
+		panic(a.Message)
+	case "bad_text":
+		panic("\xff")
+	case "progress":
+		worker.ReportProgress(ctx, float64(a.N), a.Message)
+		fallthrough
+	case "hang":
+		select {
+		case <-released:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	case "ignore_cancel":
+		<-released
+	case "block":
+		for _, err := os.Stat(a.File); err != nil; _, err = os.Stat(a.File) {
+			time.Sleep(10 * time.Millisecond)
+		}
+	default:
+		return nil, fmt.Errorf("unknown action %q", a.Do)
+	}
+	return []byte(a.Value), nil
+}

@@ -1,0 +1,87 @@
+package conformance
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/cli/conformance/script"
+)
+
+var blobRows = []Row{
+	{"blob/payload-by-reference", "The worker downloads a payload. If it is missing or damaged, the answer is BLOB_MISSING with `retry`.", may, func(x *scene) {
+		s, tasks := x.worker(script.Worker{}), x.tasks(3, quick)
+		equal(x, "register.blobs", s.register.Blobs, true)
+		payload := tasks[0].Payload
+		url := x.blobStore(func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case "/intact":
+				http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(payload))
+			case "/damaged":
+				http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(bytes.ReplaceAll(payload, []byte("ok"), []byte("no"))))
+			default:
+				http.NotFound(w, r)
+			}
+		})
+		sum := sha256.Sum256(payload)
+		for i, path := range []string{"/intact", "/damaged", "/missing"} {
+			tasks[i].Payload = nil
+			tasks[i].PayloadDownload = &pb.Download{Url: url + path, Headers: signature, SizeBytes: int64(len(payload)), Sha256: sum[:]}
+		}
+		s.assign(tasks...)
+		s.succeeded(tasks[0])
+		for _, t := range tasks[1:] {
+			equal(x, "retry", s.failed(t, "BLOB_MISSING").Retry, true)
+		}
+	}},
+	{"blob/result-by-reference", "The worker uploads a large result, completes the upload, and answers with `result_ref`.", may, func(x *scene) {
+		const size = 5000
+		var stored []byte
+		url := x.blobStore(func(_ http.ResponseWriter, r *http.Request) {
+			if body, err := io.ReadAll(r.Body); err == nil && r.Method == http.MethodPut {
+				x.post(func() { stored = body })
+			}
+		})
+		x.start(script.Worker{})
+		s, t := x.registration(), x.task(script.Action{Do: "big", N: size})
+		s.ack.Limits.MinBlobBytes, t.UploadResult = size, true
+		s.accept().assign(t)
+		upload := next(x, "PrepareUpload", &x.balancer.uploads)
+		q, sum := upload.request, sha256.Sum256(bytes.Repeat([]byte("x"), size))
+		x.check(q.Result && q.TaskId == t.TaskId && q.Function == function && q.SizeBytes == size && bytes.Equal(q.Sha256, sum[:]),
+			"PrepareUpload does not describe the result: {%v}", q)
+		upload.send(&pb.PrepareUploadResponse{Ref: "ref", TaskId: t.TaskId, Parts: []*pb.UploadPart{
+			{Url: url + "/result", Headers: signature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
+		}})
+		completion := next(x, "CompleteUpload", &x.balancer.completions)
+		equal(x, "the completed ref", completion.request.Ref, "ref")
+		x.check(sha256.Sum256(stored) == sum, "the store has %d bytes that are not the result", len(stored))
+		completion.send(&pb.CompleteUploadResponse{})
+		equal(x, "result_ref", s.result(t).ResultRef, "ref")
+	}},
+}
+
+// signature has the headers that blobStore demands.
+var signature = map[string]string{"X-Signature": "signed"}
+
+// blobStore starts an HTTP server and returns its URL.
+func (x *scene) blobStore(serve http.HandlerFunc) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	x.ok(err)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Signature") != signature["X-Signature"] {
+			http.Error(w, "the signed headers are missing", http.StatusForbidden)
+			return
+		}
+		serve(w, r)
+	})}
+	x.running.Go(func() { _ = server.Serve(l) }) // it ends by Close
+	x.cleanup(func() { _ = server.Close() })
+	return "http://" + l.Addr().String()
+}

@@ -1,0 +1,123 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Adoption restores the tasks of another balancer while this one works.
+type Adoption struct {
+	s          *State
+	claimUntil time.Time
+	// marks has every sixteenth task that was put into each queue, in their order. The
+	// search for the place of the next one begins at the nearest: pages are in the order of
+	// IDs, which may have nothing to do with that of the queue.
+	marks map[queuePlace][]mark
+	added int
+	// completed holds the IDs of the tasks whose outcome was stored since the beginning.
+	// Pages that were read before still have them as unfinished.
+	completed map[string]struct{}
+}
+
+// mark is a task in a queue, with its rank and number when it was put there.
+type mark struct {
+	rank int64
+	seq  uint64
+	ref  Ref
+}
+
+type queuePlace struct {
+	fn         *function
+	owner, key string
+	index      int
+}
+
+// Adopt begins an Adoption, and ends the one before. Tasks that were RUNNING wait until
+// claimUntil for their workers. Call it before the first page is read, and End after the
+// last.
+func (s *State) Adopt(claimUntil time.Time) *Adoption {
+	s.adoption = &Adoption{s: s, claimUntil: claimUntil, marks: map[queuePlace][]mark{}, completed: map[string]struct{}{}}
+	return s.adoption
+}
+
+// End ends the Adoption.
+func (a *Adoption) End() {
+	if a.s.adoption == a {
+		a.s.adoption = nil
+	}
+}
+
+// Add restores a page of records; see Restore. It skips tasks that are here or were
+// completed here meanwhile. It returns how many it has added, and how many it left out
+// because a submitted task has the same ID: these must be added again later.
+func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
+	s := a.s
+	s.deferAssigning()
+	for i := range page {
+		r := &page[i]
+		if _, completed := a.completed[r.ID]; completed {
+			continue
+		}
+		s.ForgetKept(r.ID)
+		if e := s.byID[r.ID]; e != nil {
+			if e.d == nil {
+				left++
+			} else {
+				e.d.hides = true
+			}
+			continue
+		}
+		e := s.entry(s.Restore(now, r, a.claimUntil))
+		if e.state == task.Queued {
+			a.sort(e)
+			s.assignWaiting(now, e.fn)
+		}
+		added++
+	}
+	s.assignDeferred(now)
+	return added, left
+}
+
+// TakeMissing reports whether, since the last call, the store has refused a task because of
+// which an Adoption skipped the stored one. That happens if a client repeats a task during
+// its adoption. Then the journals must be adopted again.
+func (s *State) TakeMissing() (missing bool) {
+	missing, s.missing = s.missing, false
+	return missing
+}
+
+// sort moves e from the end of its queue to its place in order of rank.
+func (a *Adoption) sort(e *entry) {
+	f := e.fn
+	if a.added%16 != 0 && e.prev != nil && e.prev.before(e) { // it is in its place, and needs no mark
+		a.added++
+		return
+	}
+	f.queue.remove(e)
+	at := queuePlace{f, e.task.Owner, e.task.Key, e.queueIndex()}
+	marks := a.marks[at]
+	i, _ := slices.BinarySearchFunc(marks, e, func(m mark, e *entry) int {
+		return cmp.Or(cmp.Compare(m.rank, e.rank), cmp.Compare(m.seq, e.seq))
+	})
+	var near *entry
+	left := i // marks[left:i] have left the queue
+	for ; left > 0 && near == nil; left-- {
+		near = a.s.entry(marks[left-1].ref)
+		if near != nil && (near.state != task.Queued || near.queueIndex() != at.index) {
+			near = nil
+		}
+	}
+	if near != nil {
+		left++
+	}
+	f.queue.insert(e, near)
+	marks = slices.Delete(marks, left, i)
+	if a.added%16 == 0 || len(marks) == 0 {
+		marks = slices.Insert(marks, left, mark{e.rank, e.seq, e.ref})
+	}
+	a.added++
+	a.marks[at] = marks
+}

@@ -1,0 +1,70 @@
+package balance
+
+import (
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// A callback is part of the change that stores its task's outcome, and enters the tables only
+// once that is on disk. So there is nothing to undo if a write fails or is refused. It takes the
+// place of the finished task, and no limit refuses it.
+
+// nameCallback chooses the ID of the callback for an outcome of e. Repeated writes of that
+// outcome use the same ID; the outcome after a retry by hand gets another.
+func (s *State) nameCallback(now time.Time, e *entry, o *task.Outcome) {
+	if e.task.OnFinish() == nil {
+		return
+	}
+	d, c := *e.task.Durable, *e.task.OnFinish() // the originals are shared
+	if o.Blob != nil {
+		c.TaskID = task.CallbackID(e.task.ID, o.Blob.Key)
+	} else {
+		c.TaskID = task.CallbackID(e.task.ID, fmt.Sprint(e.seq, s.Wall(now).UnixNano(), c.TaskID))
+	}
+	d.OnFinish, e.task.Durable = &c, &d
+}
+
+// callbackOf returns the callback that must be stored with r, or nil.
+func (s *State) callbackOf(r *task.Record) *task.Record {
+	// An Adoption may have found the callback after a write that seemed to fail.
+	if c := r.OnFinish(); c == nil || !r.State.Terminal() || s.Knows(c.TaskID) {
+		return nil
+	}
+	callback := r.CallbackTask()
+	s.lastSeq++
+	callback.Seq = s.lastSeq
+	return callback
+}
+
+// AddCallback queues a task.Change.Callback that is on disk. It returns false if that task is in
+// the tables already.
+func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
+	if s.Knows(stored.ID) {
+		return false
+	}
+	r := *stored
+	if r.Due = s.Wall(now); r.Payload == nil {
+		r.Payload = []byte{} // nil would mean that it must be read from the store
+	}
+	e := s.entry(s.Restore(now, &r, now))
+	s.countSubmitted(now, e.fn)
+	s.makeAbsent(e)
+	s.assignWaiting(now, e.fn)
+	return true
+}
+
+// MayRevive returns a *QueueFullError if a finished task has a callback and there is no space for
+// another task. Otherwise, retrying and cancelling it in turn would add callbacks without limit.
+func (s *State) MayRevive(r *task.Record) error {
+	switch {
+	case r.OnFinish() == nil:
+		return nil
+	case s.durables >= s.opt.MaxDurableTasks:
+		return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
+	case r.Owner != "":
+		return s.checkOwnerLimits(r.Owner, r.Bytes())
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package balance
+
+import (
+	"errors"
+	"fmt"
+
+	"reparto/internal/core/task"
+)
+
+// checkOwnerQueues verifies the counts of each owner's tasks, and that an owner has a
+// turn exactly while one of its keys has.
+func (f *function) checkOwnerQueues() error {
+	q := &f.queue
+	turns := 0
+	for h := q.first; h != nil; h = h.next {
+		if turns++; !h.ready() || h.next != nil && h.next.tag < h.tag || q.byOwner[h.name] != h || h.next != nil && h.next.prev != h || h.next == nil && q.last != h {
+			return fmt.Errorf("owner %q does not belong where its turn is", h.name)
+		}
+	}
+	var all backlog
+	ready, named, surplus, waiting := 0, 0, 0, 0
+	for _, h := range q.byOwner {
+		var own backlog
+		weights := 0
+		for k := range h.keys {
+			if err := f.checkKey(k, &own, &all); err != nil {
+				return fmt.Errorf("key %q of owner %q: %w", k.name, h.name, err)
+			}
+			weights += btoi(k.classes != 0) * k.weight
+			waiting, surplus = waiting+btoi(k.len > 0), surplus+btoi(k.surplus)
+		}
+		if own != h.backlog || weights != h.turns.weights {
+			return fmt.Errorf("owner %q counts %+v waiting and the weight %d; its queues hold %+v and %d", h.name, h.backlog, h.turns.weights, own, weights)
+		}
+		if err := h.turns.check(); err != nil {
+			return err
+		}
+		ready, named = ready+btoi(h.ready()), named+len(h.byKey)
+	}
+	if all != q.backlog || turns != ready || turns != q.owners {
+		return fmt.Errorf("counts %+v waiting, its queues hold %+v; %d owners are ready, %d have a turn, %d are counted", q.backlog, all, ready, turns, q.owners)
+	}
+	if named != q.named || surplus != q.surplus || waiting != len(q.waiting) {
+		return fmt.Errorf("counts %d keys, %d surplus ones and %d queues with tasks; there are %d, %d and %d", q.named, q.surplus, len(q.waiting), named, surplus, waiting)
+	}
+	return nil
+}
+
+// checkKey verifies the queues of a key, and that it has a turn exactly while it has tasks
+// and is not at a limit. It adds the tasks to both sums.
+func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
+	var own backlog
+	for i := range classes * priorities {
+		q := k.at(i)
+		if q == nil {
+			break
+		}
+		if err := q.check(func(e *entry) bool {
+			return e.state == task.Queued && e.fn == f && e.queueIndex() == i && e.key == k && e.task.Owner == k.owner.name && e.task.Key == k.name
+		}); err != nil {
+			return err
+		}
+		for e := q.head; e != nil; e = e.next {
+			own.add(e, 1)
+			ofOwner.add(e, 1)
+			all.add(e, 1)
+		}
+		if (q.head != nil) != (k.occupied>>i&1 == 1) {
+			return fmt.Errorf("queue %d is marked wrongly as occupied", i)
+		}
+	}
+	switch q := &f.queue; {
+	case own != k.backlog:
+		return fmt.Errorf("counts %+v waiting; its queues hold %+v", k.backlog, own)
+	case k.len > 0 && (k.waiting >= len(q.waiting) || q.waiting[k.waiting] != k):
+		return errors.New("has tasks and is not listed as waiting")
+	case k.classes != classesOf(k.occupied)*classSet(btoi(!q.keyClosed(k))):
+		return fmt.Errorf("has turns in the classes %b, with tasks in %b; at its limit: %v", k.classes, classesOf(k.occupied), q.keyClosed(k))
+	case k.name != "" && k.idle():
+		return errors.New("is idle and was not dropped")
+	}
+	for c := range classes {
+		if keys := k.owner.turns.heaps[c].keys; k.classes>>c&1 == 1 && (int(k.places[c]) >= len(keys) || keys[k.places[c]] != k) {
+			return fmt.Errorf("is not at its place in heap %d", c)
+		}
+	}
+	return nil
+}
+
+func (t *keyTurns) check() error {
+	for c := range t.heaps {
+		keys := t.heaps[c].keys
+		for i, k := range keys {
+			if k.classes>>c&1 == 0 || k.before(keys[(i-1)/2]) {
+				return fmt.Errorf("key %q does not belong at place %d of heap %d", k.name, i, c)
+			}
+		}
+	}
+	return nil
+}
+
+// checkGates verifies that the running counts equal the assignments and the awaited
+// attempts, and that a timer will open each throttled gate.
+func (s *State) checkGates() error {
+	running, err := s.countRunning()
+	if err != nil {
+		return err
+	}
+	timers := 0
+	for _, f := range s.functions {
+		sum := 0
+		for k := range f.queue.keys {
+			if k.running != running[k] || k.throttled && k.timer == 0 {
+				return fmt.Errorf("key %q of function %s has the gate %+v and %d attempts", k.name, f.name, k.gate, running[k])
+			}
+			sum, timers = sum+k.running, timers+btoi(k.timer != 0)
+		}
+		if g := &f.queue.gate; g.running != sum || g.throttled && g.timer == 0 {
+			return fmt.Errorf("function %s has the gate %+v and %d attempts", f.name, *g, sum)
+		}
+		timers += btoi(f.queue.gate.timer != 0)
+	}
+	for i, t := range s.gateTimers {
+		if int(t.gate.timer) != i+1 || t.wake.Before(s.gateTimers[(i-1)/2].wake) {
+			return fmt.Errorf("timer %d of the gates is not at its place", i)
+		}
+	}
+	if timers != len(s.gateTimers) || len(s.reopened) > 0 {
+		return fmt.Errorf("%d gates have %d timers; %d functions were reopened and not assigned", timers, len(s.gateTimers), len(s.reopened))
+	}
+	return nil
+}
+
+// countRunning counts the attempts of each key from the sessions and the tasks.
+func (s *State) countRunning() (map[*keyQueue]int, error) {
+	running := map[*keyQueue]int{}
+	countsFor := func(e *entry, k *keyQueue) bool {
+		return (k == nil) == e.foreign() && (k == nil || k == e.fn.queue.findKey(e.task.Owner, e.task.Key))
+	}
+	for _, ses := range s.byWorker {
+		for _, list := range [...][]*assignment{ses.held, ses.pendingResults} {
+			for _, a := range list {
+				if running[a.key]++; a.entry != nil && !countsFor(a.entry, a.key) {
+					return nil, fmt.Errorf("attempt %d of task %s does not count for its key", a.attempt, a.entry.task.ID)
+				}
+			}
+		}
+	}
+	for _, e := range s.entries {
+		if e != nil && e.awaitedAttempt > 0 {
+			if running[e.key]++; !countsFor(e, e.key) {
+				return nil, fmt.Errorf("the awaited attempt of task %s does not count for its key", e.task.ID)
+			}
+		}
+	}
+	return running, nil
+}

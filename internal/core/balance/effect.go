@@ -1,0 +1,106 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Kind is the type of an Effect.
+type Kind uint8
+
+// The kinds of effects.
+const (
+	// Assign: send the task to the session, under Token.
+	Assign Kind = iota + 1
+	// CancelAssignment: ask the session to stop Token, because its result is not needed.
+	CancelAssignment
+	// Finish: the task has its Outcome, and Ref is no longer valid.
+	Finish
+	// Replaced: a newer session of the same worker has replaced this one; close its
+	// stream.
+	Replaced
+)
+
+// Effect is an action for the caller to carry out.
+type Effect struct {
+	Kind    Kind
+	Session *Session     // Assign, CancelAssignment, Replaced
+	Token   uint64       // Assign, CancelAssignment
+	Attempt int          // Assign
+	Reason  string       // CancelAssignment
+	TaskID  string       // CancelAssignment, Finish
+	Task    Work         // Assign
+	Ref     Ref          // Finish
+	Outcome task.Outcome // Finish
+	// Waiter is the task's waiter. It is not set if the task stays in the tables: then
+	// use State.Waiter.
+	Waiter Waiter
+	// Durable says that the effect concerns a durable task: carry it out only after the
+	// changes up to now are written.
+	Durable bool
+	// Foreign says that the effect concerns a task of another balancer.
+	Foreign bool
+}
+
+// Work is the part of a task that a worker needs. It is a copy, because the task may
+// have finished, and its entry may be in use for another one, before Take returns the
+// Assign.
+type Work struct {
+	Function string
+	Payload  []byte
+	Blob     *task.Blob // as in task.Task, like TakesBlob
+	Metadata map[string]string
+	// TakesBlob is always set for a durable task.
+	TakesBlob bool
+	Deadline  time.Time
+	// AttemptMargin is how long before Deadline this attempt times out. 0: it may run
+	// until Deadline.
+	AttemptMargin time.Duration
+	// Absent says that payload and metadata are only in the store.
+	Absent bool
+	// Origin is set if the session is remote.
+	Origin *Origin
+}
+
+// Origin is what another balancer must know of a task that it runs.
+type Origin struct {
+	Owner    string // as in task.Task
+	Key      string
+	Priority int
+	// Journal is where a durable task is stored; zero: the balancer's own journal.
+	Journal task.Journal
+	Durable bool
+}
+
+// originOf returns the origin of e. Successive tasks share one if it is the same.
+func (ses *Session) originOf(e *entry) *Origin {
+	o := Origin{Owner: e.task.Owner, Key: e.task.Key, Priority: e.task.Priority, Durable: e.d != nil}
+	if e.d != nil {
+		o.Journal = e.d.journal
+	}
+	if ses.origin == nil || *ses.origin != o {
+		ses.origin = new(o)
+	}
+	return ses.origin
+}
+
+// addEffect appends an effect about a task, for the caller to complete. An Effect is large, so
+// that is faster than appending a literal. The pointer is valid until the next effect.
+func (s *State) addEffect(kind Kind, e *entry) *Effect {
+	s.effects = append(s.effects, Effect{})
+	x := &s.effects[len(s.effects)-1]
+	x.Kind, x.TaskID, x.Durable, x.Foreign = kind, e.task.ID, e.d != nil, e.foreign()
+	return x
+}
+
+// Take returns the effects of all facts since the last Take. The slice is valid until
+// the next fact.
+func (s *State) Take() []Effect {
+	effects := s.effects
+	s.effects = s.effects[:0]
+	if cap(s.effects) > maxPooledEntries {
+		s.effects = nil // so that memory shrinks again after a long list
+	}
+	return effects
+}

@@ -1,0 +1,122 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// finish gives a task its outcome and asks workers that still run it to stop.
+func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
+	o.WasRunning = e.state == task.Running || e.awaitedAttempt > 0
+	wasQueued := e.state == task.Queued
+	if e.d != nil {
+		s.endOpenAttempts(now, e, &o, reason)
+		s.nameCallback(now, e, &o)
+	}
+	s.leaveState(e)
+	s.become(e, o.State)
+	if e.current != nil {
+		s.cancelAssignment(now, e.current, reason)
+		e.current = nil
+	}
+	for _, a := range e.late() {
+		s.cancelAssignment(now, a, task.CancelSuperseded)
+	}
+	if e.history != nil {
+		e.history.late = e.history.late[:0]
+	}
+	s.timers.remove(e)
+	e.awaitedAttempt = 0
+	if e.d == nil {
+		s.bytes -= e.bytes
+	}
+	s.removeFromOwner(e)
+	f := e.fn
+	f.tasks--
+	if !e.foreign() {
+		f.finished.add(now)
+		f.totals.count(o.State)
+		s.measures.all.count(o.State)
+	}
+	x := s.addEffect(Finish, e)
+	x.Ref = e.ref
+	x.Outcome = o
+	if e.d == nil {
+		x.Waiter, e.waiter = e.waiter, Waiter{}
+	}
+	if wasQueued && !s.draining {
+		s.assignBehind(now, e)
+	}
+	s.dropIfUnused(f)
+	if e.d != nil {
+		e.completion = &completion{outcome: o, finished: now}
+		s.unsettled++
+		s.touch(e)
+		return // it leaves the tables once its outcome is written
+	}
+	if e.task.OwnID && !e.task.FreshID && !e.foreign() && (o.State == task.Succeeded || o.State == task.Failed) {
+		s.keep(now, e, o, now.Add(s.opt.KeepFor))
+	} else {
+		s.free(e)
+	}
+}
+
+// endOpenAttempts ends the open attempt of a durable task: the one that runs, or the
+// one that its worker may reclaim.
+func (s *State) endOpenAttempts(now time.Time, e *entry, o *task.Outcome, reason string) {
+	f := o.Failure
+	if f == nil {
+		f = &task.Failure{Reason: reason, Message: "the task was ended while it ran"}
+	}
+	for i := range e.d.attempts {
+		if a := &e.d.attempts[i]; a.Ended.IsZero() {
+			e.ended(s.Wall(now), a.Token, f)
+		}
+	}
+}
+
+func (t *Totals) count(state task.State) {
+	switch state {
+	case task.Succeeded:
+		t.Succeeded++
+	case task.Failed:
+		t.Failed++
+	case task.Cancelled:
+		t.Cancelled++
+	case task.Expired:
+		t.Expired++
+	}
+}
+
+// keep keeps a finished entry for a client that repeats its task: for KeepFor, but not
+// beyond end.
+func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
+	until := now.Add(s.opt.KeepFor)
+	if end.Before(until) {
+		until = end
+	}
+	e.completion = &completion{outcome: o, finished: now, keptUntil: until}
+	e.task.Payload, e.task.Metadata, e.fn = nil, nil, nil
+	e.bytes = o.Bytes()
+	s.kept.pushBack(e)
+	for s.kept.bytes > s.opt.MaxKeptBytes {
+		s.dropKept(s.kept.head)
+	}
+}
+
+// dropIfExpired reports whether e is a durable task that was kept and has expired, and
+// removes it if so. Tick may reach it later, because the kept entries are in order of
+// arrival.
+func (s *State) dropIfExpired(now time.Time, e *entry) bool {
+	if until := e.keptUntil(); e.d == nil || until.IsZero() || until.After(now) {
+		return false
+	}
+	s.dropKept(e)
+	return true
+}
+
+func (s *State) dropKept(e *entry) {
+	s.kept.remove(e)
+	s.free(e)
+}

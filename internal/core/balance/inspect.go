@@ -1,0 +1,202 @@
+package balance
+
+import (
+	"cmp"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Find returns the Ref of a durable task that is in the tables and has no outcome on
+// disk.
+func (s *State) Find(id string) (Ref, bool) {
+	if e := s.byID[id]; e.isUnsettled() {
+		return e.ref, true
+	}
+	return Ref{}, false
+}
+
+// Accepted returns how many tasks were ever accepted, without those that joined an
+// existing one.
+func (s *State) Accepted() uint64 { return s.lastSeq }
+
+// Live reports whether ref names a task that is in the tables.
+func (s *State) Live(ref Ref) bool { return s.entry(ref) != nil }
+
+// Knows reports whether any task of that id is in the tables.
+func (s *State) Knows(id string) bool { return s.byID[id] != nil }
+
+// Where returns the state of a task in the tables, and when it may run if it is
+// SCHEDULED.
+func (s *State) Where(ref Ref) (state task.State, due time.Time) {
+	e := s.entry(ref)
+	switch {
+	case e == nil:
+		return task.None, time.Time{}
+	case e.awaitedAttempt > 0: // its worker may come back for it
+		return task.Running, time.Time{}
+	case e.state == task.Scheduled:
+		return e.state, e.due
+	}
+	return e.state, time.Time{}
+}
+
+// Record returns the record of a durable task in the tables, or nil. It has the payload
+// only if that is in memory.
+func (s *State) Record(ref Ref) *task.Record {
+	if e := s.entry(ref); e != nil && e.d != nil {
+		r := &task.Record{}
+		s.record(e, r)
+		return r
+	}
+	return nil
+}
+
+// ForgetKept drops the outcome that is kept for a client that repeats a task, so that
+// the task can be restored from the store.
+func (s *State) ForgetKept(id string) {
+	if e := s.byID[id]; e != nil && !e.keptUntil().IsZero() {
+		s.dropKept(e)
+	}
+}
+
+// ForgetStoredBefore drops the kept outcome of a durable task if it was written before
+// the given time. If a later read does not find the task, it has been deleted.
+func (s *State) ForgetStoredBefore(id string, at time.Time) {
+	if e := s.byID[id]; e != nil && e.d != nil && !e.keptUntil().IsZero() && e.completion.finished.Before(at) {
+		s.dropKept(e)
+	}
+}
+
+// MayForget reports whether the store may delete the durable task with that ID: not
+// while it waits or runs here, or while its outcome is unwritten. If it returns true,
+// it has also dropped any kept outcome of the task.
+func (s *State) MayForget(id string) bool {
+	e := s.byID[id]
+	if e == nil || e.d == nil {
+		return true
+	}
+	if e.keptUntil().IsZero() {
+		return false
+	}
+	s.dropKept(e)
+	return true
+}
+
+// Pause stops assigning the tasks of a function, or resumes it if paused is false. It
+// returns whether the function was paused before.
+func (s *State) Pause(now time.Time, name string, paused bool) (was bool) {
+	f := s.functions[name]
+	if f == nil && !paused {
+		return false
+	}
+	f = s.function(name)
+	was, f.paused = f.paused, paused
+	s.offers.changed = s.offers.changed || was != paused
+	s.assignWaiting(now, f)
+	s.dropIfUnused(f)
+	return was
+}
+
+// Paused returns the names of the paused functions in ascending order.
+func (s *State) Paused() (names []string) {
+	for name, f := range s.functionsInOrder.after("") {
+		if f.paused {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// FindSession returns the live session of a worker, or nil.
+func (s *State) FindSession(workerID string) *Session { return s.byWorker[workerID] }
+
+// Explanation says why a durable task waits, or where it runs.
+type Explanation struct {
+	Record                    *task.Record
+	Workers, Slots, FreeSlots int // of the sessions that accept it
+	StuckSlots                int // see SessionInfo
+	// TooSmall counts the sessions that offer its function but accept only smaller
+	// payloads.
+	TooSmall int
+	// Peers counts the remote sessions that accept it, and PeerSlots their free slots.
+	Peers, PeerSlots int
+	Paused           bool
+	// Position estimates how many tasks go before it, up to maxPosition: those ahead of
+	// it in its queue, and those of other keys and owners, since these take turns.
+	Position int
+	// FunctionUse and KeyUse are set while the task is queued.
+	FunctionUse, KeyUse Use
+	// Session runs the task, since Started; nil if none does. Unsent says that the task
+	// is not on its way to the worker yet.
+	Session *Session
+	Started time.Time
+	// PeerWorker runs the task if Session is remote; empty if that is not known.
+	PeerWorker string
+	Unsent     bool
+	// Awaited says that the worker's stream broke, or that the balancer was restarted,
+	// and that the worker may reclaim the task.
+	Awaited bool
+	// Suspect says that a worker was lost while it ran the task, which therefore waits
+	// for a session that has no other suspect on trial.
+	Suspect bool
+}
+
+// maxPosition limits the cost of Explain.
+const maxPosition = 10_000
+
+// Explain says why a durable task in the tables waits, or where it runs. It returns
+// false if there is no such task.
+func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
+	e := s.entry(ref)
+	if e == nil || e.d == nil {
+		return x, false
+	}
+	x = Explanation{Record: s.Record(ref), Awaited: e.awaitedAttempt > 0, Suspect: e.suspect()}
+	if e.state.Terminal() {
+		return x, true
+	}
+	x.Paused = e.fn.paused
+	for _, ses := range e.fn.ring.members {
+		switch {
+		case ses == nil || ses.draining:
+		case !accepts(ses.MaxPayload, e.size):
+			x.TooSmall++
+		case ses.remote():
+			x.Peers++
+			x.PeerSlots += ses.free()
+		default:
+			x.Workers++
+			x.Slots += ses.Slots
+			x.FreeSlots += ses.free()
+			x.StuckSlots += ses.stuckSlots(now)
+		}
+	}
+	if e.state == task.Queued {
+		for p := e.prev; p != nil && x.Position < maxPosition; p = p.prev {
+			x.Position++
+		}
+		x.Position = min(e.fn.queue.position(e.key, x.Position), maxPosition)
+		x.FunctionUse, x.KeyUse = e.fn.queue.uses(now, e.key)
+	}
+	if e.current != nil {
+		x.Session, x.Started, x.Unsent = e.current.session, e.current.started(), e.unsent()
+		if e.current.extra != nil {
+			x.PeerWorker = e.current.extra.progress.WorkerID
+		}
+	}
+	return x, true
+}
+
+// Progressing returns the progress of a running task with the worker's ID, or zero.
+func (s *State) Progressing(ref Ref) (p Progress) {
+	e := s.entry(ref)
+	if e == nil || e.current == nil {
+		return p
+	}
+	if e.current.extra != nil {
+		p = e.current.extra.progress
+	}
+	p.WorkerID = cmp.Or(p.WorkerID, e.current.session.WorkerID)
+	return p
+}

@@ -1,0 +1,362 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Leaving describes a session with a closed stream, and the last signs of its worker.
+type Leaving struct {
+	Session *Session
+	// Heard is when the worker was last heard. A task given to it after that may
+	// never have reached it, so its loss does not count against the task.
+	Heard time.Time
+	// Unsent lists the tokens of assignments that were passed on for sending but never
+	// sent: their tasks wait again as if they had not been assigned. Assignments of
+	// durable tasks that are not Posted yet need not be listed.
+	Unsent []uint64
+	// Broken says that the worker may still run and reconnect: its tasks wait for it
+	// during the reconnect window.
+	Broken bool
+}
+
+// Leave removes sessions. Pass all those that end at the same time in one call: they
+// leave before any task is assigned again, so that no task goes from one of them to
+// another. Leave ignores a session that has already left.
+func (s *State) Leave(now time.Time, all ...Leaving) {
+	for _, l := range all {
+		if l.Session.index >= 0 {
+			s.remove(now, l)
+		}
+	}
+	for _, l := range all {
+		s.afterLeave(now, l.Session)
+	}
+}
+
+// afterLeave assigns the tasks that were not sent to a session before it left, and
+// drops the functions that only it offered.
+func (s *State) afterLeave(now time.Time, ses *Session) {
+	for _, o := range ses.offers {
+		s.assignWaiting(now, o.fn)
+		s.dropIfUnused(o.fn)
+	}
+	s.assignReopened(now)
+}
+
+// remove removes a session. Its tasks wait for its worker, or are lost.
+func (s *State) remove(now time.Time, l Leaving) {
+	ses := l.Session
+	stopping := ses.draining
+	s.Drain(ses)
+	held := append(ses.held, ses.pendingResults...)
+	trial := slices.ContainsFunc(held, (*assignment).onTrial)
+	ses.held, ses.pendingResults, ses.adopted, ses.trial = nil, nil, nil, nil
+	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.seq(), b.seq()) })
+	var back []*entry // they go back to their places in the queue
+	for _, a := range held {
+		e := a.entry
+		p := pastAttempt{
+			token: a.token, attempt: int(a.attempt), worker: ses.WorkerID, principal: ses.Principal,
+			began: a.started(), lastHeard: l.Heard, lossNoticed: now, notBlamed: stopping || trial && !a.onTrial(),
+		}
+		stopped := a.cancelSent
+		s.recycle(a)
+		switch {
+		case e == nil: // the answer is not needed
+		case e.current != a:
+			e.removeLate(a)
+		case e.unsent() || slices.Contains(l.Unsent, p.token):
+			e.undoAttempt()
+			s.refundTokens(now, e)
+			back = append(back, e)
+		case ses.remote() && !s.draining && !e.task.AtMostOnce:
+			s.losePeer(now, e, p, ses.Node)
+			back = append(back, e)
+		default:
+			s.awaitWorker(now, e, p, l.Broken && !stopped)
+		}
+	}
+	for _, e := range slices.Backward(back) { // the owner of the first task gets the next turn
+		s.reopen(e.fn) // a peer may have claimed it in a session for other functions
+		s.putBack(now, e, 0)
+	}
+	if ses.remote() {
+		s.remotes--
+	} else {
+		s.offers.leave(ses)
+	}
+	for _, o := range ses.offers {
+		s.leaveRing(now, o)
+	}
+	s.sessions[ses.index] = nil
+	s.freeIndices = append(s.freeIndices, ses.index)
+	ses.index = -1
+	if s.byWorker[ses.WorkerID] == ses {
+		delete(s.byWorker, ses.WorkerID)
+	}
+}
+
+// awaitWorker makes a task wait for its worker if the stream broke, or else counts it
+// as lost.
+func (s *State) awaitWorker(now time.Time, e *entry, p pastAttempt, broken bool) {
+	e.current = nil
+	past := s.recordPast(e, p)
+	past.lost = true
+	if s.draining && e.d == nil {
+		s.cancelForShutdown(now, e)
+		return
+	}
+	if broken && !s.draining {
+		until := now.Add(s.opt.ReconnectWindow)
+		e.awaitedAttempt = e.pastIndex(past)
+		s.schedule(e, until)
+		s.disconnected.add(p.worker, e.ref, until)
+		return
+	}
+	s.loseAttempt(now, e, past)
+}
+
+// recordPast records an attempt that no longer runs. If the attempt was reclaimed
+// before and is already recorded, recordPast replaces that record.
+func (s *State) recordPast(e *entry, p pastAttempt) *pastAttempt {
+	if old := e.findPast(p.token, p.attempt); old != nil {
+		*old = p
+		return old
+	}
+	s.addPast(e, p)
+	past := e.past()
+	return &past[len(past)-1]
+}
+
+// pastIndex returns the place of p among the past attempts, from 1.
+func (e *entry) pastIndex(p *pastAttempt) int32 {
+	past := e.past()
+	return int32(slices.IndexFunc(past, func(q pastAttempt) bool { return q.token == p.token && q.attempt == p.attempt }) + 1)
+}
+
+// resume makes a lost attempt the current one again, after its worker has reclaimed it.
+func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
+	if e.state == task.Queued {
+		s.assignBehind(now, e)
+	}
+	s.leaveState(e)
+	if p.counted {
+		e.lost-- // undo the lost count: the worker reclaimed the task
+	}
+	if p.blamed {
+		e.lossesSinceFailure = max(0, e.lossesSinceFailure-1)
+	}
+	if e.wasLost(p.token) {
+		e.totalLost = max(0, e.totalLost-1)
+	}
+	p.lost, p.counted, p.blamed = false, false, false
+	e.resumed(a.token)
+	a.trial = e.suspect()
+	s.run(e, a)
+	if a.trial {
+		a.session.setTrial(a)
+	}
+}
+
+// loseUnclaimed counts tasks as lost if their worker has reconnected without reclaiming
+// them. Restored tasks keep waiting for a peer: it claims them only after it has learned
+// that this balancer holds their journal.
+func (s *State) loseUnclaimed(now time.Time, ses *Session) {
+	for _, ref := range s.disconnected.take(ses.WorkerID) {
+		e := s.entry(ref)
+		if e == nil || e.awaitedAttempt == 0 {
+			continue
+		}
+		p := &e.past()[e.awaitedAttempt-1]
+		if restored := p.lastHeard.IsZero(); p.worker == ses.WorkerID && !(restored && ses.remote()) {
+			s.loseAwaited(now, e)
+		}
+	}
+}
+
+// loseAwaited counts a task as lost after its worker has not reclaimed it.
+func (s *State) loseAwaited(now time.Time, e *entry) {
+	s.loseAttempt(now, e, &e.past()[e.awaitedAttempt-1])
+}
+
+// loseAttempt takes a task back from a lost worker. The task is retried after a pause
+// that grows with each loss, and apart from other suspects, or fails after MaxLost
+// losses. If the worker had a suspect on trial, only that task is blamed. If it was
+// draining, none is: it was probably killed at the end of a grace period.
+func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
+	if e.foreign() {
+		s.loseForeign(now, e, p)
+		return
+	}
+	restarted := p.lastHeard.IsZero() // the balancer was restarted, not the worker
+	e.awaitedAttempt = 0
+	if s.draining && e.d != nil { // after the next start it waits for its worker again
+		e.awaitedAttempt = e.pastIndex(p)
+		s.schedule(e, e.task.Deadline)
+		return
+	}
+	e.totalLost++
+	e.fn.totals.Lost++
+	s.measures.all.Lost++
+	if e.task.AtMostOnce {
+		s.loseOnlyAttempt(now, e, p.attempt, p.worker)
+		return
+	}
+	f := &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true}
+	if restarted {
+		f.Message = "the balancer was restarted, and worker " + p.worker + " did not come back for it"
+	}
+	e.ended(s.Wall(now), p.token, f)
+	if restarted {
+		s.requeueByRank(now, e)
+		return
+	}
+	e.keepsPlace = true
+	if p.notBlamed {
+		s.schedule(e, now.Add(s.reassignAfter(1)))
+		return
+	}
+	if p.counted = s.countsAsLoss(e, p); p.counted {
+		e.lost++
+	}
+	if p.counted || !e.suspect() {
+		e.history.lossSeen = p.lossNoticed
+	}
+	e.lossesSinceFailure++
+	p.blamed = true
+	e.history.trialTime = trialAfter(int(e.lossesSinceFailure), p.lossNoticed.Sub(p.began))
+	if most := s.maxLost(e); p.counted && int(e.lost) >= most {
+		s.finish(now, e, task.Outcome{
+			State: task.Failed, Attempt: p.attempt, WorkerID: p.worker,
+			Failure: &task.Failure{
+				Reason:  task.ReasonWorkerLost,
+				Message: fmt.Sprintf("%d workers were lost while they ran it, the last was %s; not tried again", e.lost, p.worker),
+			},
+		}, task.CancelSuperseded)
+		return
+	}
+	s.schedule(e, now.Add(s.reassignAfter(int(e.lossesSinceFailure))))
+}
+
+// loseOnlyAttempt ends a task that runs at most once, after its attempt has ended without
+// an answer.
+func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker string) {
+	if !now.Before(e.task.Deadline) { // a peer reports an expired attempt as cancelled
+		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
+		return
+	}
+	s.finish(now, e, task.Outcome{
+		State: task.Failed, Attempt: attempt, WorkerID: worker,
+		Failure: &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + worker + " was lost before it answered; the call may have run, and is not repeated"},
+	}, task.CancelSuperseded)
+}
+
+// countsAsLoss reports whether a loss counts against the task: if the worker was heard
+// after it was given the task or, for a task that was lost before, after its last loss
+// that counted (or its first). So an event that ends many workers at once counts once,
+// and a task that always ends its worker before the worker can send anything counts too.
+func (s *State) countsAsLoss(e *entry, p *pastAttempt) bool {
+	return p.lastHeard.After(p.began) || e.suspect() && p.lastHeard.After(e.history.lossSeen)
+}
+
+func (s *State) maxLost(e *entry) int {
+	if e.d != nil {
+		return s.opt.MaxLostDurable
+	}
+	return s.opt.MaxLost
+}
+
+// suspect reports whether e may have caused the loss of its worker: from the first loss
+// until a worker reports a failure of it, or an attempt times out. A worker gets one
+// suspect at a time.
+func (e *entry) suspect() bool { return e.lossesSinceFailure > 0 }
+
+// firstTrial limits the trial after a first loss. Most workers are lost for other
+// reasons, and the tasks that they ran should not wait for each other for long.
+const firstTrial = 10 * time.Second
+
+// trialAfter returns how long a suspect runs apart from others: somewhat longer than
+// the attempt that was lost.
+func trialAfter(losses int, lived time.Duration) time.Duration {
+	trial := lived + lived/2 + 100*time.Millisecond
+	if losses == 1 {
+		trial = min(trial, firstTrial)
+	}
+	return trial
+}
+
+// endTrial ends the trial of a suspect that has run for longer than its lost attempt.
+func (s *State) endTrial(e *entry) {
+	a := e.current
+	a.trial = false
+	s.setTimer(e)
+	if a.session.trial == a {
+		s.trialsEnded = append(s.trialsEnded, a.session)
+	}
+}
+
+// requeueByRank queues a task that waited for its worker or for its backoff, in order
+// of rank.
+func (s *State) requeueByRank(now time.Time, e *entry) {
+	s.leaveState(e)
+	e.awaitedAttempt, e.keepsPlace = 0, false
+	e.due = now
+	s.becomeQueued(e)
+	e.fn.queue.insert(e, nil)
+	s.assignDue(now, e)
+}
+
+// disconnectedWorkers holds the workers with broken streams, and the tasks that wait
+// for them. A task may have been reclaimed or ended since: see entry.awaitedAttempt.
+type disconnectedWorkers struct {
+	byWorker   map[string]*disconnectedWorker
+	nextExpiry time.Time // when the first of them ends; zero if there is none
+}
+
+type disconnectedWorker struct {
+	until time.Time
+	tasks []Ref
+}
+
+func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) {
+	w := a.byWorker[worker]
+	if w == nil {
+		w = &disconnectedWorker{}
+		a.byWorker[worker] = w
+	}
+	w.tasks = append(w.tasks, ref)
+	w.until = later(w.until, until)
+	if a.nextExpiry.IsZero() || w.until.Before(a.nextExpiry) {
+		a.nextExpiry = w.until
+	}
+}
+
+// take removes and returns the tasks that wait for a worker.
+func (a *disconnectedWorkers) take(worker string) []Ref {
+	w := a.byWorker[worker]
+	if w == nil {
+		return nil
+	}
+	delete(a.byWorker, worker)
+	return w.tasks
+}
+
+// expire drops the workers that have not reconnected within their window.
+func (a *disconnectedWorkers) expire(now time.Time) {
+	if a.nextExpiry.IsZero() || a.nextExpiry.After(now) {
+		return
+	}
+	a.nextExpiry = time.Time{}
+	for worker, w := range a.byWorker {
+		if !w.until.After(now) {
+			delete(a.byWorker, worker)
+		} else if a.nextExpiry.IsZero() || w.until.Before(a.nextExpiry) {
+			a.nextExpiry = w.until
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Counts is the number of sessions and tasks in a State.
+type Counts struct {
+	Sessions, Queued, Scheduled, Running int
+	// Bytes is the size of all tasks that wait or run and are not durable.
+	Bytes int
+}
+
+// Counts returns the present counts.
+func (s *State) Counts() Counts {
+	return Counts{len(s.sessions) - len(s.freeIndices) - s.remotes, s.queued, s.scheduled, s.running, s.bytes}
+}
+
+// Slots returns how many slots all sessions have that are not draining, and how many of
+// them are free.
+func (s *State) Slots() (all, free int) {
+	for _, ses := range s.byWorker {
+		if !ses.draining && !ses.remote() {
+			all, free = all+ses.Slots, free+ses.free()
+		}
+	}
+	return all, free
+}
+
+// Offered reports whether a session that is not draining offers the function.
+func (s *State) Offered(function string) bool {
+	f := s.functions[function]
+	return f != nil && f.ring.active > 0
+}
+
+// FunctionInfo describes a function at one moment.
+type FunctionInfo struct {
+	Name                                  string
+	Workers, FreeSlots                    int
+	Queued, QueuedBytes                   int
+	Running, Scheduled                    int
+	OldestAge                             time.Duration // 0 when none is queued
+	SubmittedPerSecond, FinishedPerSecond float64
+	Totals                                Totals
+	Paused                                bool
+	Limits                                task.FunctionLimits
+	// Keys counts the keys in use, and Limited the queued tasks that wait for a limit.
+	Keys, Limited int
+	// Over the last 30 to 60 seconds. The counts are 0 if nothing happened, or if the
+	// function has no Measure of its own.
+	Dispatch, Run Latency
+}
+
+// Functions describes up to limit functions in order of name, beginning after the given
+// name.
+func (s *State) Functions(now time.Time, after string, limit int) []FunctionInfo {
+	infos := make([]FunctionInfo, 0, min(limit, len(s.functions)))
+	for name, f := range s.functionsInOrder.after(after) {
+		if len(infos) == limit {
+			break
+		}
+		info := FunctionInfo{
+			Name: name, Queued: f.queue.len, QueuedBytes: f.queue.bytes,
+			Running: f.running, Scheduled: f.waiting, Totals: f.totals,
+			SubmittedPerSecond: f.submitted.perSecond(now), FinishedPerSecond: f.finished.perSecond(now),
+		}
+		info.Paused = f.paused
+		info.Limits, info.Keys, info.Limited = s.FunctionLimits(name), f.queue.named, f.queue.limited()
+		if f.measure != &s.measures.others {
+			info.Dispatch, info.Run = f.measure.Dispatch.recent(now), f.measure.Run.recent(now)
+		}
+		if head := f.queue.oldest(); head != nil {
+			info.OldestAge = now.Sub(s.mayRunSince(now, head))
+		}
+		for _, ses := range f.ring.members {
+			if ses == nil || ses.remote() {
+				continue
+			}
+			if info.Workers++; !ses.draining {
+				info.FreeSlots += ses.free()
+			}
+		}
+		infos = append(infos, info)
+	}
+	return infos
+}
+
+// SessionInfo describes a session at one moment.
+type SessionInfo struct {
+	Registration
+	Owner     any // Session.Owner
+	FreeSlots int
+	// StuckSlots are occupied by handlers that have not returned after their cancellation.
+	StuckSlots int
+	Draining   bool
+	Connected  time.Duration
+	Done       int64
+	Running    []RunningInfo
+}
+
+// RunningInfo describes an assignment at one moment.
+type RunningInfo struct {
+	TaskID, Function string
+	Attempt          int
+	For              time.Duration
+	Cancelled        bool
+	Progress         Progress
+}
+
+// Sessions describes up to limit sessions in order of worker ID, beginning after the
+// given ID, each with up to running of its oldest assignments. If function is not
+// empty, only sessions that offer it are included.
+func (s *State) Sessions(now time.Time, function, after string, limit, running int) []SessionInfo {
+	only := s.functions[function]
+	if only == nil && function != "" {
+		return nil
+	}
+	infos := make([]SessionInfo, 0, min(limit, len(s.byWorker)))
+	for _, ses := range s.workersInOrder.after(after) {
+		if len(infos) == limit {
+			break
+		}
+		if ses.remote() {
+			continue
+		}
+		if only != nil && !slices.ContainsFunc(ses.offers, func(o offer) bool { return o.fn == only }) {
+			continue
+		}
+		infos = append(infos, SessionInfo{
+			Registration: ses.Registration, Owner: ses.Owner, FreeSlots: max(ses.free(), 0), Draining: ses.draining,
+			Connected: now.Sub(ses.joined), Done: ses.done, Running: ses.oldest(now, running), StuckSlots: ses.stuckSlots(now),
+		})
+	}
+	return infos
+}
+
+func (ses *Session) oldest(now time.Time, limit int) []RunningInfo {
+	held := slices.Clone(ses.held)
+	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.began, b.began) })
+	held = held[:min(limit, len(held))]
+	infos := make([]RunningInfo, len(held))
+	for i, a := range held {
+		id, function := a.names()
+		infos[i] = RunningInfo{TaskID: id, Function: function, Attempt: int(a.attempt), For: now.Sub(a.started()), Cancelled: a.cancelSent}
+		if a.extra != nil {
+			infos[i].Progress = a.extra.progress
+		}
+	}
+	return infos
+}

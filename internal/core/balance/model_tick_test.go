@@ -1,0 +1,51 @@
+package balance
+
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+)
+
+// tick handles everything that is due by now.
+func (b *model) tick() {
+	var due []*job
+	for _, j := range slices.Clone(b.jobs) {
+		switch {
+		case !j.t.Deadline.After(b.now):
+			b.end(j, task.Outcome{State: task.Expired, Attempt: j.attempt}, task.CancelDeadline)
+		case j.state == task.Scheduled && !j.runAt.After(b.now):
+			due = append(due, j)
+		case j.state == task.Running && j.t.AttemptTimeout > 0 && !j.since.Add(j.t.AttemptTimeout).After(b.now):
+			h := j.current
+			j.current = nil
+			j.past[h.token] = &past{attempt: h.attempt}
+			j.late = append(j.late, h)
+			b.wantCancel(h, task.CancelAttemptTimeout)
+			b.failed(h, j, &task.Failure{Reason: task.ReasonAttemptTimeout, Retry: true}, b.session(h.ses).worker)
+		case j.state == task.Running && j.current.trial && !j.current.trialEnd.After(b.now):
+			j.current.trial, j.current.trialEndFact = false, b.facts
+		}
+	}
+	slices.SortStableFunc(due, func(x, y *job) int { return x.runAt.Compare(y.runAt) })
+	for _, j := range due {
+		if j.awaited != "" {
+			b.loseUnclaimed(j)
+			continue
+		}
+		b.enqueue(j)
+	}
+	b.failTooLarge()
+	b.restartTurns()
+}
+
+// restartTurns begins a new count of turns for owners that have only tasks that were
+// queued in this fact. Whether the earlier ones had ended by then is not specified.
+func (b *model) restartTurns() {
+	for function, owners := range b.turnsSince {
+		for owner := range owners {
+			if !slices.ContainsFunc(b.waiting[function], func(w *job) bool { return w.t.Owner == owner && w.losses == 0 && w.fact != b.facts }) {
+				delete(owners, owner)
+			}
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package balance
+
+import (
+	"math/bits"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// priorityQueues holds the waiting tasks of one function, owner and key. Each priority
+// has separate queues for tasks that must not block others: durable tasks, which can't be
+// assigned while the store fails; big tasks, which some sessions of the function don't
+// accept (entry.big); and suspects, which can't be given to a session that has one on
+// trial.
+//
+// The next task is the head with the lowest rank, and each queue is in order of rank. A
+// rank is the time from which a task may run, plus Options.Aging for each step of
+// priority. So an IDLE task goes before an URGENT one that came more than four agings
+// later, and no task starves. A retry after a failure gets a new rank; a task that was
+// lost or returned unfinished keeps its rank, and with it its place.
+type priorityQueues struct {
+	plain      [2 * priorities]queue
+	restricted *[6 * priorities]queue // for big tasks and suspects; nil until there is one
+	occupied   queueSet               // the queues that are not empty
+	backlog
+}
+
+// backlog counts tasks and their bytes; submitted and submittedBytes are those that are
+// not durable.
+type backlog struct{ len, bytes, submitted, submittedBytes int }
+
+func (l *backlog) add(e *entry, sign int) {
+	l.len += sign
+	l.bytes += sign * e.bytes
+	if e.d == nil {
+		l.submitted += sign
+		l.submittedBytes += sign * e.bytes
+	}
+}
+
+// queueSet is a set of queues, a bit for each.
+type queueSet uint64
+
+const (
+	priorities = task.Idle - task.Urgent + 1
+
+	allQueues     queueSet = 1<<(8*priorities) - 1
+	durableQueues queueSet = (1<<priorities - 1) << priorities * (1 + 1<<(2*priorities) + 1<<(4*priorities) + 1<<(6*priorities))
+	bigQueues     queueSet = (1<<(2*priorities) - 1) << (2 * priorities) * (1 + 1<<(4*priorities))
+	suspectQueues queueSet = (1<<(4*priorities) - 1) << (4 * priorities)
+)
+
+// queueIndex returns the index of the queue that e belongs in.
+func (e *entry) queueIndex() int {
+	i := e.task.Priority - task.Urgent
+	if e.d != nil {
+		i += priorities
+	}
+	if e.big {
+		i += 2 * priorities
+	}
+	if e.suspect() {
+		i += 4 * priorities
+	}
+	return i
+}
+
+// at returns the queue with an index, or nil if it is not allocated.
+func (l *priorityQueues) at(i int) *queue {
+	switch {
+	case i < len(l.plain):
+		return &l.plain[i]
+	case l.restricted == nil:
+		return nil
+	}
+	return &l.restricted[i-len(l.plain)]
+}
+
+// findOrAdd returns the queue with an index and allocates it if necessary.
+func (l *priorityQueues) findOrAdd(i int) *queue {
+	if i >= len(l.plain) && l.restricted == nil {
+		l.restricted = &[6 * priorities]queue{}
+	}
+	return l.at(i)
+}
+
+// each yields the queues that are not empty, with their indices.
+func (l *priorityQueues) each(yield func(int, *queue) bool) {
+	for m := l.occupied; m != 0; m &= m - 1 {
+		i := bits.TrailingZeros64(uint64(m))
+		if !yield(i, l.at(i)) {
+			return
+		}
+	}
+}
+
+func (l *priorityQueues) pushBack(e *entry) {
+	l.findOrAdd(e.queueIndex()).pushBack(e)
+	l.added(e)
+}
+
+// insert puts e into its queue in order of rank. The search begins at near, a task of
+// that queue, or at the head if near is nil: most callers insert tasks that have waited
+// for longer than the others.
+func (l *priorityQueues) insert(e, near *entry) {
+	q := l.findOrAdd(e.queueIndex())
+	at := near
+	if at == nil {
+		at = q.head
+	}
+	for at != nil && at.prev != nil && e.before(at) {
+		at = at.prev
+	}
+	for at != nil && at.before(e) {
+		at = at.next
+	}
+	q.insertBefore(e, at)
+	l.added(e)
+}
+
+func (l *priorityQueues) added(e *entry) {
+	l.occupied |= 1 << e.queueIndex()
+	l.add(e, 1)
+}
+
+func (l *priorityQueues) remove(e *entry) {
+	i := e.queueIndex()
+	q := l.at(i)
+	q.remove(e)
+	if q.head == nil {
+		l.occupied &^= 1 << i
+	}
+	l.add(e, -1)
+}
+
+// head returns the next task of the given queues, or nil. Unless limit is 0, it skips
+// queues whose first task has a larger payload.
+func (l *priorityQueues) head(of queueSet, limit int) *entry {
+	var best *entry
+	for m := l.occupied & of; m != 0; m &= m - 1 {
+		head := l.at(bits.TrailingZeros64(uint64(m))).head
+		if (best == nil || head.before(best)) && accepts(limit, head.size) {
+			best = head
+		}
+	}
+	return best
+}
+
+// before orders tasks by rank, then by order of acceptance.
+func (e *entry) before(other *entry) bool {
+	return e.rank < other.rank || e.rank == other.rank && e.seq < other.seq
+}
+
+// maxAging limits the aging, so that ranks up to the year 2162 fit into 64 bits and no
+// two priorities get the same rank.
+const maxAging = 50 * 365 * 24 * time.Hour
+
+// rankOf returns the rank of a task that may run from the given time on.
+func (s *State) rankOf(t *task.Task, from time.Time) int64 {
+	return plus(nanos(from), int64(t.Priority-task.DefaultPriority)*int64(min(s.opt.Aging, maxAging)))
+}
+
+// next returns the next task of f in the given queues that may be assigned, or nil.
+// Unless limit is 0, its payload has at most limit bytes.
+func (s *State) next(f *function, of queueSet, limit int) *entry {
+	if f.queue.first == nil || f.paused || f.queue.closed() {
+		return nil
+	}
+	if limit > 0 && limit <= f.ring.limit {
+		of &^= bigQueues // none of them is accepted: this saves a search through all keys
+	}
+	if s.storeDown {
+		of &^= durableQueues
+	}
+	if s.submittedFirst() {
+		if e := f.queue.head(of&^durableQueues, limit); e != nil {
+			return e
+		}
+	}
+	return f.queue.head(of, limit)
+}
+
+// creditPerTask is one task in the unit of State.submitCredit.
+const creditPerTask = 100
+
+// goesBefore orders the next tasks of two functions.
+func (s *State) goesBefore(e, other *entry) bool {
+	if s.submittedFirst() && (e.d == nil) != (other.d == nil) {
+		return e.d == nil
+	}
+	return e.before(other)
+}
+
+// submittedFirst reports whether submitted tasks go before durable ones, whatever their
+// rank.
+func (s *State) submittedFirst() bool {
+	return s.submitCredit >= creditPerTask || s.opt.SubmitShare >= 100
+}
+
+// updateSubmitCredit updates the credit of submitted tasks when e is assigned: each
+// durable task that goes before a waiting submitted one adds to it. Without that, a
+// backlog of durable tasks, which are older, would go before all submitted ones.
+func (s *State) updateSubmitCredit(e *entry) {
+	share := s.opt.SubmitShare
+	switch {
+	case e.d == nil:
+		s.submitCredit = max(0, s.submitCredit-creditPerTask)
+	case 0 < share && share < 100 && s.queuedSubmitted > 0:
+		each := creditPerTask * share / (100 - share)
+		s.submitCredit = min(s.submitCredit+each, creditPerTask+each) // the credit does not accumulate
+	}
+}
+
+// acceptedQueues returns the queues of f from which a session with a free slot may get
+// tasks. A peer does not run suspects apart from other tasks, so it gets only those that
+// the workers here may not take.
+func (ses *Session) acceptedQueues(f *function) queueSet {
+	switch {
+	case ses.trial != nil:
+		return allQueues &^ suspectQueues
+	case ses.remote() && f.ring.hasWorkers():
+		return allQueues &^ (suspectQueues &^ bigQueues)
+	}
+	return allQueues
+}

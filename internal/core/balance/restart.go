@@ -1,0 +1,71 @@
+package balance
+
+import (
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// expectedWorkers is the time after a start in which workers are still reconnecting. In
+// it, the absence of a worker does not show that its function has none.
+type expectedWorkers struct {
+	until time.Time
+	tasks []Ref // FailFast tasks that were accepted without a worker; they may have ended since
+}
+
+// ExpectWorkers makes Submit accept a FailFast task without a worker until the given
+// time. If its function still has no worker then, or at the task's deadline, the task is
+// CANCELLED with a failure of reason NO_WORKER.
+func (s *State) ExpectWorkers(until time.Time) { s.expected.until = until }
+
+// WorkersBy returns the time that ExpectWorkers has set.
+func (s *State) WorkersBy() time.Time { return s.expected.until }
+
+// endExpecting ends the FailFast tasks for which no worker has joined in time.
+func (s *State) endExpecting(now time.Time) {
+	if len(s.expected.tasks) == 0 || now.Before(s.expected.until) {
+		return
+	}
+	for _, ref := range s.expected.tasks {
+		if e := s.entry(ref); e != nil && e.lacksWorker() {
+			s.finish(now, e, noWorker(), task.CancelNoWorker)
+		}
+	}
+	s.expected.tasks = nil
+}
+
+// lacksWorker reports whether e is a FailFast task that never ran, and whose function has
+// no worker.
+func (e *entry) lacksWorker() bool {
+	return e.task.FailFast && e.d == nil && e.state == task.Queued && e.attempt == 0 && e.fn.ring.active == 0
+}
+
+func noWorker() task.Outcome {
+	return task.Outcome{State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelNoWorker, Message: ErrNoWorker.Error()}}
+}
+
+// expire ends a task at its deadline.
+func (s *State) expire(now time.Time, e *entry) {
+	o := task.Outcome{State: task.Expired, Attempt: int(e.attempt)}
+	if len(s.expected.tasks) > 0 && e.lacksWorker() {
+		o = noWorker()
+	}
+	s.finish(now, e, o, task.CancelDeadline)
+}
+
+// Reconnects reports whether the session's worker keeps its assignments when the balancer
+// restarts, and claims them afterwards.
+func (ses *Session) Reconnects() bool { return !ses.remote() && !ses.InProcess }
+
+// RestartLosesWork reports whether a task runs that a restart would end, or begin again:
+// one that is not durable, or whose worker can't claim it. It costs a step for each session.
+func (s *State) RestartLosesWork() bool {
+	return s.running > s.runningDurables || slices.ContainsFunc(s.sessions, func(ses *Session) bool {
+		if ses == nil || ses.Reconnects() {
+			return false
+		}
+		tasks, _ := ses.Held()
+		return tasks > 0
+	})
+}

@@ -1,0 +1,121 @@
+package balance
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Restore adds a task from its record in the store. Pass the records in order of Due,
+// then Seq, with wall-clock times. A task that was RUNNING waits until claimUntil for
+// its worker to reclaim it. No task is assigned before a worker joins.
+func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref {
+	e, changed := s.newEntry(), len(s.changed)
+	e.task, e.bytes = r.Task, r.Task.Bytes()
+	e.size = max(sizeOf(&r.Task), int32(min(r.PayloadBytes, math.MaxInt32)))
+	if e.task.Priority == 0 {
+		e.task.Priority = task.DefaultPriority
+	}
+	e.fn = s.function(r.Function)
+	e.task.Function = e.fn.name // one string for all
+	e.fn.tasks++
+	s.addToOwner(e)
+	e.accepted, e.seq = s.wall.factTime(now, r.Enqueued), r.Seq
+	e.task.Deadline = r.Deadline.Add(-s.wall.ahead())
+	s.lastSeq = max(s.lastSeq, r.Seq)
+	e.due = r.Due.Add(-s.wall.ahead())
+	e.rank = s.rankOf(&e.task, e.due)
+	e.failed, e.lost, e.totalLost = int32(r.FailedAttempts), int32(r.CountedLost), int32(r.LostAttempts)
+	e.d = &durable{attempts: r.Attempts, stored: r.State, absent: r.Payload == nil, journal: r.Journal}
+	s.resident += e.residentBytes()
+	for i := range r.Attempts {
+		a := &r.Attempts[i]
+		if a.Failure != nil && a.Failure.Message != "" && e.d.unsaved.from == 0 {
+			// Write all attempts again after a restart: another version of the balancer
+			// may have stored them differently.
+			e.d.unsaved.from = int32(r.Attempts[0].Number)
+		}
+		e.attempt = max(e.attempt, int32(a.Number))
+		s.addPast(e, pastAttempt{token: a.Token, attempt: a.Number, worker: a.WorkerID, principal: a.Principal})
+	}
+	s.index(e)
+	s.durables++
+	switch r.State {
+	case task.Scheduled:
+		s.schedule(e, e.due)
+	case task.Running:
+		past := e.past()
+		if len(past) == 0 { // the record does not name the worker
+			s.enqueue(e)
+			break
+		}
+		e.rank = s.rankOf(&e.task, s.mayRunSince(now, e)) // it was at the head of its queue
+		last := &past[len(past)-1]
+		last.lost = true
+		e.awaitedAttempt = int32(len(past))
+		s.disconnected.add(last.worker, e.ref, claimUntil)
+		s.schedule(e, claimUntil)
+	default:
+		s.enqueue(e)
+	}
+	e.d.changed = false // it is as stored
+	clear(s.changed[changed:])
+	s.changed = s.changed[:changed]
+	return e.ref
+}
+
+// Restored reports that all records have been restored. It sorts the queues by how long
+// the tasks have waited.
+func (s *State) Restored() {
+	for _, f := range s.functions {
+		f.queue.sort(func(a, b *entry) int {
+			return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.seq, b.seq))
+		})
+	}
+}
+
+// Revive queues a finished task again that did not succeed, from its record in the
+// store. The task keeps the list of its attempts. It must not be in the tables.
+func (s *State) Revive(now time.Time, r *task.Record) Ref {
+	was := r.State
+	c := *r
+	c.State, c.Due, c.FailedAttempts, c.LostAttempts, c.CountedLost = task.Queued, s.Wall(now), 0, 0, 0
+	c.Outcome, c.Journal = task.Outcome{}, task.Journal{} // this balancer owns the task from now on
+	c.Deadline = c.Due.Add(r.Durable.TTL)
+	ref := s.Restore(now, &c, now)
+	e := s.entry(ref)
+	e.d.stored = was
+	e.rank = s.rankOf(&e.task, now)
+	s.countSubmitted(now, e.fn)
+	s.touch(e)
+	s.assignWaiting(now, e.fn)
+	return ref
+}
+
+// countSubmitted counts a restored task as a new one.
+func (s *State) countSubmitted(now time.Time, f *function) {
+	f.totals.Submitted++
+	s.measures.all.Submitted++
+	f.submitted.add(now)
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// mayRunSince returns the earliest time at which e could have run.
+func (s *State) mayRunSince(now time.Time, e *entry) time.Time {
+	if e.task.Durable == nil || e.task.Durable.RunAt.IsZero() {
+		return e.accepted
+	}
+	at := s.wall.factTime(now, e.task.Durable.RunAt)
+	if e.state == task.Queued && at.After(e.due) { // it was cancelled and retried before its time
+		at = e.due
+	}
+	return later(e.accepted, at)
+}

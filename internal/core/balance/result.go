@@ -1,0 +1,330 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Result is a worker's answer to an assignment: Failure, or Output when that is
+// nil.
+type Result struct {
+	TaskID  string
+	Attempt int
+	Token   uint64
+	Output  []byte
+	Blob    *task.Blob // the output if it is in the blob store
+	Failure *task.Failure
+	// Metadata becomes that of the outcome.
+	Metadata map[string]string
+	// WorkerID is for remote sessions: the worker of the other balancer that answered.
+	WorkerID string
+}
+
+// Result handles a worker's answer to an assignment and frees the slot. The output of
+// an earlier attempt is accepted if the task has no outcome yet; a failure of an
+// earlier attempt is ignored, because it does not concern the one that runs now.
+//
+// Result reports whether the answer concerns a durable task that is still in the
+// tables: then acknowledge it only after writing the changes up to now.
+func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
+	a := s.held(ses, r.Token)
+	if a == nil {
+		e := s.named(r.TaskID, r.Token)
+		durable = e.isUnsettled()
+		s.answerLate(now, &ses.Registration, e, r)
+		s.assignReopened(now)
+		return durable
+	}
+	e := a.entry
+	durable = a.durable() && (e != nil || s.byID[r.TaskID].isUnsettled())
+	current, attempt, took := e != nil && e.current == a, int(a.attempt), now.Sub(ses.joined)-a.began
+	worker := ses.WorkerID
+	if ses.remote() {
+		worker = cmp.Or(r.WorkerID, a.answeredByPeer())
+		if current || r.Failure == nil { // a late failure changes nothing
+			e.ranAt(worker, r.Token)
+		}
+	}
+	if a.timedOut && r.Failure != nil { // the owner may not have noticed the timeout yet
+		r = &Result{TaskID: r.TaskID, Token: r.Token, Failure: &task.Failure{
+			Reason: task.ReasonAttemptTimeout, Message: fmt.Sprintf("attempt %d took too long at worker %s", attempt, worker), Retry: true,
+		}}
+	}
+	if a.key != nil && a.key.owner.fn.queue.limits != nil {
+		a.measure(took)
+	}
+	s.release(a)
+	ses.done++
+	switch {
+	case current:
+		e.current = nil
+		e.fn.answered(now, took)
+		s.settle(now, worker, e, attempt, r)
+	case e != nil:
+		e.removeLate(a)
+		s.answerLate(now, &ses.Registration, e, r)
+	default: // reclaimed while another session had the task, which may have ended since
+		s.answerLate(now, &ses.Registration, s.byID[r.TaskID], r)
+	}
+	s.fillFreeSlots(now, ses)
+	return durable
+}
+
+// Unknown reports whether the session claimed the assignment under this token, and its
+// task is not in the tables. Then another balancer may hold the task.
+func (s *State) Unknown(ses *Session, r *Result) bool {
+	return ses.adopted[r.Token] != nil && s.named(r.TaskID, r.Token) == nil
+}
+
+// isUnsettled reports whether e is a durable task without an outcome on disk.
+func (e *entry) isUnsettled() bool { return e != nil && e.d != nil && e.keptUntil().IsZero() }
+
+// held returns the assignment that the session holds under a token, or nil.
+func (s *State) held(ses *Session, token uint64) *assignment {
+	if i := int(uint32(s.tokens.open(token))); i < len(s.assignments) {
+		if a := s.assignments[i]; a.token == token && a.session == ses {
+			return a
+		}
+	}
+	return ses.adopted[token]
+}
+
+func (e *entry) removeLate(a *assignment) {
+	if e.history != nil {
+		e.history.late = slices.DeleteFunc(e.history.late, func(l *assignment) bool { return l == a })
+	}
+}
+
+// mayHaveRun reports whether this worker may answer for an attempt of e: it must offer
+// the function and belong to the principal of the worker that had the attempt. A peer may
+// answer in any of its sessions.
+func (r *Registration) mayHaveRun(e *entry, p *pastAttempt) bool {
+	return r.Principal == p.principal && (r.Node != "" || slices.Contains(r.Functions, e.fn.name))
+}
+
+// LateResult handles an answer that a worker gave to another balancer. It is treated
+// like a late answer of the worker's own session here, and the result means the same as
+// that of Result.
+func (s *State) LateResult(now time.Time, worker *Registration, r *Result) (durable bool) {
+	e := s.byID[r.TaskID]
+	durable = e.isUnsettled()
+	s.answerLate(now, worker, e, r)
+	s.assignReopened(now)
+	return durable
+}
+
+// answerLate handles the answer of a past attempt.
+func (s *State) answerLate(now time.Time, worker *Registration, e *entry, r *Result) {
+	if e == nil || e.state.Terminal() || r.Failure != nil {
+		return
+	}
+	if p := e.findPast(r.Token, r.Attempt); p == nil || !worker.mayHaveRun(e, p) {
+		return
+	}
+	if e.wasLost(r.Token) {
+		e.totalLost = max(0, e.totalLost-1)
+	}
+	e.ended(s.Wall(now), r.Token, nil)
+	s.succeed(now, cmp.Or(r.WorkerID, worker.WorkerID), e, r.Attempt, r)
+}
+
+// wasLost reports whether an attempt of a durable task was recorded as lost with its
+// worker.
+func (e *entry) wasLost(token uint64) bool {
+	return e.d != nil && slices.ContainsFunc(e.d.attempts, func(a task.Attempt) bool {
+		return a.Token == token && a.Failure != nil && a.Failure.Reason == task.ReasonWorkerLost
+	})
+}
+
+func (s *State) succeed(now time.Time, workerID string, e *entry, attempt int, r *Result) {
+	s.finish(now, e, task.Outcome{
+		State: task.Succeeded, Result: r.Output, Blob: r.Blob, Metadata: r.Metadata, Attempt: attempt, WorkerID: workerID,
+	}, task.CancelSuperseded)
+}
+
+// settle handles the answer of the running attempt. The attempt's number is the one
+// that was assigned; the worker's is ignored.
+func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *Result) {
+	f := r.Failure
+	if f == nil {
+		e.ended(s.Wall(now), r.Token, nil)
+		s.succeed(now, worker, e, attempt, r)
+		return
+	}
+	failed := task.Outcome{State: task.Failed, Failure: f, Metadata: r.Metadata, Attempt: attempt, WorkerID: worker}
+	switch {
+	case e.foreign():
+		s.fail(now, e, failed)
+	case f.Reason == task.ReasonCancelled && f.Retry && e.task.AtMostOnce: // it may have begun
+		s.loseOnlyAttempt(now, e, attempt, worker)
+	case f.Reason == task.ReasonCancelled && f.Retry:
+		// It was not asked to stop: the worker returns the task.
+		e.ended(s.Wall(now), r.Token, f)
+		s.retryReturned(now, e)
+	case f.Reason == task.ReasonCancelled && e.task.Deadline.Sub(now) < deadlineSlack:
+		// The worker's clock is ahead.
+		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
+	default:
+		e.ended(s.Wall(now), r.Token, f)
+		s.fail(now, e, failed)
+	}
+}
+
+// deadlineSlack is how much earlier than the balancer a worker may notice a deadline.
+const deadlineSlack = time.Second
+
+// retryReturned schedules a task again that its worker has returned unfinished, after a
+// short pause that grows each time. It counts neither as a failure nor as a loss.
+func (s *State) retryReturned(now time.Time, e *entry) {
+	e.returned++
+	e.keepsPlace = true
+	if s.draining && e.d == nil {
+		s.cancelForShutdown(now, e)
+		return
+	}
+	s.schedule(e, now.Add(s.reassignAfter(int(e.returned))))
+}
+
+// fail ends an attempt with a failure, and also the task unless that may be retried
+// before its deadline.
+func (s *State) fail(now time.Time, e *entry, o task.Outcome) {
+	f := o.Failure
+	e.failed++
+	e.lossesSinceFailure = 0 // it did not end its worker
+	e.keepsPlace = false     // it may have been lost and reclaimed before
+	at := now.Add(s.backoff(e, f.RetryAfter))
+	switch {
+	case !f.Retry || e.foreign() || int(e.failed) >= e.task.MaxAttempts:
+		s.finish(now, e, o, task.CancelSuperseded)
+	case !at.Before(e.task.Deadline):
+		o.Failure = e.tooLateForRetry(f, at.Sub(now), e.task.Deadline.Sub(now))
+		s.finish(now, e, o, task.CancelSuperseded)
+	case s.draining && e.d == nil:
+		s.cancelForShutdown(now, e)
+	default:
+		s.schedule(e, at)
+	}
+}
+
+// tooLateForRetry returns f with a message that also says why no attempt follows. The reason
+// stays the worker's, since programs branch on it.
+func (e *entry) tooLateForRetry(f *task.Failure, wait, left time.Duration) *task.Failure {
+	limit := "time limit"
+	if e.d != nil {
+		limit = "time to live"
+	}
+	why := fmt.Sprintf("not tried again: the next attempt would begin in %v, but the task's %s ends in %v",
+		wait.Round(time.Millisecond), limit, max(left, 0).Round(time.Millisecond))
+	explained := *f
+	explained.Message = why
+	if f.Message != "" {
+		room := min(len(f.Message), task.MaxFailureMessage-len(why)-len("; "))
+		explained.Message = strings.ToValidUTF8(f.Message[:room], "") + "; " + why
+	}
+	return &explained
+}
+
+// backoff returns the wait after a failed attempt: the one that the worker asked for,
+// if any.
+func (s *State) backoff(e *entry, asked time.Duration) time.Duration {
+	if asked > 0 {
+		return asked
+	}
+	return s.backoffBefore(e, int(e.failed))
+}
+
+// backoffBefore returns the backoff before the nth retry.
+func (s *State) backoffBefore(e *entry, n int) time.Duration {
+	b := task.Backoff{}
+	if e.d != nil {
+		b = e.task.Durable.Backoff
+	}
+	wait, most := cmp.Or(b.Initial, s.opt.Backoff), cmp.Or(b.Maximum, s.opt.MaxBackoff)
+	by := cmp.Or(b.Multiplier, 2)
+	for i := 1; i < n && wait < most; i++ {
+		wait = times(wait, by)
+	}
+	wait = min(wait, most)
+	// The jitter depends only on the task, so that the same facts always lead to the
+	// same state.
+	if b.Jitter > 0 {
+		chance := float64(mix(e.seq<<8+uint64(n))>>11) / (1 << 53) // 0 to 1
+		wait = times(wait, 1+b.Jitter*(2*chance-1))
+	}
+	return wait
+}
+
+// The pause before a task that was returned or lost is assigned again.
+const firstPause, longestPause = 100 * time.Millisecond, 10 * time.Second
+
+// reassignAfter returns the pause after a task was returned or lost for the nth time. It only
+// keeps a task from circulating without rest. The backoff for failures may be hours, and does
+// not apply unless that of the balancer is shorter.
+func (s *State) reassignAfter(n int) time.Duration {
+	wait, most := min(firstPause, s.opt.Backoff), min(longestPause, s.opt.MaxBackoff)
+	for i := 1; i < n && wait < most; i++ {
+		wait *= 2
+	}
+	return min(wait, most)
+}
+
+// mix spreads a number over 64 bits (the finalizer of MurmurHash3).
+func mix(x uint64) uint64 {
+	x ^= x >> 33
+	x *= 0xff51afd7ed558ccd
+	x ^= x >> 33
+	x *= 0xc4ceb9fe1a85ec53
+	return x ^ x>>33
+}
+
+// due handles a SCHEDULED task when its time has come.
+func (s *State) due(now time.Time, e *entry) {
+	switch {
+	case e.awaitedAttempt > 0:
+		s.loseAwaited(now, e)
+		return
+	case e.keepsPlace:
+		s.requeueByRank(now, e)
+		return
+	}
+	s.leaveState(e)
+	e.due, e.rank = now, s.rankOf(&e.task, now)
+	s.enqueue(e)
+	s.assignDue(now, e)
+}
+
+// timeOut ends an attempt that has run out of time. The attempt keeps its slot until
+// the worker answers, and its output is still accepted.
+func (s *State) timeOut(now time.Time, e *entry) {
+	a := e.current
+	if e.foreign() { // its owner decides what follows
+		s.sendCancel(now, a, task.CancelAttemptTimeout)
+		a.timedOut, e.task.AttemptTimeout = true, 0
+		s.setTimer(e)
+		return
+	}
+	worker, attempt := a.worker(), int(a.attempt)
+	s.recordPast(e, pastAttempt{token: a.token, attempt: attempt, worker: a.session.WorkerID, principal: a.session.Principal})
+	e.addLate(a)
+	e.current = nil
+	s.sendCancel(now, a, task.CancelAttemptTimeout)
+	f := &task.Failure{
+		Reason:  task.ReasonAttemptTimeout,
+		Message: fmt.Sprintf("attempt %d took longer than its %v at worker %s", attempt, e.task.AttemptTimeout, worker),
+		Retry:   true,
+	}
+	e.ended(s.Wall(now), a.token, f)
+	s.fail(now, e, task.Outcome{State: task.Failed, Failure: f, Attempt: attempt, WorkerID: worker})
+}
+
+// Progress records the progress that a worker reports. It ignores an unknown token.
+func (s *State) Progress(ses *Session, token uint64, p Progress) {
+	if a := s.held(ses, token); a != nil {
+		a.ensureExtra().progress = p
+	}
+}

@@ -1,0 +1,329 @@
+package balance
+
+import (
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Registration is the data that a worker sends when it joins.
+type Registration struct {
+	WorkerID  string
+	SessionID string
+	Functions []string
+	Slots     int
+	Labels    map[string]string
+	Build     string
+	Address   string
+	// Principal is the authenticated identity of the worker; empty without
+	// authentication.
+	Principal string
+	// Running lists the assignments of earlier sessions that the worker still has.
+	Running []Claim
+	// MaxPayload is the largest payload that the worker accepts, in bytes; 0: any.
+	MaxPayload int
+	// Text says that the worker uses the text protocol.
+	Text bool
+	// InProcess says that the worker ends with the balancer's process.
+	InProcess bool
+	// Blobs says that the worker can get payloads from the blob store, of up to MaxBlob
+	// bytes; 0: any. State considers only MaxPayload.
+	Blobs   bool
+	MaxBlob int
+	// Node is the name of the balancer that offers these slots, for a remote session;
+	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
+	Node string
+	// Repeatable lists those of Functions that are gRPC methods and may run again after a loss.
+	Repeatable []string
+}
+
+// Claim is an assignment of an earlier session.
+type Claim struct {
+	TaskID  string
+	Attempt int
+	Token   uint64
+	// Finished says that the task has finished and its result follows; it takes no slot.
+	Finished bool
+	// Unwanted says that the worker must not continue the task: the claim is cancelled,
+	// and an output that still arrives is treated as a late one.
+	Unwanted bool
+}
+
+// Session is a worker's connection to the balancer, from Join to Leave.
+type Session struct {
+	Registration
+	// Owner is for the caller; State only returns it in SessionInfo.
+	Owner any
+
+	index          int // in State.sessions; -1 once it has left
+	joined         time.Time
+	offers         []offer
+	held           []*assignment
+	trial          *assignment            // the suspect on trial; nil if there is none
+	pendingResults []*assignment          // finished before the session joined; their results follow
+	adopted        map[uint64]*assignment // held under a token of an earlier session
+	draining       bool
+	available      bool        // the rings have it as free
+	group          *offerGroup // nil for a remote session
+	done           int64
+
+	origin *Origin // of the last task that was handed over
+}
+
+// offer is the session's position in the ring of a function.
+type offer struct {
+	fn  *function
+	pos int
+}
+
+// free returns the number of free slots. It is computed, so that no second count can
+// differ from held.
+func (ses *Session) free() int { return ses.Slots - len(ses.held) }
+
+// Occupied returns how many slots the session's assignments occupy.
+func (ses *Session) Occupied() int { return len(ses.held) }
+
+// Held returns how many tasks would be lost with the session, and whether the session
+// is draining.
+func (ses *Session) Held() (tasks int, draining bool) {
+	for _, list := range [][]*assignment{ses.held, ses.pendingResults} {
+		for _, a := range list {
+			if a.entry != nil && a.entry.current == a {
+				tasks++
+			}
+		}
+	}
+	return tasks, ses.draining
+}
+
+// Tokens returns the tokens of the assignments that the session has not answered.
+func (ses *Session) Tokens() []uint64 {
+	tokens := make([]uint64, 0, len(ses.held)+len(ses.pendingResults))
+	for _, list := range [][]*assignment{ses.held, ses.pendingResults} {
+		for _, a := range list {
+			tokens = append(tokens, a.token)
+		}
+	}
+	return tokens
+}
+
+// listOf returns the list of the session that an assignment belongs in.
+func (ses *Session) listOf(a *assignment) *[]*assignment {
+	if a.resultPending {
+		return &ses.pendingResults
+	}
+	return &ses.held
+}
+
+// setAvailable records in the rings of all its functions whether the session may get a
+// task.
+func (ses *Session) setAvailable(free bool) {
+	if ses.available == free {
+		return
+	}
+	ses.available = free
+	if ses.group != nil {
+		ses.group.setAvailable(free)
+	}
+	ses.updateRings()
+}
+
+func (ses *Session) updateRings() {
+	for i := range ses.offers {
+		if r, pos := &ses.offers[i].fn.ring, ses.offers[i].pos; ses.remote() {
+			r.remote.put(pos, ses.available)
+		} else {
+			r.setFree(pos, ses.available, ses.trial == nil)
+		}
+	}
+}
+
+// setTrial sets the suspect that the session has on trial; nil for none.
+func (ses *Session) setTrial(a *assignment) {
+	if was := ses.trial; ses.trial != a {
+		ses.trial = a
+		if (was == nil) != (a == nil) {
+			ses.updateRings()
+		}
+	}
+}
+
+// advanceTurn moves the turn past this session in the ring of e's function.
+func (ses *Session) advanceTurn(e *entry) {
+	for i := range ses.offers {
+		if f := e.fn; ses.offers[i].fn == f {
+			f.ring.advance(ses.offers[i].pos, e)
+			return
+		}
+	}
+}
+
+// Join adds a session for a worker; the registration must be valid (see
+// Registration.Check). An existing session of the same worker leaves, with effect
+// Replaced. The worker keeps the tasks that it still runs if they still wait, and is
+// asked to stop the others. Tasks that it had before and does not claim are lost: its
+// process has ended.
+func (s *State) Join(now time.Time, r Registration) *Session { return s.Replace(now, r, Leaving{}) }
+
+// Replace is Join with the last signs of the worker's existing session. Without these,
+// the worker counts as heard now.
+func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
+	s.deferAssigning()
+	ses := &Session{Registration: r, joined: now}
+	if n := len(s.freeIndices); n > 0 {
+		ses.index = s.freeIndices[n-1]
+		s.freeIndices = s.freeIndices[:n-1]
+		s.sessions[ses.index] = ses
+	} else {
+		ses.index = len(s.sessions)
+		s.sessions = append(s.sessions, ses)
+	}
+	old := s.byWorker[r.WorkerID]
+	if old != nil {
+		if was.Session != old {
+			was = Leaving{Session: old, Heard: now}
+		}
+		was.Broken = true
+		s.remove(now, was)
+		s.effects = append(s.effects, Effect{Kind: Replaced, Session: old})
+	}
+	s.byWorker[r.WorkerID] = ses
+	s.workersInOrder.add(r.WorkerID)
+	for _, name := range r.Functions {
+		f := s.function(name)
+		ses.offers = append(ses.offers, offer{f, s.joinRing(now, f, ses)})
+	}
+	if ses.remote() {
+		s.remotes++
+	} else {
+		s.offers.join(ses)
+	}
+	ses.setAvailable(ses.Slots > 0)
+	s.claim(now, ses)
+	ses.Running = nil
+	s.loseUnclaimed(now, ses)
+	if old != nil {
+		s.afterLeave(now, old)
+	}
+	s.fillFreeSlots(now, ses)
+	s.assignDeferred(now)
+	return ses
+}
+
+// maxClaims is how many assignments of earlier sessions a worker may claim.
+const maxClaims = 2 * task.MaxSlots
+
+// Check returns a *task.InvalidError unless Join can accept the registration.
+func (r *Registration) Check() error {
+	if err := task.CheckWorkerID(r.WorkerID); err != nil {
+		return err
+	}
+	if n := len(r.Functions); n == 0 || n > task.MaxWorkerFuncs {
+		return &task.InvalidError{Field: "functions", Problem: fmt.Sprintf("has %d names; offer 1 to %d functions", n, task.MaxWorkerFuncs)}
+	}
+	seen := make(map[string]bool, len(r.Functions))
+	for _, name := range r.Functions {
+		if err := task.CheckFunction(name); err != nil {
+			return &task.InvalidError{Field: "functions", Problem: err.Error()}
+		}
+		if seen[name] {
+			return &task.InvalidError{Field: "functions", Problem: fmt.Sprintf("names %q twice", name)}
+		}
+		seen[name] = true
+	}
+	for _, name := range r.Repeatable {
+		if !seen[name] {
+			return &task.InvalidError{Field: "repeatable_functions", Problem: fmt.Sprintf("names %.128q, which is not in functions, or names it twice", name)}
+		}
+		delete(seen, name)
+	}
+	if r.Node == "" && (r.Slots < 1 || r.Slots > task.MaxSlots) || r.Slots < 0 {
+		return &task.InvalidError{Field: "slots", Problem: fmt.Sprintf("is %d; offer 1 to %d slots", r.Slots, task.MaxSlots)}
+	}
+	if r.Node == "" && len(r.Running) > maxClaims {
+		return &task.InvalidError{Field: "running", Problem: fmt.Sprintf("lists %d tasks; at most %d are allowed", len(r.Running), maxClaims)}
+	}
+	if r.MaxPayload < 0 {
+		return &task.InvalidError{Field: "max_payload_bytes", Problem: fmt.Sprintf("is %d; give a number of bytes, or 0 for the balancer's limit", r.MaxPayload)}
+	}
+	running := 0
+	for i := range r.Running {
+		if err := task.CheckID(r.Running[i].TaskID); err != nil {
+			return &task.InvalidError{Field: "running", Problem: fmt.Sprintf("entry %d: %v", i, err)}
+		}
+		if !r.Running[i].Finished {
+			running++
+		}
+	}
+	if running > r.Slots && r.Node == "" {
+		return &task.InvalidError{Field: "running", Problem: fmt.Sprintf("lists %d tasks that run, more than the %d slots", running, r.Slots)}
+	}
+	if err := task.CheckText("build", r.Build, task.MaxBuild); err != nil {
+		return err
+	}
+	return task.CheckMetadata("labels", r.Labels)
+}
+
+// claim handles the assignments of earlier sessions that the worker claims.
+func (s *State) claim(now time.Time, ses *Session) {
+	if ses.remote() {
+		s.takeFromSiblings(now, ses)
+	}
+	for _, c := range ses.Running {
+		if ses.adopted[c.Token] != nil {
+			continue // listed twice
+		}
+		if ses.adopted == nil {
+			ses.adopted = map[uint64]*assignment{}
+		}
+		if ses.remote() && !c.Finished {
+			ses.Slots++ // beside those that are free
+		}
+		a := s.newAssignment(ses, c.Attempt, now, c.Finished)
+		a.token, a.ensureExtra().taskID = c.Token, c.TaskID
+		ses.adopted[c.Token] = a
+		e := s.named(c.TaskID, c.Token)
+		past := e.findPast(c.Token, c.Attempt)
+		switch {
+		case past == nil || e.state.Terminal() || !ses.mayHaveRun(e, past):
+			s.sendCancel(now, a, task.CancelSuperseded)
+		case past.lost && !c.Unwanted && (e.state == task.Queued || e.state == task.Scheduled):
+			a.key = e.countEarlier()
+			s.resume(now, e, a, past)
+		default: // a later attempt waits or runs; this one may still finish first
+			a.entry, a.key = e, e.countEarlier()
+			e.addLate(a)
+			s.sendCancel(now, a, task.CancelSuperseded)
+		}
+	}
+}
+
+// findPast returns the past attempt of e with this token and number, or nil.
+func (e *entry) findPast(token uint64, attempt int) *pastAttempt {
+	past := e.past()
+	for i := range past {
+		if p := &past[i]; p.token == token && p.attempt == attempt {
+			return p
+		}
+	}
+	return nil
+}
+
+// Drain stops assigning tasks to the session. It can still answer those that it has.
+func (s *State) Drain(ses *Session) {
+	if ses.draining {
+		return
+	}
+	ses.draining = true
+	ses.setAvailable(false)
+	for i := range ses.offers {
+		f := ses.offers[i].fn
+		f.ring.active--
+		f.ring.activeRemotes -= btoi(ses.remote())
+		if f.ring.activeRemotes > 0 && !f.ring.hasWorkers() {
+			s.handovers.add(f, ses.joined) // its tasks need not wait any more
+		}
+	}
+	s.offers.changed = s.offers.changed || ses.group != nil
+}

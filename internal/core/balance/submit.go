@@ -1,0 +1,327 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Submit accepts a task, or returns ErrDraining, ErrNoWorker, ErrIDConflict, a *LimitError
+// or a *QueueFullError. The task must be valid, and its ID new unless the client chose it
+// (OwnID) or the task is durable. If a client repeats a task with the same ID and
+// content, Submit returns the Ref of the existing task; if that one has finished,
+// Finish follows at once. A submitted task with FreshID never joins an existing one,
+// and its outcome is not kept.
+func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
+	named := t.Foreign == 0 && (t.OwnID || t.Durable != nil)
+	if named {
+		if e := s.byID[t.ID]; e != nil && !s.dropIfExpired(now, e) {
+			return s.joinExisting(e, t)
+		}
+	}
+	if s.draining {
+		return Ref{}, ErrDraining
+	}
+	f := s.functions[t.Function]
+	awaitsWorker := t.FailFast && !s.Offered(t.Function)
+	if awaitsWorker && !now.Before(s.expected.until) {
+		return Ref{}, ErrNoWorker
+	}
+	bytes, size := t.Bytes(), sizeOf(t)
+	free := s.freeSession(f, t, size)
+	if t.Foreign > 0 && free == nil {
+		return Ref{}, ErrNoFreeSlot
+	}
+	if err := s.checkLimits(now, t, f, bytes, free); err != nil {
+		return Ref{}, err
+	}
+	if f == nil {
+		f = s.function(t.Function)
+	}
+	e := s.newEntry()
+	e.task = *t
+	e.fn, e.bytes, e.size, e.accepted = f, bytes, size, now
+	e.task.Function = f.name // one string for all
+	if t.Priority == 0 {
+		e.task.Priority = task.DefaultPriority
+	}
+	e.rank = s.rankOf(&e.task, now)
+	s.lastSeq++
+	e.seq = s.lastSeq
+	if named {
+		s.byID[t.ID], e.indexed = e, true
+	}
+	s.addToOwner(e)
+	f.tasks++
+	if t.Foreign > 0 {
+		e.attempt = t.Foreign - 1
+	} else {
+		f.totals.Submitted++
+		s.measures.all.Submitted++
+		f.submitted.add(now)
+	}
+	if t.Durable != nil {
+		s.acceptDurable(now, e)
+		s.assignWaiting(now, f)
+		return e.ref, nil
+	}
+	s.bytes += bytes
+	e.due = now
+	if free != nil {
+		s.assignUnqueued(now, e, free)
+		s.supersede(now, e)
+		return e.ref, nil
+	}
+	if awaitsWorker {
+		s.expected.tasks = append(s.expected.tasks, e.ref)
+	}
+	s.enqueue(e)
+	s.supersede(now, e)
+	s.assignWaiting(now, f)
+	return e.ref, nil
+}
+
+// Fits reports whether a task need not wait: a session has a free slot for it, or it
+// joins an existing task.
+func (s *State) Fits(t *task.Task) bool {
+	return t.OwnID && t.Foreign == 0 && s.Knows(t.ID) || s.freeSession(s.functions[t.Function], t, sizeOf(t)) != nil
+}
+
+// freeSession returns a session that can take a new task of f at once, or nil.
+func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
+	switch {
+	case f == nil || f.paused || f.queue.limits != nil && f.queue.holdsBack(t):
+		return nil
+	case f.ring.limit > 0:
+		return s.freeSessionFor(f, size)
+	}
+	ses := f.ring.next()
+	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil { // suspects don't block other tasks
+		return nil
+	}
+	return ses
+}
+
+// acceptDurable schedules a durable task, or queues it if its RunAt has passed.
+func (s *State) acceptDurable(now time.Time, e *entry) {
+	e.d = &durable{}
+	s.durables++
+	s.resident += len(e.task.Payload)
+	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
+		s.schedule(e, at)
+		return
+	}
+	e.due = now
+	s.enqueue(e)
+}
+
+// joinExisting handles a task with an ID that is already in the tables.
+func (s *State) joinExisting(e *entry, t *task.Task) (Ref, error) {
+	if !t.OwnID || !e.task.OwnID || e.task.Owner != t.Owner || !e.task.Fingerprint.Matches(t.Fingerprint) {
+		return Ref{}, ErrIDConflict
+	}
+	if t.Durable != nil && e.d == nil { // the existing task is not on disk
+		return Ref{}, ErrIDConflict
+	}
+	if t.Durable == nil && t.FreshID { // the ID was declared fresh but already exists
+		return Ref{}, ErrIDConflict
+	}
+	if e.state.Terminal() && !e.keptUntil().IsZero() {
+		s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: e.completion.outcome})
+	}
+	return e.ref, nil
+}
+
+// checkLimits returns an error if the task exceeds a limit. A task for which a session
+// is free does not count as waiting.
+func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int, free *Session) error {
+	name := t.Function
+	if f != nil && (f.queue.limits != nil || t.Key != "") {
+		if err := s.admit(now, t, f, free); err != nil {
+			return err
+		}
+	}
+	if t.Owner != "" {
+		if err := s.checkOwnerLimits(t.Owner, bytes); err != nil {
+			return err
+		}
+	}
+	if t.Durable != nil {
+		if s.durables >= s.opt.MaxDurableTasks {
+			return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
+		}
+		return nil
+	}
+	if s.bytes+bytes > s.opt.MaxBytes {
+		return s.queueFull("bytes in all tasks that wait or run", "", s.opt.MaxBytes)
+	}
+	if free != nil {
+		return nil
+	}
+	var all, own backlog
+	var key *keyQueue
+	if f != nil {
+		all = f.queue.backlog
+		if h := f.queue.find(t.Owner); h != nil {
+			own = h.backlog
+			if t.Key != "" {
+				key, h.usesKeys = h.byKey[t.Key], true
+			} else if h.usesKeys {
+				key = &h.keyless
+			}
+		}
+	}
+	if s.queued+s.scheduled-s.waitingDurables() >= s.opt.MaxQueuedTasks {
+		return s.queueFull("tasks waiting", "", s.opt.MaxQueuedTasks)
+	}
+	tasks, size := s.opt.MaxFunctionQueuedTasks, s.opt.MaxFunctionQueuedBytes
+	switch {
+	case all.submitted >= tasks:
+		return s.queueFull("tasks waiting for function ", name, tasks)
+	case all.submittedBytes+bytes > size:
+		return s.queueFull("bytes waiting for function ", name, size)
+	case exceedsFairShare(t.Owner, own.submitted, all.submitted, tasks):
+		return s.queueFull("tasks, the last for principals with few, waiting for function ", name, tasks)
+	case exceedsFairShare(t.Owner, own.submittedBytes, all.submittedBytes+bytes, size):
+		return s.queueFull("bytes, the last for principals with few, waiting for function ", name, size)
+	case key != nil && exceedsKeyShare(t.Owner, key.submitted, own.submitted, tasks-all.submitted):
+		return s.queueFull("tasks, the last for keys with few, waiting for function ", name, tasks)
+	case key != nil && exceedsKeyShare(t.Owner, key.submittedBytes, own.submittedBytes, size-all.submittedBytes-bytes):
+		return s.queueFull("bytes, the last for keys with few, waiting for function ", name, size)
+	}
+	return nil
+}
+
+// queueFull returns the error for a refused task. It returns the previous error again
+// if that says the same, so that a client that is refused all the time costs little.
+func (s *State) queueFull(limit, name string, most int) *QueueFullError {
+	e := s.lastFull
+	if e == nil || e.Max != most || len(e.Limit) != len(limit)+len(name) || e.Limit[:len(limit)] != limit || e.Limit[len(limit):] != name {
+		e = &QueueFullError{Limit: limit + name, Max: most}
+		s.lastFull = e
+	}
+	return e
+}
+
+// waitingDurables counts the durable tasks that are queued or scheduled.
+func (s *State) waitingDurables() int { return s.durables - s.unsettled - s.runningDurables }
+
+// Waiter returns a pointer through which the caller sets a task's waiter, or nil if the
+// task is not in the tables. The pointer is valid until the next fact.
+func (s *State) Waiter(ref Ref) *Waiter {
+	if e := s.entry(ref); e != nil {
+		return &e.waiter
+	}
+	return nil
+}
+
+// Abandon reports that no client waits for a task any more. It cancels the task unless
+// that is durable.
+func (s *State) Abandon(now time.Time, ref Ref, reason string) {
+	if e := s.entry(ref); e != nil && e.d == nil {
+		s.Cancel(now, ref, reason)
+	}
+}
+
+// Cancel ends a task with the outcome CANCELLED. It does nothing if the task has
+// already finished.
+func (s *State) Cancel(now time.Time, ref Ref, reason string) {
+	if e := s.entry(ref); e != nil && !e.state.Terminal() {
+		s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt)}, reason)
+		s.assignReopened(now)
+	}
+}
+
+// Empty reports whether every task has its outcome, and every durable task has it on
+// disk.
+func (s *State) Empty() bool { return s.queued+s.scheduled+s.running+s.unsettled == 0 }
+
+// Running returns the number of tasks that run.
+func (s *State) Running() int { return s.running }
+
+// Shutdown refuses new tasks from now on and ends those that wait and are not durable:
+// they are CANCELLED with a failure of reason SHUTDOWN, and the number of their
+// attempts shows whether a worker ever had them. Running tasks continue.
+func (s *State) Shutdown(now time.Time) {
+	s.draining, s.offers.changed = true, true
+	for _, e := range s.entries {
+		if e != nil && e.d == nil && (e.state == task.Queued || e.state == task.Scheduled) {
+			s.cancelForShutdown(now, e)
+		}
+	}
+	s.assignReopened(now)
+}
+
+func (s *State) cancelForShutdown(now time.Time, e *entry) {
+	s.finish(now, e, task.Outcome{
+		State:   task.Cancelled,
+		Attempt: int(e.attempt),
+		Failure: &task.Failure{Reason: task.CancelShutdown, Message: ErrDraining.Error()},
+	}, task.CancelShutdown)
+}
+
+// entry returns the entry of ref, or nil if that is no longer valid.
+func (s *State) entry(ref Ref) *entry {
+	if int(ref.Index) >= len(s.entries) {
+		return nil
+	}
+	if e := s.entries[ref.Index]; e != nil && e.ref == ref {
+		return e
+	}
+	return nil
+}
+
+func (s *State) newEntry() *entry {
+	var e *entry
+	if n := len(s.pool); n > 0 {
+		e = s.pool[n-1]
+		s.pool = s.pool[:n-1]
+	} else {
+		e = &entry{}
+	}
+	if n := len(s.unused); n > 0 {
+		e.ref.Index = s.unused[n-1]
+		s.unused = s.unused[:n-1]
+	} else {
+		e.ref.Index = uint32(len(s.entries))
+		s.entries = append(s.entries, nil)
+	}
+	s.generation++
+	e.ref.Generation = s.generation
+	s.entries[e.ref.Index] = e
+	return e
+}
+
+// maxPooledEntries is how many empty entries are kept for reuse. The rest is left to
+// the garbage collector, so that memory shrinks again after a long queue.
+const maxPooledEntries = 4096
+
+// free removes a finished entry from the tables.
+func (s *State) free(e *entry) {
+	if e.indexed {
+		delete(s.byID, e.task.ID)
+	}
+	if e.foreign() {
+		for _, p := range e.past() {
+			delete(s.foreign, p.token)
+		}
+	}
+	if len(s.entries) > maxPooledEntries && len(s.unused) == len(s.entries)-1 {
+		// This was the last entry: release the tables, which never shrink otherwise. Old
+		// Refs stay invalid because generations continue.
+		s.byID = map[string]*entry{}
+		s.entries, s.unused, s.timers = nil, nil, timers{}
+	} else {
+		s.entries[e.ref.Index] = nil
+		s.unused = append(s.unused, e.ref.Index)
+	}
+	if len(s.pool) < maxPooledEntries {
+		h := e.history
+		if h != nil {
+			clear(h.late[:cap(h.late)])
+			*h = attemptHistory{late: h.late[:0], past: h.past[:0]}
+		}
+		*e = entry{history: h}
+		s.pool = append(s.pool, e)
+	}
+}

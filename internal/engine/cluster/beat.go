@@ -1,0 +1,238 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// runBeats renews the journals and adopts those of balancers that have died.
+func (c *Cluster) runBeats(ctx context.Context) error {
+	interval := c.rule.interval()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	renewed, warned := time.Now(), false
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-timer.C:
+		}
+		began := time.Now()
+		next, err := c.beat(ctx)
+		switch {
+		case errors.Is(err, task.ErrFenced):
+			return err
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			if warned {
+				c.log.Info("the tasks of this balancer can be renewed in the store again")
+			}
+			renewed, warned = began, false
+			c.health.set(&c.health.beats, nil)
+		case time.Since(renewed) > c.rule.liveTimeout():
+			c.health.set(&c.health.beats, err)
+			if !warned && c.local.Info().StoreError == nil { // else the dispatcher has logged it
+				warned = true
+				c.log.Warn("this balancer can write to the store, but not renew its tasks there; other balancers will adopt them", "error", err, "after", c.opt.Lease)
+			}
+		}
+		wait := interval - time.Since(began)
+		if !next.IsZero() {
+			wait = min(wait, time.Until(next))
+		}
+		timer.Reset(max(wait, interval/20))
+	}
+}
+
+// beat renews the journals once. It returns when the next adoption may be due; zero if
+// none is in sight.
+func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
+	limited, cancel := context.WithTimeout(ctx, c.rule.liveTimeout())
+	defer cancel()
+	began := time.Now()
+	journals, err := c.store.Beat(limited)
+	c.mu.Lock()
+	if err != nil {
+		c.rule.interrupted()
+		c.mu.Unlock()
+		return next, err
+	}
+	c.renewed = began
+	c.seen(journals)
+	adopt, next := c.rule.observe(time.Now(), journals)
+	c.mu.Unlock()
+	wake(c.features.beat)
+	if c.local.Info().Draining { // adopted tasks would wait here until it has ended
+		return time.Time{}, nil
+	}
+	// An adoption takes several statements, which may be slow. But the next beat must come
+	// before others adopt the journals of this balancer.
+	limited, cancel = context.WithTimeout(ctx, c.opt.Lease/2)
+	defer cancel()
+	for _, j := range adopt {
+		adopted, err := c.store.Adopt(limited, j)
+		if err != nil {
+			return next, err
+		}
+		if adopted {
+			c.adopting(j)
+		}
+	}
+	return next, nil
+}
+
+// adopting records that this balancer has adopted a journal and must load its tasks.
+func (c *Cluster) adopting(j task.JournalInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.held[j.ID] = false
+	c.previous[j.ID] = j
+	c.log.Info("adopting the tasks of another balancer", "balancer", cmp.Or(j.HolderName, j.Name), "journal", j.ID) // reading many takes seconds
+	if j.Holder == "" {
+		c.counts.AdoptedReleased++
+	} else {
+		c.counts.AdoptedSilent++
+	}
+	wake(c.adopted)
+}
+
+// seen records the journals that a beat returned. The caller holds c.mu.
+func (c *Cluster) seen(journals []task.JournalInfo) {
+	first := c.own == 0
+	c.journals = journals
+	for _, j := range journals {
+		if !j.Mine {
+			continue
+		}
+		if c.server != j.Server && !first {
+			// A standby has lost the outcomes that it had not received. These tasks are
+			// unfinished again, and this balancer no longer has them.
+			c.log.Info("the store's server was replaced or restarted; looking for tasks whose outcome it has lost")
+			for id := range c.held {
+				c.held[id] = false
+			}
+			c.Reload() // also a journal that is being loaded now
+		}
+		c.server = j.Server
+		if c.own == 0 {
+			c.own = j.ID
+		}
+		if _, known := c.held[j.ID]; !known { // the first ones were loaded by dispatch.Open
+			c.held[j.ID] = first
+			wake(c.adopted) // the answer to an Adopt may have been lost
+		}
+	}
+}
+
+// retryPause is the wait before a failed step is tried again.
+const retryPause = 500 * time.Millisecond
+
+// runAdoptions loads the tasks of adopted journals.
+func (c *Cluster) runAdoptions(ctx context.Context) error {
+	failed := map[uint32]bool{}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.adopted:
+		}
+		for _, id := range c.toLoad() {
+			began := time.Now()
+			if n := c.expectedTasks(id); n > 0 && !failed[id] {
+				c.local.MakeRoom(n)
+			}
+			tasks, err := c.local.Adopt(ctx, id)
+			if err == nil {
+				delete(failed, id)
+				c.loaded(id, tasks, time.Since(began))
+				continue
+			}
+			if ctx.Err() != nil || errors.Is(err, dispatch.ErrClosed) {
+				return nil
+			}
+			if !failed[id] {
+				c.log.Warn("not all tasks of another balancer could be adopted; trying again until they are", "journal", id, "tasks", tasks, "error", err)
+			}
+			failed[id] = true
+			if _, shared := errors.AsType[*dispatch.SharedIDError](err); shared {
+				pause(ctx, c.opt.Lease)
+			}
+			pause(ctx, retryPause)
+			wake(c.adopted)
+		}
+	}
+}
+
+// toLoad returns the journals that have yet to be loaded.
+func (c *Cluster) toLoad() (ids []uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	again := c.reload.Swap(false)
+	for id, loaded := range c.held {
+		if again {
+			c.held[id], loaded = false, false
+		}
+		if !loaded {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// expectedTasks returns how many tasks the previous holder last counted in a journal; 0 or
+// less if that is unknown.
+func (c *Cluster) expectedTasks(journal uint32) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return int(c.previous[journal].Tasks)
+}
+
+// loaded records that the tasks of an adopted journal are loaded.
+func (c *Cluster) loaded(journal uint32, tasks int, took time.Duration) {
+	c.mu.Lock()
+	c.held[journal] = true
+	from, adopted := c.previous[journal]
+	delete(c.previous, journal)
+	c.mu.Unlock()
+	c.waits.recheck(journal)
+	name := cmp.Or(from.HolderName, from.Name)
+	if !adopted {
+		c.log.Info("loaded the durable tasks that were missing here", "journal", journal, "tasks", tasks, "took", took)
+	} else if from.Holder == "" {
+		c.log.Info("tasks adopted from a balancer that has stopped", "balancer", name, "journal", journal, "tasks", tasks, "took", took)
+	} else {
+		c.log.Warn("tasks adopted from a balancer that has died or hangs", "balancer", name, "journal", journal, "tasks", tasks, "took", took)
+	}
+}
+
+// journalState reports whether this balancer holds a journal, and has loaded its tasks.
+func (c *Cluster) journalState(journal uint32) (held, loaded bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	loaded, held = c.held[journal]
+	return held, loaded
+}
+
+// ownJournal returns a journal that this balancer holds, for answers.
+func (c *Cluster) ownJournal() uint32 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.own
+}
+
+// holder returns the state of a journal as of the last beat.
+func (c *Cluster) holder(journal uint32) (j task.JournalInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := slices.IndexFunc(c.journals, func(j task.JournalInfo) bool { return j.ID == journal }); i >= 0 {
+		return c.journals[i]
+	}
+	return j
+}

@@ -1,0 +1,213 @@
+// Package cluster lets several balancers act as one on a store that they share. Each
+// balancer holds journals, which contain its unfinished tasks. It renews them by a beat,
+// and adopts those of balancers that have died. Calls about a task that another balancer
+// holds become messages to that balancer.
+//
+//	c, err := cluster.New(store, cluster.Options{})
+//	err = c.RenewDuring(ctx, func() error { d, err = dispatch.Open(dispatch.Options{Store: store, Forward: c.Forward}) … })
+//	b := c.Join(d)       // serves clients in place of d
+//	err = c.Run(ctx)     // task.ErrFenced: the process must end
+//	d.Close()
+//	err = c.Release(ctx) // another balancer adopts the tasks at once
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/feature"
+)
+
+// Journals records which balancer holds which tasks.
+type Journals interface {
+	// Beat renews the journals that this balancer holds, and returns all journals of the
+	// store. It returns task.ErrFenced if another balancer has adopted one of them.
+	Beat(ctx context.Context) ([]task.JournalInfo, error)
+	// Adopt takes over a journal. It returns false if the journal has changed since it
+	// was seen.
+	Adopt(ctx context.Context, seen task.JournalInfo) (bool, error)
+	// Release gives all journals back, so that other balancers adopt them at once.
+	Release(ctx context.Context) error
+}
+
+// Mail carries messages between balancers.
+type Mail interface {
+	// Send stores messages for the holders of journals.
+	Send(ctx context.Context, messages []task.Message) error
+	// Receive returns the messages for the journals that this balancer holds. It blocks
+	// until there is a message or another event.
+	Receive(ctx context.Context) (task.Inbox, error)
+	// Done deletes messages. Receive returns a message until then.
+	Done(ctx context.Context, ids []uint64) error
+}
+
+// Store is a store that several balancers share.
+type Store interface {
+	Journals
+	Mail
+	// GetMany is described in dispatch.StoredTasks.
+	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
+}
+
+// Options configure a Cluster. The zero value of each field means its default.
+type Options struct {
+	// Lease is how long the journal of a balancer may go without a beat before another
+	// balancer adopts it, although the database still has a session of that balancer.
+	// Without such a session a quarter of it suffices. A longer lease delays the adoption
+	// from a balancer that hangs; a shorter one ends balancers that were only slow.
+	// Default 15 s; at least 1 s.
+	Lease time.Duration
+	// AnswerLimit is how long a call waits for the balancer that holds its task. Default
+	// 5 s.
+	AnswerLimit time.Duration
+	// Features are those of this balancer. Default: feature.All.
+	Features feature.Set
+	// OnSettings is called when another balancer may have changed or swapped a setting. It
+	// must not block. Default: none.
+	OnSettings func()
+	// Log receives a line for every event that an operator may act on. Default: none.
+	Log *slog.Logger
+}
+
+// Cluster connects this balancer to the others. All methods may be called concurrently.
+type Cluster struct {
+	opt   Options
+	store Store
+	log   *slog.Logger
+	local *dispatch.Dispatcher // set by Join
+
+	health    health
+	waits     waits
+	watches   watches
+	follows   follows
+	questions questions
+	features  features
+	adopted   chan struct{} // wakes runAdoptions
+	reads     chan struct{} // holds a value for each call that reads an awaited task
+	reload    atomic.Bool   // the journals of this balancer must be loaded again
+
+	mu       sync.Mutex // guards what follows
+	rule     adoptionRule
+	journals []task.JournalInfo // as of the last beat
+	server   string             // of the store, as of the last beat
+	own      uint32             // a journal that this balancer holds, for answers; 0 before the first beat
+	held     map[uint32]bool    // the journals that this balancer holds, and whether their tasks are loaded
+	// previous holds each adopted journal's state before adoption, until its tasks are loaded.
+	previous map[uint32]task.JournalInfo
+	renewed  time.Time        // start of the last beat that the store confirmed
+	counts   dispatch.Sharing // without what follows from the other fields
+}
+
+// New returns a Cluster on a store. Call Join, then Run.
+func New(s Store, o Options) (*Cluster, error) {
+	if o.Lease == 0 {
+		o.Lease = 15 * time.Second
+	}
+	if o.AnswerLimit == 0 {
+		o.AnswerLimit = 5 * time.Second
+	}
+	if o.Features == 0 {
+		o.Features = feature.All
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Lease < time.Second || o.AnswerLimit < 0 {
+		return nil, fmt.Errorf("lease %v, answer limit %v: want at least 1s and 0", o.Lease, o.AnswerLimit)
+	}
+	return &Cluster{
+		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{}, adopted: make(chan struct{}, 1),
+		reads:     make(chan struct{}, maxReads),
+		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1)},
+		watches:   watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
+		follows:   follows{tasks: map[string]*followed{}, ready: make(chan struct{}, 1)},
+		questions: questions{open: map[uint64]chan<- *message{}},
+		features:  features{beat: make(chan struct{}, 1)},
+	}, nil
+}
+
+// RenewDuring renews the journals of this balancer while load runs, and returns its error.
+// Use it for dispatch.Open, which may read for longer than a lease.
+func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var beating sync.WaitGroup
+	beating.Go(func() {
+		for pause(ctx, c.rule.interval()) {
+			_, _ = c.store.Beat(ctx) // Run reports errors
+		}
+	})
+	defer beating.Wait()
+	defer cancel()
+	return load()
+}
+
+// Join sets the dispatcher of this balancer, which must use the same store, and returns
+// the Backend for clients. Call it once, before Run.
+func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
+	c.local = d
+	return &Backend{d, c}
+}
+
+// Run renews the journals of this balancer, adopts those of others, and answers messages,
+// until ctx ends. It returns task.ErrFenced if another balancer has adopted a journal of
+// this one: then the process must end, since the store rejects its writes.
+func (c *Cluster) Run(ctx context.Context) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	var running sync.WaitGroup
+	for _, run := range []func(context.Context) error{
+		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures,
+	} {
+		running.Go(func() {
+			if err := run(ctx); errors.Is(err, task.ErrFenced) {
+				stop(err)
+			}
+		})
+	}
+	running.Wait()
+	defer stop(nil)
+	if err := context.Cause(ctx); errors.Is(err, task.ErrFenced) {
+		c.mu.Lock()
+		c.counts.Fenced = true
+		c.mu.Unlock()
+		c.log.Error("this balancer was silent for too long, and another one has adopted its durable tasks; it ends now, and must be started again")
+		return err
+	}
+	return nil
+}
+
+// Reload loads the journals of this balancer again; see dispatch.Options.Reload.
+func (c *Cluster) Reload() {
+	c.reload.Store(true)
+	wake(c.adopted)
+}
+
+// Release gives the journals of this balancer back. Call it after closing the
+// dispatcher.
+func (c *Cluster) Release(ctx context.Context) error { return c.store.Release(ctx) }
+
+// pause waits for d. It returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// wake makes a receiver of ready look again.
+func wake(ready chan<- struct{}) {
+	select {
+	case ready <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"reparto/internal/engine/dispatch"
+)
+
+// questions holds the calls that wait for answers of other balancers.
+type questions struct {
+	mu   sync.Mutex
+	open map[uint64]chan<- *message
+}
+
+// ask returns a number for a question, and the channel for its answers. More answers than
+// expected are dropped. The caller must call end.
+func (q *questions) ask(expected int) (number uint64, answers <-chan *message) {
+	c := make(chan *message, expected)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	number = rand.Uint64()
+	q.open[number] = c
+	return number, c
+}
+
+func (q *questions) deliver(m *message) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	select {
+	case q.open[m.Question] <- m:
+	default:
+	}
+}
+
+func (q *questions) end(number uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.open, number)
+}
+
+// explanation is a dispatch.Explanation in a message: with the cause of StoreDown as text,
+// and without the payload, which the asker can read from the store.
+type explanation struct {
+	dispatch.Explanation
+	StoreDown string `json:",omitempty"`
+}
+
+func (x *explanation) restore() *dispatch.Explanation {
+	if x.StoreDown != "" {
+		x.Explanation.StoreDown = errors.New(x.StoreDown)
+	}
+	return &x.Explanation
+}
+
+// explainTo explains a task of this balancer to another one.
+func (c *Cluster) explainTo(ctx context.Context, m *message) error {
+	x, err := c.local.ExplainTask(ctx, m.ID)
+	if err != nil {
+		return nil // the asker reads the record
+	}
+	a := &explanation{Explanation: *x}
+	if x.StoreDown != nil {
+		a.StoreDown, a.Explanation.StoreDown = x.StoreDown.Error(), nil
+	}
+	a.Record = a.Record.Clone()
+	a.Record.Payload, a.Record.Metadata, a.Record.Outcome.Result = nil, nil, nil
+	return c.send(ctx, m.From, answerExplanation, message{Question: m.Question, Answer: a})
+}
+
+// ExplainTask asks the balancer that holds the task. If that does not answer in time, the
+// explanation has only the record and the holder's name.
+func (b *Backend) ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error) {
+	x, err := b.Dispatcher.ExplainTask(ctx, id)
+	if err != nil || x.Record.State.Terminal() || b.Holds(id) {
+		return x, err
+	}
+	journal, c := x.Record.Journal.ID, b.c
+	number, answers := c.questions.ask(1)
+	defer c.questions.end(number)
+	x.Holder = c.holderName(journal)
+	if c.send(ctx, journal, askExplanation, message{ID: id, From: c.ownJournal(), Question: number}) != nil {
+		return x, nil
+	}
+	limit := time.NewTimer(c.opt.AnswerLimit)
+	defer limit.Stop()
+	select {
+	case m := <-answers:
+		if m.Answer != nil && m.Answer.Record != nil {
+			x = m.Answer.restore()
+		}
+		return x, nil
+	case <-limit.C:
+		return x, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}

@@ -1,0 +1,193 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// sharedStore is the store of one balancer. It can be cut off from the others.
+type sharedStore struct {
+	*memory.Store
+	cut     atomic.Bool
+	mute    atomic.Bool  // only Beat fails
+	queries atomic.Int64 // calls of GetMany
+	others  atomic.Int64 // calls of Write and Get
+	server  atomic.Int64 // identifies the server
+}
+
+var errCut = errors.New("no connection to the database")
+
+func (s *sharedStore) reach() error {
+	if s.cut.Load() {
+		return errCut
+	}
+	return nil
+}
+
+func (s *sharedStore) Get(ctx context.Context, id string) (*task.Record, error) {
+	s.others.Add(1)
+	return s.Store.Get(ctx, id)
+}
+
+func (s *sharedStore) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+	s.others.Add(1)
+	if err := s.reach(); err != nil {
+		return nil, err
+	}
+	return s.Store.Write(ctx, changes)
+}
+
+func (s *sharedStore) GetMany(ctx context.Context, ids []string) ([]task.Record, error) {
+	s.queries.Add(1)
+	if err := s.reach(); err != nil {
+		return nil, err
+	}
+	return s.Store.GetMany(ctx, ids)
+}
+
+func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
+	if err := s.reach(); err != nil || s.mute.Load() {
+		return nil, cmp.Or(err, errCut)
+	}
+	journals, err := s.Store.Beat(ctx)
+	for i := range journals {
+		journals[i].Server = fmt.Sprint(s.server.Load())
+	}
+	return journals, err
+}
+
+func (s *sharedStore) Receive(ctx context.Context) (task.Inbox, error) {
+	if err := s.reach(); err != nil {
+		return task.Inbox{}, err
+	}
+	return s.Store.Receive(ctx)
+}
+
+// balancer is one of several on a store. Use it inside a bubble.
+type balancer struct {
+	*Backend
+	store *sharedStore
+	stop  context.CancelFunc
+	err   error // of Run
+	ended sync.WaitGroup
+}
+
+// startBalancer starts a balancer that is stopped at the end of the test.
+func startBalancer(t *testing.T, s *memory.Store, o Options) *balancer {
+	t.Helper()
+	b := &balancer{store: &sharedStore{Store: s}}
+	c, err := New(b.store, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := dispatch.Open(dispatch.Options{Store: b.store, Forward: c.Forward})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Backend = c.Join(d)
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	b.stop = stop
+	b.ended.Go(func() { b.err = c.Run(ctx) })
+	t.Cleanup(b.end)
+	time.Sleep(time.Millisecond) // its first beat
+	return b
+}
+
+// end stops everything and releases nothing.
+func (b *balancer) end() {
+	b.stop()
+	b.ended.Wait()
+	b.Close()
+}
+
+// kill ends the balancer without a trace in the store.
+func (b *balancer) kill() {
+	b.store.cut.Store(true)
+	b.store.Disconnect()
+	b.end()
+}
+
+func (b *balancer) enqueue(t *testing.T, ids ...string) {
+	t.Helper()
+	for _, id := range ids {
+		batch := []dispatch.Enqueuing{{Task: durable(id)}}
+		if b.Enqueue(t.Context(), batch); batch[0].Err != nil || batch[0].Existed {
+			t.Fatalf("enqueue %s: %+v", id, batch[0])
+		}
+	}
+}
+
+func durable(id string) task.Task {
+	t := task.Task{
+		ID: id, OwnID: true, Function: "f", Payload: []byte("x"), Deadline: time.Now().Add(time.Hour), MaxAttempts: 2,
+		Durable: &task.Durable{TTL: time.Hour, Retention: time.Hour},
+	}
+	t.Fingerprint = t.Content()
+	return t
+}
+
+// worker is a worker that records its assignments.
+type worker struct {
+	dispatch.Session
+	assigned chan dispatch.Assignment
+	acked    chan uint64
+	cancels  chan dispatch.Cancel
+}
+
+// attach connects a worker with 10 slots until the test ends.
+func (b *balancer) attach(t *testing.T, id string, running ...dispatch.Claim) *worker {
+	t.Helper()
+	ses, err := b.Attach(dispatch.Registration{WorkerID: id, Slots: 10, Functions: []string{"f"}, Running: running})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := &worker{ses, make(chan dispatch.Assignment, 1000), make(chan uint64, 20_000), make(chan dispatch.Cancel, 1000)}
+	go func() {
+		var f dispatch.Frame
+		for ses.Next(&f) == nil {
+			for _, a := range f.Assign {
+				w.assigned <- a
+			}
+			for _, token := range f.Acked {
+				w.acked <- token
+			}
+			for _, c := range f.Cancel {
+				w.cancels <- c
+			}
+			ses.Heard()
+		}
+	}()
+	return w
+}
+
+func (w *worker) answer(a dispatch.Assignment, output string) {
+	w.Results([]dispatch.Result{{TaskID: a.TaskID, Attempt: a.Attempt, Token: a.Token, Output: []byte(output)}})
+}
+
+// work answers all assignments until the session ends.
+func (w *worker) work() {
+	go func() {
+		for {
+			select {
+			case a := <-w.assigned:
+				w.answer(a, "done")
+			case <-w.Ended():
+				return
+			}
+		}
+	}()
+}

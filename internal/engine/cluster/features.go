@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"sync/atomic"
+
+	"reparto/internal/wire/feature"
+)
+
+// features tracks what other balancers lack. One of them may adopt any task, and would ignore
+// the options that it does not know.
+type features struct {
+	lacking atomic.Uint64 // a feature.Set: what at least one live balancer lacks
+	beat    chan struct{} // wakes runFeatures
+}
+
+// Features returns the features that all live balancers have. A balancer counts from its first
+// answer, about one beat after its start, until it is silent or has stopped.
+func (c *Cluster) Features() feature.Set {
+	return c.opt.Features &^ feature.Set(c.features.lacking.Load())
+}
+
+// runFeatures asks each balancer that appears for its features, until it has answered.
+func (c *Cluster) runFeatures(ctx context.Context) error {
+	answered := map[string]feature.Set{} // by JournalInfo.Holder
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.features.beat:
+		}
+		live := c.liveHolders()
+		maps.DeleteFunc(answered, func(holder string, _ feature.Set) bool { return live[holder] == 0 })
+		asked := map[uint32]string{}
+		for holder, journal := range live {
+			if _, ok := answered[holder]; !ok {
+				asked[journal] = holder
+			}
+		}
+		c.askLoads(ctx, asked, message{}, func(holder string, l *load) { answered[holder] = l.features() })
+		var lacking feature.Set
+		for _, has := range answered {
+			lacking |= c.opt.Features &^ has
+		}
+		if was := c.features.lacking.Swap(uint64(lacking)); lacking != 0 && was != uint64(lacking) {
+			c.log.Info("an older balancer shares the store; clients can't use these features until it is updated", "features", lacking.Names())
+		}
+	}
+}
+
+// liveHolders returns the other balancers that beat, each with the number of one of its journals.
+func (c *Cluster) liveHolders() map[string]uint32 {
+	alive, _ := c.others()
+	holders := make(map[string]uint32, len(alive))
+	for journal := range alive {
+		holders[c.holder(journal).Holder] = journal
+	}
+	return holders
+}
+
+func (l *load) features() feature.Set {
+	if len(l.Features) == 0 {
+		return feature.Unannounced
+	}
+	return feature.Parse(l.Features)
+}

@@ -1,0 +1,143 @@
+package dispatch
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"runtime"
+	"slices"
+	"sync"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// SharedIDError means that tasks could not be adopted yet, because submitted tasks here
+// have the same IDs. Adopt must be called again.
+type SharedIDError struct{ Tasks int }
+
+func (e *SharedIDError) Error() string {
+	return fmt.Sprintf("%d tasks have the ids of submitted tasks, and must wait for their end", e.Tasks)
+}
+
+// Adopt loads the tasks of a journal that the store has just given to this balancer, and
+// assigns them like its own. Tasks that were running wait for their workers for the claim
+// window. All other work goes on meanwhile. Adopt skips tasks that this balancer has, so it
+// can also be used for a journal whose tasks the store may have restored.
+//
+// It returns how many tasks were added. After a *StoreError or a *SharedIDError, Adopt
+// must be called again; it then adds only the missing ones.
+func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err error) {
+	d.mu.Lock()
+	began := d.now()
+	adoption := d.state.Adopt(began.Add(d.opt.ClaimWindow))
+	d.mu.Unlock()
+	defer func() {
+		d.mu.Lock()
+		adoption.End()
+		d.mu.Unlock()
+	}()
+	l, left := loading{began: began}, 0
+	for page, err := range d.pages(ctx, journal) {
+		if err != nil {
+			return tasks, err
+		}
+		d.MakeRoom(len(page))
+		for part := range slices.Chunk(page, adoptStep) {
+			d.mu.Lock()
+			if d.closed {
+				d.mu.Unlock()
+				return tasks, ErrClosed
+			}
+			for i := range part {
+				d.prepare(&part[i], &l)
+			}
+			added, skipped := adoption.Add(d.now(), part)
+			d.settle()
+			d.mu.Unlock()
+			runtime.Gosched() // else this loop takes the lock again before a waiting call runs
+			tasks, left = tasks+added, left+skipped
+		}
+	}
+	if left > 0 {
+		return tasks, &SharedIDError{left}
+	}
+	return tasks, nil
+}
+
+// MakeRoom allocates memory for n more tasks, while all other work goes on. Adopt is faster
+// if the room for all of its tasks was made before.
+func (d *Dispatcher) MakeRoom(n int) {
+	d.mu.Lock()
+	needs := d.state.Needs(n)
+	d.mu.Unlock()
+	if needs.Tasks == 0 {
+		return
+	}
+	room := balance.NewRoom(needs)
+	d.mu.Lock()
+	d.state.Use(room)
+	d.mu.Unlock()
+}
+
+// Clients and workers are served during an adoption, so it works in small parts.
+const (
+	// adoptStep is how many tasks are adopted without releasing d.mu.
+	adoptStep = 100
+	// adoptPage is how many tasks are read at a time. A read keeps a second core busy.
+	adoptPage = 1000
+)
+
+// pages yields the unfinished tasks of a journal. It reads the next page while the caller
+// handles one, and then reuses the memory of that one.
+func (d *Dispatcher) pages(ctx context.Context, journal uint32) iter.Seq2[[]task.Record, error] {
+	return func(yield func([]task.Record, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		defer cancel()
+		p := task.Page{Limit: adoptPage, Journal: journal}
+		page, next, err := d.loadPage(ctx, p)
+		for err == nil && next != "" {
+			current := page
+			p.After = next
+			reading.Go(func() { page, next, err = d.loadPage(ctx, p) })
+			if !yield(current, nil) {
+				return
+			}
+			reading.Wait()
+			p.Reuse = current
+		}
+		yield(page, err)
+	}
+}
+
+func (d *Dispatcher) loadPage(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, d.opt.ReadLimit)
+	defer cancel()
+	if page, next, err = d.opt.Store.Load(ctx, p); err != nil {
+		return nil, "", &StoreError{err}
+	}
+	return page, next, nil
+}
+
+// Holds reports whether this balancer holds an unfinished durable task.
+func (d *Dispatcher) Holds(id string) bool {
+	_, held := d.find(id)
+	return held
+}
+
+// Watch calls w.Done when the tasks have finished. Their numbers are 0. It returns the
+// IDs of tasks that this balancer does not hold, for which it does nothing.
+func (d *Dispatcher) Watch(w Waiter, ids []string) (absent []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, id := range ids {
+		if ref, held := d.state.Find(id); held {
+			d.wait(w, ticket(ref, 0))
+		} else {
+			absent = append(absent, id)
+		}
+	}
+	return absent
+}

@@ -1,0 +1,220 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Some payloads are in the blob store. The worker downloads such a payload by itself: the
+// assignment gets a URL just before it enters the session's outbox, so that the URL is valid
+// for as long as the task. Workers that can't do that, and balancers with another blob store,
+// get the content instead, if it is within the payload limit. A few goroutines fetch URLs and
+// contents, each apart from the other and from reads of the store, so that a slow blob store
+// delays only the tasks that need it. For everything else, these reads are like those in
+// fetch.go.
+
+// Blobs gives access to payloads in the blob store. The methods may block, but not longer
+// than the time limit of the blob store. No error contains a URL.
+type Blobs interface {
+	// Download returns where to get a payload within the given time.
+	Download(ctx context.Context, b *task.Blob, valid time.Duration) (*Download, error)
+	// Read returns a payload.
+	Read(ctx context.Context, b *task.Blob) ([]byte, error)
+}
+
+// Download is an HTTP request for a payload or a result in the blob store. The URL is a
+// secret.
+type Download struct {
+	URL    string
+	Header map[string]string
+	Blob   *task.Blob
+}
+
+// ErrBlobMissing means that a payload is not in the blob store, or is damaged there. The
+// attempt fails.
+var ErrBlobMissing = errors.New("the payload is not in the blob store, or it is damaged there")
+
+// errNoBlobs means that the balancer was started without a blob store.
+var errNoBlobs = errors.New("the payload is in a blob store, and this balancer was started without one: start it with --blobs")
+
+// noBlobsPause is how long a task waits after it could not be assigned for that reason.
+const noBlobsPause = 10 * time.Second
+
+// The maximum numbers of concurrent reads. Each copy takes as much memory as a payload.
+const (
+	maxLinks  = 32
+	maxCopies = 4
+)
+
+// blobReads are reads from the blob store, guarded by Dispatcher.mu.
+type blobReads struct {
+	queue   []*fetch
+	running int
+}
+
+// largestPayload returns the largest payload that a worker accepts, in a message or from the
+// blob store; 0: any.
+func (d *Dispatcher) largestPayload(r *Registration) int {
+	most := d.opt.MaxPayload
+	switch {
+	case r.Blobs && r.MaxBlob == 0:
+		return r.MaxPayload
+	case r.Blobs:
+		most = max(most, r.MaxBlob)
+	}
+	if r.MaxPayload > 0 {
+		most = min(most, r.MaxPayload)
+	}
+	return most
+}
+
+// fetchBlob completes an assignment with a payload in the blob store. The outbox must have a
+// reservation for it. The caller holds d.mu.
+func (d *Dispatcher) fetchBlob(ses *session, a Assignment) {
+	f := &fetch{ses: ses, a: a, fromBlob: true}
+	if ses.fetching == nil {
+		ses.fetching = map[uint64]*fetch{}
+	}
+	ses.fetching[a.Token] = f
+	if d.opt.Blobs == nil {
+		if !d.closed {
+			d.readers.Go(func() { d.completeBlob(f, errNoBlobs) }) // not now: settle may be running
+		}
+		return
+	}
+	reads := &d.copies
+	if ses.core.Blobs {
+		reads = &d.links
+	}
+	reads.queue = append(reads.queue, f)
+	d.startBlobReads(reads)
+}
+
+// startBlobReads starts as many reads as are allowed. The caller holds d.mu.
+func (d *Dispatcher) startBlobReads(r *blobReads) {
+	most := maxLinks
+	if r == &d.copies {
+		most = maxCopies
+	}
+	for r.running < most {
+		f := d.nextBlobRead(r)
+		if f == nil {
+			return
+		}
+		r.running++
+		d.readers.Go(func() { d.readBlobs(r, f) })
+	}
+}
+
+// nextBlobRead returns the next payload to read, or nil. It skips sessions that have enough
+// unsent ones. The caller holds d.mu.
+func (d *Dispatcher) nextBlobRead(r *blobReads) *fetch {
+	if d.closed {
+		return nil
+	}
+	for i := 0; i < len(r.queue); i++ {
+		f := r.queue[i]
+		if f.ses.needs(f) && r == &d.copies && f.ses.isFull() {
+			continue
+		}
+		copy(r.queue[i:], r.queue[i+1:])
+		r.queue[len(r.queue)-1] = nil
+		r.queue = r.queue[:len(r.queue)-1]
+		if f.ses.needs(f) {
+			return f
+		}
+		i--
+	}
+	return nil
+}
+
+// readBlobs reads one payload after another until none is left.
+func (d *Dispatcher) readBlobs(r *blobReads, f *fetch) {
+	for f != nil {
+		ctx, cancel := context.WithTimeoutCause(d.readCtx, d.opt.ReadLimit, errReadLimit)
+		var err error
+		if r == &d.links {
+			f.a.Download, err = d.opt.Blobs.Download(ctx, f.a.Blob, time.Until(f.a.Deadline))
+		} else {
+			f.a.Payload, err = d.opt.Blobs.Read(ctx, f.a.Blob)
+		}
+		cancel()
+		d.completeBlob(f, err)
+		d.mu.Lock()
+		if f = d.nextBlobRead(r); f == nil {
+			r.running--
+		}
+		d.mu.Unlock()
+	}
+}
+
+// completeBlob sends an assignment once its payload has been read, or gives its task back.
+func (d *Dispatcher) completeBlob(f *fetch, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	ses := f.ses
+	switch {
+	case !ses.needs(f):
+		return
+	case errors.Is(err, ErrBlobMissing):
+		d.failBlob(f, err)
+		return
+	case errors.Is(err, errNoBlobs):
+		d.log.Error("a task can't be assigned; it waits", "task_id", f.a.TaskID, "error", err, "for", noBlobsPause)
+		d.undoFetch(d.now(), f, err, noBlobsPause)
+		d.settle()
+		return
+	case err != nil:
+		d.failFetch(f, err)
+		return
+	}
+	delete(ses.fetching, f.a.Token)
+	f.a.Fetched = true
+	ses.unsent.Add(int64(len(f.a.Payload)))
+	d.putDurable(ses, f.a)
+	d.settle()
+}
+
+// failBlob fails an attempt that could not begin, since its payload is missing. The caller
+// holds d.mu.
+func (d *Dispatcher) failBlob(f *fetch, err error) {
+	delete(f.ses.fetching, f.a.Token)
+	f.ses.unreserve()
+	failure := &task.Failure{Reason: task.ReasonBlobMissing, Message: err.Error(), Retry: true}
+	if d.trails != nil {
+		d.trails.attemptEnded(f.ses, f.a.Token, AttemptEnd{Kind: Answered, Failure: failure})
+	}
+	now := d.now()
+	d.state.Posted(now, f.ses.core, f.a.Token)
+	d.state.Result(now, f.ses.core, &Result{TaskID: f.a.TaskID, Attempt: f.a.Attempt, Token: f.a.Token, Failure: failure})
+	d.settle()
+}
+
+// Exist returns which of the tasks exist, here or in the store. It blocks for at most
+// StoreLimit.
+func (d *Dispatcher) Exist(ctx context.Context, ids []string) (map[string]bool, error) {
+	exist := make(map[string]bool, len(ids))
+	if d.opt.Store != nil {
+		ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
+		defer cancel()
+		stored, err := d.opt.Store.GetMany(ctx, slices.Compact(slices.Sorted(slices.Values(ids))))
+		if err != nil {
+			return nil, &StoreError{err}
+		}
+		for i := range stored {
+			exist[stored[i].ID] = true
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, id := range ids {
+		if d.state.Knows(id) || d.unrecorded[id] != nil {
+			exist[id] = true
+		}
+	}
+	return exist, nil
+}

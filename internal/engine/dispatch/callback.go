@@ -1,0 +1,61 @@
+package dispatch
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// addCallbacks queues the callbacks of changes that are on disk. The caller holds d.mu.
+func (d *Dispatcher) addCallbacks(changes []task.Change) {
+	for i := range changes {
+		if c := changes[i].Callback; c != nil {
+			d.addCallback(c)
+		}
+	}
+}
+
+func (d *Dispatcher) addCallback(r *task.Record) {
+	delete(d.unsureCallbacks, r.ID)
+	if d.state.AddCallback(d.now(), r) && d.trails != nil {
+		d.trails.follow(&r.Task, time.Now())
+	}
+	d.settle()
+}
+
+// unsureCallbacks maps the IDs of callbacks in failed writes to those of their tasks. Only the
+// committer uses it.
+type unsureCallbacks map[string]string
+
+func (u *unsureCallbacks) add(failed []task.Change) {
+	for i := range failed {
+		if c := &failed[i]; c.Callback != nil {
+			if *u == nil {
+				*u = unsureCallbacks{}
+			}
+			(*u)[c.Callback.ID] = c.Record.ID
+		}
+	}
+}
+
+// findCallbacks queues the callbacks that failed writes have stored, and that no later write
+// repeats. That happens if a task finished before it was first written, or if another balancer
+// has retried it meanwhile. The committer calls it after each successful write, so no callback
+// can finish between the read and its use.
+func (d *Dispatcher) findCallbacks() {
+	for id, taskID := range d.unsureCallbacks {
+		if d.Holds(taskID) { // its outcome may still be replaced
+			continue
+		}
+		r, err := d.get(d.readCtx, id)
+		if err != nil {
+			return // the next write comes within StoreCheck
+		}
+		delete(d.unsureCallbacks, id)
+		d.mu.Lock()
+		if r != nil && r.State == task.Queued && !d.closed {
+			d.addCallback(r)
+		}
+		d.mu.Unlock()
+	}
+}

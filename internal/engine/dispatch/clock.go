@@ -1,0 +1,101 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// stopwatch is the clock of a Dispatcher and its State. It starts at the wall-clock time
+// and then follows the monotonic clock: it does not jump when the system clock is set,
+// and stands still while the machine is suspended. Its times have no monotonic reading,
+// so that all comparisons between them agree.
+type stopwatch struct{ started time.Time }
+
+// now is cheaper than time.Now.
+func (w stopwatch) now() time.Time { return w.started.Round(0).Add(time.Since(w.started)) }
+
+// at converts t, which must have a monotonic reading, to the stopwatch's time.
+func (w stopwatch) at(t time.Time) time.Time { return w.started.Round(0).Add(t.Sub(w.started)) }
+
+// real is the reverse of at.
+func (w stopwatch) real(t time.Time) time.Time { return w.started.Add(t.Sub(w.started.Round(0))) }
+
+// now returns the time for the State. Call it only with d.mu held: otherwise the State
+// could see times out of order, and a task could begin before its time.
+func (d *Dispatcher) now() time.Time { return d.watch.now() }
+
+// minClockStep is how far the wall clock must move against the stopwatch to count as set.
+const minClockStep = 100 * time.Millisecond
+
+// wallCheckInterval is the longest time between two checks of the wall clock.
+const wallCheckInterval = time.Second
+
+// checkWallClock detects that the wall clock was set, or that the machine was suspended,
+// and returns the time. The caller holds d.mu and must call settle afterwards.
+func (d *Dispatcher) checkWallClock() time.Time {
+	before := d.now()
+	wall := d.opt.wallClock()
+	now := d.now()
+	by := wall.Sub(now) - d.state.Ahead()
+	if by.Abs() < minClockStep || now.Sub(before) > minClockStep/2 { // or the process was stopped between the readings
+		return now
+	}
+	d.log.Warn("the system clock was set, or the machine was suspended; tasks that wait for a time of day still run then, and no time limit or retention is shorter or longer for it", "by", by)
+	d.state.Stepped(now, by)
+	return now
+}
+
+// deadline converts a deadline from an API layer to the stopwatch's time. It uses the
+// monotonic reading if t has one, and otherwise the wall clock. The caller holds d.mu.
+func (d *Dispatcher) deadline(t time.Time) time.Time {
+	if t != t.Round(0) {
+		return d.watch.at(t)
+	}
+	return t.Add(-d.state.Ahead())
+}
+
+// expiryGrace extends the deadline of a loaded task by the expiry grace if it passed
+// while no balancer ran. It reports whether it did.
+func (d *Dispatcher) expiryGrace(now time.Time, r *task.Record) bool {
+	if r.Deadline.After(now) || d.opt.ExpiryGrace <= 0 {
+		return false
+	}
+	r.Deadline = now.Add(d.opt.ExpiryGrace)
+	return true
+}
+
+// lapsed reports whether the retention of a stored task has passed.
+func (d *Dispatcher) lapsed(r *task.Record) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.lapsedLocked(r)
+}
+
+// lapsedLocked is lapsed for callers that hold d.mu.
+func (d *Dispatcher) lapsedLocked(r *task.Record) bool {
+	lapsed, _ := d.state.Lapsed(d.now(), r)
+	return lapsed
+}
+
+// forgettable returns the tasks of a page of the retention index that may be deleted.
+// early counts the others: they are due by the wall clock only.
+func (d *Dispatcher) forgettable(ctx context.Context, page []task.Record) (expired []task.Record, early int) {
+	now := d.now()
+	for i := range page {
+		d.mu.Lock()
+		lapsed, known := d.state.Lapsed(now, &page[i])
+		d.mu.Unlock()
+		if !known { // the index does not contain the finishing time
+			r, err := d.opt.Store.Get(ctx, page[i].ID)
+			lapsed = err == nil && r != nil && d.lapsed(r)
+		}
+		if lapsed {
+			expired = append(expired, page[i])
+		} else {
+			early++
+		}
+	}
+	return expired, early
+}

@@ -1,0 +1,86 @@
+package dispatch
+
+import (
+	"errors"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Errors of calls about durable tasks.
+var (
+	ErrTaskNotFound   = errors.New("no such task: it was never enqueued, or its retention has passed")
+	ErrNotFinished    = errors.New("the task has no final outcome that a retry could replace")
+	ErrWorkerNotFound = errors.New("no worker of that id is connected")
+)
+
+// StoreError means that the store can't be written to or read from.
+type StoreError struct{ Cause error }
+
+func (e *StoreError) Error() string {
+	return "durable tasks can't be written or read at the moment: " + e.Cause.Error()
+}
+
+func (e *StoreError) Unwrap() error { return e.Cause }
+
+// Enqueuing is one task of a batch for Enqueue. Enqueue sets Task.ID if it is empty. It
+// sets Existed, State and RunAt, or Err: ErrDraining, ErrIDConflict, a *QueueFullError, a
+// *LimitError, a *StoreError or a *RefusedError.
+type Enqueuing struct {
+	Task    task.Task // Task.Durable must be set
+	Existed bool
+	// State is the state of an existing task, or SCHEDULED or QUEUED for a new one. RunAt
+	// is when a SCHEDULED task may run.
+	State task.State
+	RunAt time.Time
+	Err   error
+	// Swap, if set, is written together with the task: both or neither. If the task exists
+	// or the setting has changed, Existed is set or Err is ErrIDConflict.
+	Swap *task.Swap
+}
+
+// Explanation is why a task is in its current state. For a task with an outcome, only
+// Record is set, and LastHeard is negative.
+type Explanation struct {
+	Record *task.Record
+	// Holder is another balancer that holds the task and has not answered. Then only
+	// Record is set as well.
+	Holder string
+	// Workers is how many workers offer the function, accept the payload's size and are
+	// not draining; Slots and FreeSlots are their totals. TooSmall is how many offer the
+	// function but accept only smaller payloads.
+	Workers, Slots, FreeSlots int
+	TooSmall                  int
+	// StuckSlots is how many of Slots are occupied by handlers that have not returned after their
+	// attempts ended. StuckAt are the workers that have such a handler of this task; it is also set
+	// for a task with an outcome.
+	StuckSlots int
+	StuckAt    []string
+	// Peers is how many sets of workers at other balancers offer the function and accept the
+	// payload's size, and PeerSlots is how many free slots they have.
+	Peers, PeerSlots int
+	Paused           bool
+	// StoreDown is why durable tasks are not assigned; nil if the store works.
+	StoreDown error
+	// Position is approximately how many tasks are before it in its queue.
+	Position int
+	// FunctionUse and KeyUse are set while the task is queued.
+	FunctionUse, KeyUse Use
+	// WorkerID is the worker that runs the task. If Awaited, it is the one that ran it:
+	// its stream broke, or the balancer was restarted, and the task waits for it.
+	WorkerID string
+	Awaited  bool
+	// Node is the balancer that runs the task for this one; empty if none does. WorkerID is
+	// then its worker, or empty if that is not known.
+	Node string
+	// Unsent means that the worker has not received the task yet: the store must first
+	// record the attempt, or read the payload.
+	Unsent bool
+	// Suspect means that a worker was lost while it ran the task. The task waits for a
+	// worker that has no other such task.
+	Suspect bool
+	// Running is how long the attempt has been running. LastHeard is how long ago the
+	// worker was last heard; negative if it is not connected.
+	Running, LastHeard time.Duration
+	Attempt            int
+}

@@ -1,0 +1,281 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+var errNoStore = errors.New("the balancer was started without a store")
+
+// Enqueue accepts a batch of valid durable tasks. It returns once each is on disk or
+// rejected. If ctx ends first, the unfinished ones get ctx's error, and may or may not
+// have been stored.
+func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
+	var candidates []*Enqueuing // tasks that may exist already
+	now := d.opt.wallClock()
+	for i := range batch {
+		b := &batch[i]
+		if b.Task.ID == "" {
+			b.Task.ID = newID()
+		}
+		b.Task.FreshID = b.Task.FreshID && IsFresh(b.Task.ID, now)
+		if b.Task.OwnID && !b.Task.FreshID && d.opt.Store != nil {
+			candidates = append(candidates, b)
+		}
+	}
+	repeated := d.findStored(ctx, candidates)
+	g, pending := d.accept(batch)
+	defer d.compareByHash(ctx, batch)
+	for _, b := range repeated {
+		if overLimit(b.Err) { // another balancer holds it, or it has just finished
+			d.findConflicting(ctx, b)
+		}
+	}
+	if len(pending) == 0 {
+		return
+	}
+	err := d.await(ctx, g)
+	for _, i := range pending {
+		b := &batch[i]
+		if b.Err = err; err == nil {
+			b.Err = g.refusal(b.Task.ID)
+		}
+		if b.Err == ErrIDConflict && b.Task.OwnID { // the stored task may be this one
+			d.findConflicting(ctx, b)
+		}
+	}
+}
+
+// compareByHash looks again at the conflicts that only a checksum has found. Version 0.1.0
+// stored no checksums, so a repeat of its task matches only by the hash.
+func (d *Dispatcher) compareByHash(ctx context.Context, batch []Enqueuing) {
+	for i := range batch {
+		if b := &batch[i]; b.Err == ErrIDConflict && b.Task.Fingerprint.Quick() {
+			b.Task.Fingerprint = b.Task.Content()
+			d.findConflicting(ctx, b)
+		}
+	}
+}
+
+// overLimit reports whether the state has refused a task only because it took it for a new one.
+func overLimit(err error) bool {
+	_, full := errors.AsType[*QueueFullError](err)
+	_, limited := errors.AsType[*LimitError](err)
+	return full || limited
+}
+
+// maxFreshAge is the largest difference between now and the time in an ID that counts as
+// just made: the client may have collected a batch first, and its clock may be wrong.
+const maxFreshAge = 5 * time.Minute
+
+// IsFresh reports whether a client can have made the ID just now: it is a UUIDv7 of the
+// last minutes. Other IDs are looked up even if the client calls them fresh: otherwise
+// the store would find the conflict only during a write, which delays other tasks.
+func IsFresh(id string, now time.Time) bool {
+	created, ok := creationTime(id)
+	return ok && now.Sub(created).Abs() <= maxFreshAge
+}
+
+// findStored finds the tasks of the batch that are already stored with an outcome, and
+// sets their results. It returns those that are stored and have no outcome yet.
+func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) (unfinished []*Enqueuing) {
+	if len(batch) == 0 {
+		return nil
+	}
+	stored, err := d.loadRecords(ctx, batch)
+	if err != nil && len(batch) > 1 && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
+		for i := range batch { // perhaps only one can't be read
+			unfinished = append(unfinished, d.findStored(ctx, batch[i:i+1])...)
+		}
+		return unfinished
+	}
+	for _, b := range batch {
+		if b.Err = err; err != nil {
+			continue
+		}
+		r := stored[b.Task.ID]
+		if d.compare(b, r); r != nil && !r.State.Terminal() && sameTask(r, &b.Task) {
+			unfinished = append(unfinished, b)
+		}
+	}
+	return unfinished
+}
+
+// findConflicting sets the result of a task that was not accepted, if the store has
+// one of the same ID.
+func (d *Dispatcher) findConflicting(ctx context.Context, b *Enqueuing) {
+	stored, err := d.loadRecords(ctx, []*Enqueuing{b})
+	r := stored[b.Task.ID]
+	switch {
+	case err != nil:
+		b.Err = err
+	case r != nil && !r.State.Terminal() && sameTask(r, &b.Task): // another balancer holds it
+		b.Err, b.Existed, b.State, b.RunAt = nil, true, r.State, time.Time{}
+		if r.State == task.Scheduled {
+			b.RunAt = r.Due
+		}
+	case r != nil && r.State.Terminal():
+		b.Err = nil
+		if d.compare(b, r); b.Err == nil && !b.Existed {
+			b.Err = ErrIDConflict
+		}
+	}
+}
+
+// sameTask reports whether the client has repeated the task of a record.
+func sameTask(r *task.Record, t *task.Task) bool {
+	return r.OwnID && r.Owner == t.Owner && r.Fingerprint.Matches(t.Fingerprint)
+}
+
+// compare sets the result of b from the stored task with the same ID; r is nil if there
+// is none.
+func (d *Dispatcher) compare(b *Enqueuing, r *task.Record) {
+	switch {
+	case r == nil || !r.State.Terminal(): // if it exists, the state or another balancer has it
+	case d.lapsed(r):
+		d.mu.Lock()
+		if d.state.MayForget(b.Task.ID) {
+			d.extraChanges = append(d.extraChanges, task.Change{Forget: b.Task.ID})
+		}
+		d.mu.Unlock()
+	case !sameTask(r, &b.Task):
+		b.Err = ErrIDConflict
+	default:
+		b.Existed, b.State = true, r.State
+	}
+}
+
+// accept submits the batch to the state. It returns the group of their write, and the
+// indices of the tasks that wait for it.
+func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
+	pending = make([]int, 0, len(batch))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.checkWallClock() // so that scheduled times are compared with the current wall clock
+	storeErr := d.storeProblem()
+	for i := range batch {
+		b := &batch[i]
+		if b.Err != nil || b.Existed {
+			continue
+		}
+		if storeErr != nil {
+			b.Err = storeErr
+			continue
+		}
+		b.Task.Deadline = d.deadline(b.Task.Deadline)
+		before := d.state.Accepted()
+		ref, err := d.state.Submit(now, &b.Task)
+		if err != nil {
+			b.Err = err
+			continue
+		}
+		b.Existed = d.state.Accepted() == before // it joined an existing task
+		b.State, b.RunAt = d.state.Where(ref)
+		if !b.Existed {
+			if b.State != task.Scheduled { // it may have been assigned already
+				b.State = task.Queued
+			}
+		}
+		if d.trails != nil && !b.Existed {
+			d.trails.follow(&b.Task, time.Now())
+		}
+		if b.Swap != nil && !b.Existed {
+			d.join().swaps.add(b.Task.ID, b.Swap)
+		}
+		pending = append(pending, i)
+	}
+	d.settle()
+	if len(pending) > 0 {
+		g = d.join()
+	}
+	return g, pending
+}
+
+// get returns a task from the store, nil if it does not exist, or a *StoreError. It
+// blocks for at most StoreLimit.
+func (d *Dispatcher) get(ctx context.Context, id string) (*task.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
+	defer cancel()
+	r, err := d.opt.Store.Get(ctx, id)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	return r, nil
+}
+
+// find returns a durable task's Ref, and whether the state has the task.
+func (d *Dispatcher) find(id string) (balance.Ref, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Find(id)
+}
+
+// stored returns a task that is no longer in the state.
+func (d *Dispatcher) stored(ctx context.Context, id string) (*task.Record, error) {
+	if d.opt.Store == nil {
+		return nil, ErrTaskNotFound
+	}
+	r, err := d.loadRecord(ctx, id)
+	switch {
+	case err != nil:
+		return nil, err
+	case r == nil || r.State.Terminal() && d.lapsed(r):
+		return nil, ErrTaskNotFound
+	}
+	return r, nil
+}
+
+// loadRecord returns the record of a task that has left the state, or nil if there is
+// none. The error is a *StoreError.
+func (d *Dispatcher) loadRecord(ctx context.Context, id string) (*task.Record, error) {
+	d.mu.Lock()
+	r := d.unrecorded[id]
+	d.mu.Unlock()
+	if r != nil {
+		return r.Clone(), nil
+	}
+	r, err := d.get(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// loadRecords is like loadRecord for all IDs of a batch. The records have the same
+// fields as in a listing.
+func (d *Dispatcher) loadRecords(ctx context.Context, batch []*Enqueuing) (map[string]*task.Record, error) {
+	ids := make([]string, len(batch))
+	for i, b := range batch {
+		ids[i] = b.Task.ID
+	}
+	if len(ids) > 1 { // a client may repeat an ID
+		slices.Sort(ids)
+		ids = slices.Compact(ids)
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.opt.StoreLimit)
+	defer cancel()
+	began := d.now()
+	stored, err := d.opt.Store.GetMany(ctx, ids)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	byID := make(map[string]*task.Record, len(stored))
+	for i := range stored {
+		byID[stored[i].ID] = &stored[i]
+	}
+	for _, id := range ids {
+		if r := d.unrecorded[id]; r != nil {
+			byID[id] = r
+		} else if byID[id] == nil { // another balancer may have deleted it
+			d.state.ForgetStoredBefore(id, began)
+		}
+	}
+	return byID, nil
+}

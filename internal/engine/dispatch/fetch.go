@@ -1,0 +1,282 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Some payloads are only in the store. They are read after the task has been assigned,
+// and before the assignment enters its session's outbox. A limited number of goroutines
+// read them, for the sessions in turn; everything else continues meanwhile. Until the
+// payload has been read, the assignment is only reserved (see outbox.reserve) and its
+// worker has received nothing. So a cancel just takes it back. If the payload can't be
+// read, or if the session ends first, the task returns to its queue, and the attempt does
+// not count.
+
+// readRetryPause is how long a task waits after its payload could not be read.
+const readRetryPause = time.Second
+
+// maxFetched is how many bytes of fetched payloads may wait in an outbox before reading
+// for it pauses.
+const maxFetched = 4 * MaxFrameBytes
+
+var (
+	errReadLimit   = errors.New("the store did not answer within the read limit")
+	errNotInStore  = errors.New("the store does not have it")
+	errReadsHang   = errors.New("the store answers no read")
+	errSessionGone = errors.New("the session ended before the payload was read")
+)
+
+// fetch is the read of an assignment's payload. It is valid while it is in its session's
+// map.
+type fetch struct {
+	ses      *session
+	a        Assignment
+	carry    map[string]string // replaces some of the metadata in the store; nil: none
+	deadline time.Time         // of the read; zero before the read begins
+	overdue  bool              // the task was given back, but the read still hangs
+	fromBlob bool              // it is a read from the blob store, which keeps its own time limit
+}
+
+// fetches are the reads of one session. Dispatcher.mu guards all fields except unsent and
+// full.
+type fetches struct {
+	fetching map[uint64]*fetch // by token
+	unread   []*fetch          // not being read yet, in order
+	queued   bool              // the session is in reads.queue
+	unsent   atomic.Int64      // bytes of fetched payloads in the outbox
+	full     atomic.Bool       // reading pauses until the outbox has room
+}
+
+// reads are the reads of all sessions, guarded by Dispatcher.mu.
+type reads struct {
+	queue   []*session // sessions with unread payloads and room for them
+	running int
+	overdue int // how many of the running reads hang
+
+	logged     time.Time // when a failure was last logged
+	suppressed int       // failures since then that were not logged
+}
+
+// fetch starts to read the payload of an assignment. The caller holds d.mu.
+func (d *Dispatcher) fetch(ses *session, a Assignment, carry map[string]string) {
+	f := &fetch{ses: ses, a: a, carry: carry}
+	if ses.fetching == nil {
+		ses.fetching = map[uint64]*fetch{}
+	}
+	ses.fetching[a.Token] = f
+	ses.unread = append(ses.unread, f)
+	d.queueReads(ses)
+	d.startReads()
+}
+
+// queueReads adds a session to the queue if it has unread payloads and room for them. The
+// caller holds d.mu.
+func (d *Dispatcher) queueReads(ses *session) {
+	if !ses.queued && len(ses.unread) > 0 && !ses.full.Load() {
+		ses.queued = true
+		d.reads.queue = append(d.reads.queue, ses)
+	}
+}
+
+// startReads starts as many reads as MaxReads allows. The caller holds d.mu.
+func (d *Dispatcher) startReads() {
+	for d.reads.running < d.opt.MaxReads {
+		f := d.nextFetch()
+		if f == nil {
+			return
+		}
+		d.reads.running++
+		d.readers.Go(func() { d.read(f) })
+	}
+}
+
+// nextFetch returns the next payload to read, or nil. The caller holds d.mu.
+func (d *Dispatcher) nextFetch() *fetch {
+	if d.closed {
+		return nil
+	}
+	for len(d.reads.queue) > 0 {
+		ses := d.reads.queue[0]
+		d.reads.queue[0] = nil
+		d.reads.queue = d.reads.queue[1:]
+		ses.queued = false
+		for len(ses.unread) > 0 && !ses.needs(ses.unread[0]) {
+			ses.unread = ses.unread[1:]
+		}
+		if len(ses.unread) == 0 {
+			ses.unread = nil
+			continue
+		}
+		if ses.isFull() {
+			continue
+		}
+		f := ses.unread[0]
+		ses.unread[0] = nil
+		ses.unread = ses.unread[1:]
+		d.queueReads(ses)
+		f.deadline = d.now().Add(d.opt.ReadLimit)
+		return f
+	}
+	return nil
+}
+
+// needs reports whether the payload must still be read. The caller holds Dispatcher.mu.
+func (s *fetches) needs(f *fetch) bool { return s.fetching[f.a.Token] == f }
+
+// isFull reports whether the outbox holds enough fetched payloads. If so, releaseFetched
+// resumes the reading.
+func (s *fetches) isFull() bool {
+	if s.unsent.Load() < maxFetched {
+		return false
+	}
+	s.full.Store(true)
+	if s.unsent.Load() < maxFetched { // releaseFetched may have run before full was set
+		s.full.Store(false)
+		return false
+	}
+	return true
+}
+
+// releaseFetched subtracts the fetched payloads of a frame that was taken from the
+// outbox.
+func (d *Dispatcher) releaseFetched(s *session, f *Frame) {
+	if s.unsent.Load() == 0 {
+		return
+	}
+	taken := 0
+	for i := range f.Assign {
+		if f.Assign[i].Fetched {
+			taken += len(f.Assign[i].Payload)
+		}
+	}
+	if s.unsent.Add(-int64(taken)) >= maxFetched || !s.full.Load() {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s.full.Store(false)
+	d.queueReads(s)
+	d.startReads()
+	d.startBlobReads(&d.copies)
+}
+
+// read reads one payload after another until none is left.
+func (d *Dispatcher) read(f *fetch) {
+	for f != nil {
+		ctx, cancel := context.WithTimeoutCause(d.readCtx, f.deadline.Sub(d.now()), errReadLimit)
+		r, err := d.opt.Store.Get(ctx, f.a.TaskID)
+		cancel()
+		if err == nil && r == nil {
+			err = errNotInStore
+		}
+		d.mu.Lock()
+		if f.overdue {
+			d.reads.overdue--
+		}
+		d.completeFetch(f, r, err)
+		if f = d.nextFetch(); f == nil {
+			d.reads.running--
+		}
+		d.mu.Unlock()
+	}
+}
+
+// completeFetch sends an assignment once its payload has been read, or gives its task
+// back. The caller holds d.mu.
+func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
+	ses := f.ses
+	if !ses.needs(f) {
+		return
+	}
+	if err != nil {
+		d.failFetch(f, err)
+		return
+	}
+	delete(ses.fetching, f.a.Token)
+	a := f.a
+	a.Payload, a.Metadata, a.Fetched = r.Payload, r.Metadata, true
+	if d.trails != nil {
+		d.traceFetched(ses, &a, f.carry, r)
+	}
+	if a.Blob != nil {
+		d.fetchBlob(ses, a)
+		return
+	}
+	ses.unsent.Add(int64(len(a.Payload)))
+	d.putDurable(ses, a)
+	d.settle()
+}
+
+// failFetch returns a task to its queue after a failed read, to wait there for a pause.
+// The caller holds d.mu.
+func (d *Dispatcher) failFetch(f *fetch, err error) {
+	now := d.now()
+	if now.Sub(d.reads.logged) >= readRetryPause {
+		d.log.Error("the payload of a task can't be read; the task waits", "task_id", f.a.TaskID, "error", err, "for", readRetryPause, "others", d.reads.suppressed)
+		d.reads.logged, d.reads.suppressed = now, 0
+	} else {
+		d.reads.suppressed++
+	}
+	d.undoFetch(now, f, err, readRetryPause)
+	d.settle()
+}
+
+// undoFetch undoes an assignment that was not sent. The caller holds d.mu and must call
+// settle afterwards.
+func (d *Dispatcher) undoFetch(now time.Time, f *fetch, cause error, pause time.Duration) {
+	delete(f.ses.fetching, f.a.Token)
+	f.ses.unreserve()
+	if d.trails != nil {
+		d.trails.attemptEnded(f.ses, f.a.Token, AttemptEnd{Kind: NotSent, Reason: cause.Error()})
+	}
+	d.state.Unassign(now, f.ses.core, f.a.Token, pause)
+}
+
+// cancelFetch takes back an assignment with an unread payload. It returns false if there
+// is none; then the worker must receive a cancel. The caller holds d.mu and must call
+// settle afterwards.
+func (d *Dispatcher) cancelFetch(ses *session, token uint64, reason string) bool {
+	f := ses.fetching[token]
+	if f == nil {
+		return false
+	}
+	d.undoFetch(d.now(), f, errors.New(reason), 0)
+	return true
+}
+
+// dropFetches discards the reads of a session that has ended; the state takes back its
+// assignments. The caller holds d.mu.
+func (d *Dispatcher) dropFetches(ses *session, cause error) {
+	if d.trails != nil {
+		for token := range ses.fetching {
+			d.trails.attemptEnded(ses, token, AttemptEnd{Kind: NotSent, Reason: errSessionGone.Error() + ": " + cause.Error()})
+		}
+	}
+	ses.fetching, ses.unread = nil, nil
+}
+
+// sweepReads handles a store that ignores time limits: if a read hangs, its task is given
+// back. If all reads hang, so are the tasks that wait for a read. The caller holds d.mu.
+func (d *Dispatcher) sweepReads(now time.Time) {
+	if d.reads.running == 0 {
+		return
+	}
+	for ses := range d.sessions {
+		for _, f := range ses.fetching {
+			switch {
+			case f.fromBlob:
+			case f.deadline.IsZero() && d.reads.overdue >= d.opt.MaxReads:
+				d.failFetch(f, errReadsHang)
+			case !f.deadline.IsZero() && now.Sub(f.deadline) > d.opt.Heartbeat/sweeps: // the time limit did not end it
+				f.overdue = true
+				d.reads.overdue++
+				d.failFetch(f, errReadLimit)
+			}
+		}
+	}
+}

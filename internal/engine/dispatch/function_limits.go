@@ -1,0 +1,151 @@
+package dispatch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// Types of the core, for the API layers.
+type (
+	// LimitError refuses a task because of the limits of its function.
+	LimitError = balance.LimitError
+	// KeyInfo describes a key of a function at one moment.
+	KeyInfo = balance.KeyInfo
+	// Use describes how a function or a key uses its limits.
+	Use = balance.Use
+)
+
+// ErrLimitsInFile refuses a change of limits that SetFileLimits has set.
+var ErrLimitsInFile = errors.New("the limits of this function come from the balancer's file of --functions; change them there")
+
+// limitSources holds the limits by function. Those of the file hide the stored ones.
+type limitSources struct {
+	file, stored map[string]task.FunctionLimits
+}
+
+// applyLimits puts the limits of a function in force. The caller holds d.mu and must settle.
+func (d *Dispatcher) applyLimits(name string) {
+	l, inFile := d.limits.file[name]
+	if !inFile {
+		l = d.limits.stored[name]
+	}
+	d.state.LimitFunction(d.now(), name, l)
+}
+
+// replaceLimits replaces one of d.limits. The caller holds d.mu and must settle.
+func (d *Dispatcher) replaceLimits(source *map[string]task.FunctionLimits, all map[string]task.FunctionLimits) {
+	was := *source
+	*source = all
+	for name := range was {
+		d.applyLimits(name)
+	}
+	for name := range all {
+		d.applyLimits(name)
+	}
+}
+
+// SetFileLimits replaces the limits that come from the balancer's configuration. They must be
+// valid, and are not stored. The caller must not modify the map afterwards.
+func (d *Dispatcher) SetFileLimits(all map[string]task.FunctionLimits) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.replaceLimits(&d.limits.file, all)
+	d.settle()
+}
+
+// applyStoredLimits applies the limits among all settings of the store. The caller holds d.mu
+// and must settle.
+func (d *Dispatcher) applyStoredLimits(settings []task.Setting) {
+	all := map[string]task.FunctionLimits{}
+	for _, s := range settings {
+		if s.Kind != task.LimitedFunction {
+			continue
+		}
+		var l task.FunctionLimits
+		if err := errors.Join(json.Unmarshal(s.Body, &l), l.Check()); err != nil {
+			d.log.Error("the stored limits of a function are invalid, or those of a newer balancer; set them again", "function", s.Name, "error", err)
+			l = d.limits.stored[s.Name]
+		}
+		all[s.Name] = l
+	}
+	d.replaceLimits(&d.limits.stored, all)
+}
+
+// FunctionLimits returns the limits of a function, and whether they come from SetFileLimits.
+func (d *Dispatcher) FunctionLimits(name string) (l task.FunctionLimits, inFile bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, inFile = d.limits.file[name]
+	return d.state.FunctionLimits(name), inFile
+}
+
+// SetFunctionLimits replaces the limits of a function by valid ones; zero limits remove them.
+// It returns once the change is on disk. After a *StoreError or the end of ctx, the change may
+// be in force all the same; it is then written later.
+func (d *Dispatcher) SetFunctionLimits(ctx context.Context, name string, l task.FunctionLimits) error {
+	body, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	c := task.Change{Setting: &task.Setting{Kind: task.LimitedFunction, Name: name, Body: body}, Unset: l.IsZero()}
+	was, g, err := d.changeLimits(c, l)
+	if g == nil {
+		return err
+	}
+	if err := d.await(ctx, g); err != nil {
+		return err
+	}
+	if err = g.refusal(c.Key()); err != nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if now := d.limits.stored[name]; now.Equal(&l) { // else a later call has replaced them
+			d.putLimits(name, was)
+		}
+	}
+	return err
+}
+
+// changeLimits applies the limits and returns the group that writes c; nil after an error, or
+// without a store.
+func (d *Dispatcher) changeLimits(c task.Change, l task.FunctionLimits) (was task.FunctionLimits, g *group, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	name := c.Setting.Name
+	if _, inFile := d.limits.file[name]; inFile {
+		return was, nil, ErrLimitsInFile
+	}
+	if d.storeErr != nil {
+		return was, nil, &StoreError{d.storeErr}
+	}
+	was = d.limits.stored[name]
+	if d.putLimits(name, l); d.opt.Store == nil {
+		return was, nil, nil
+	}
+	d.extraChanges = append(d.extraChanges, c)
+	d.settingChanges++
+	return was, d.join(), nil
+}
+
+// putLimits replaces the stored limits of a function in memory. The caller holds d.mu.
+func (d *Dispatcher) putLimits(name string, l task.FunctionLimits) {
+	if d.limits.stored == nil {
+		d.limits.stored = map[string]task.FunctionLimits{}
+	}
+	if d.limits.stored[name] = l; l.IsZero() {
+		delete(d.limits.stored, name)
+	}
+	d.applyLimits(name)
+	d.settle()
+}
+
+// Keys returns at most limit keys of a function that begin with prefix, the busiest first, and
+// how many such keys are in use.
+func (d *Dispatcher) Keys(function, prefix string, limit int) (keys []KeyInfo, total int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Keys(d.now(), function, prefix, limit)
+}

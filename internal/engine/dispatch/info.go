@@ -1,0 +1,116 @@
+package dispatch
+
+import (
+	"cmp"
+	"time"
+
+	"reparto/internal/core/balance"
+)
+
+// FunctionInfo describes a function at one moment.
+type FunctionInfo = balance.FunctionInfo
+
+// Counts are the totals of a balancer.
+type Counts = balance.Counts
+
+// WorkerInfo describes a connected worker at one moment.
+type WorkerInfo struct {
+	balance.SessionInfo
+	LastHeard time.Duration // how long ago
+}
+
+// Info describes the balancer at one moment.
+type Info struct {
+	balance.Counts
+	ID       string
+	Uptime   time.Duration
+	Draining bool
+	// Store describes the store of durable tasks. StoreError is why it rejects new tasks,
+	// or nil.
+	Store      string
+	Durable    bool // whether there is a store
+	StoreError error
+}
+
+// Info returns the balancer's totals.
+func (d *Dispatcher) Info() Info {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.watch.started.Round(0)), Draining: d.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: cmp.Or(d.storeErr, d.storeFull)}
+}
+
+// Functions returns at most limit functions in the order of their names, starting after
+// the given name.
+func (d *Dispatcher) Functions(after string, limit int) []FunctionInfo {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Functions(d.now(), after, limit)
+}
+
+// Latency summarizes durations of the last thirty to sixty seconds.
+type Latency = balance.Latency
+
+// Measure has the counters of one function, or of several together; see balance.Measure.
+type Measure = balance.Measure
+
+// Histogram counts durations; see balance.Histogram.
+type Histogram = balance.Histogram
+
+// HistogramSchema and HistogramOffset describe the buckets of a Histogram in the terms of
+// Prometheus.
+const (
+	HistogramSchema = balance.HistogramSchema
+	HistogramOffset = balance.HistogramOffset
+)
+
+// Measures is the result of Dispatcher.Measures, all taken at one moment.
+type Measures struct {
+	// Functions has the functions that are counted separately, in the order of their
+	// names, and at the end one entry without a name for all others.
+	Functions []Measure
+	// Slots counts the slots of all workers that are not draining, and FreeSlots the free
+	// ones.
+	Slots, FreeSlots int
+	// SessionsEnded counts the ended sessions by reason. It has an entry for each of
+	// EndReasons.
+	SessionsEnded map[EndReason]int64
+}
+
+// Measures returns the balancer's counters. It blocks the state while it copies them: at
+// most a millisecond with 100 functions.
+func (d *Dispatcher) Measures() (m Measures) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m.Functions = d.state.Measures(d.now())
+	m.Slots, m.FreeSlots = d.state.Slots()
+	m.SessionsEnded = map[EndReason]int64{}
+	for _, reason := range EndReasons {
+		m.SessionsEnded[reason] = d.ended[reason]
+	}
+	return m
+}
+
+// Slots returns the number of slots of all workers that are not draining, and of free ones.
+func (d *Dispatcher) Slots() (all, free int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Slots()
+}
+
+// maxRunning is how many assignments are listed with each worker.
+const maxRunning = 100
+
+// Workers returns at most limit workers in the order of their IDs, starting after the
+// given ID. If function is set, it returns only workers that offer it.
+func (d *Dispatcher) Workers(function, after string, limit int) []WorkerInfo {
+	now := d.now()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var infos []WorkerInfo
+	for _, s := range d.state.Sessions(now, function, after, limit, maxRunning) {
+		heard := s.Owner.(*session).heard()
+		s.Owner = nil // internal to this package
+		infos = append(infos, WorkerInfo{s, now.Sub(heard)})
+	}
+	return infos
+}

@@ -1,0 +1,96 @@
+package dispatch
+
+import (
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// loadPage is how many tasks are read from the store at a time, and restored without
+// releasing d.mu.
+const loadPage = 5000
+
+// load restores tasks and settings from the store, and starts the goroutines that write
+// to it.
+func (d *Dispatcher) load() error {
+	if d.opt.Store == nil {
+		return nil
+	}
+	l := loading{began: d.now()}
+	for p := (task.Page{Limit: loadPage}); ; {
+		page, next, err := d.opt.Store.Load(d.readCtx, p)
+		if err != nil {
+			return fmt.Errorf("load: %w", &StoreError{err})
+		}
+		d.restore(page, &l)
+		if p.After, p.Reuse = next, page; next == "" {
+			break
+		}
+	}
+	settings, err := d.opt.Store.Settings(d.readCtx)
+	if err != nil {
+		return fmt.Errorf("load: %w", &StoreError{err})
+	}
+	d.mu.Lock()
+	d.state.Restored()
+	d.applyStoredLimits(settings)
+	paused := 0
+	for _, s := range settings {
+		if s.Kind == task.PausedFunction {
+			d.state.Pause(l.began, s.Name, true)
+			paused++
+		}
+	}
+	d.checkFull()
+	d.state.Take()
+	d.mu.Unlock()
+	if l.tasks > 0 || paused > 0 {
+		d.log.Info("durable tasks loaded", "store", d.opt.StoreName, "tasks", l.tasks, "paused", paused, "took", d.now().Sub(l.began))
+	}
+	if l.late > 0 {
+		d.log.Warn("the time of durable tasks passed while no balancer ran; they stay runnable for the expiry grace", "store", d.opt.StoreName, "tasks", l.late, "grace", d.opt.ExpiryGrace)
+	}
+	if l.reserved > 0 {
+		d.log.Warn("stored tasks have function names that begin with _, which are reserved now: no worker can offer them; cancel these tasks and enqueue them under other names",
+			"store", d.opt.StoreName, "count", l.reserved)
+	}
+	d.committer.Go(d.runCommitter)
+	d.committer.Go(func() { d.runRetention(d.readCtx) })
+	return nil
+}
+
+// loading is the state of one load.
+type loading struct {
+	began time.Time
+	last  *task.Durable // of the previous task; most tasks have equal values and share them
+	// How many tasks were restored, how many of them have reserved function names, and
+	// how many were past their deadline.
+	tasks, reserved, late int
+}
+
+// restore adds a page of stored tasks to the state.
+func (d *Dispatcher) restore(page []task.Record, l *loading) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	claimUntil := l.began.Add(d.opt.ClaimWindow)
+	for i := range page {
+		d.prepare(&page[i], l)
+		d.state.Restore(l.began, &page[i], claimUntil)
+		l.tasks++
+	}
+}
+
+// prepare prepares a stored task for the state.
+func (d *Dispatcher) prepare(r *task.Record, l *loading) {
+	if l.last != nil && *l.last == *r.Durable {
+		r.Durable = l.last
+	}
+	l.last = r.Durable
+	if task.ReservedFunction(r.Task.Function) {
+		l.reserved++
+	}
+	if d.expiryGrace(l.began, r) {
+		l.late++
+	}
+}

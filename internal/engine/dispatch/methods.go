@@ -1,0 +1,118 @@
+package dispatch
+
+import (
+	"container/list"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/wire/method"
+)
+
+// maxWithdrawn is how many methods and services without a worker are remembered.
+const maxWithdrawn = 10_000
+
+// methodTable records the gRPC methods and services that sessions offer, including those of
+// other balancers. The zero value is empty. Its methods may be called concurrently.
+type methodTable struct {
+	mu        sync.RWMutex
+	byName    map[string]*methodEntry // "/package.Service/Method" and "package.Service"
+	withdrawn list.List               // names without a session, the oldest first
+	changed   chan struct{}
+}
+
+// MethodInfo describes a method or a service.
+type MethodInfo struct {
+	// Offered says that a session offers it now. Otherwise the last one ended at Withdrawn.
+	Offered   bool
+	Withdrawn time.Time
+	// Repeatable says that all sessions allow the method to run again, or that the last one did.
+	Repeatable bool
+}
+
+type methodEntry struct {
+	MethodInfo
+	offers, repeatable int
+	place              *list.Element // in withdrawn
+}
+
+// FindMethod describes a gRPC method or a service that is offered, or was.
+func (d *Dispatcher) FindMethod(name string) (_ MethodInfo, found bool) {
+	m := &d.methods
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if e := m.byName[name]; e != nil {
+		return e.MethodInfo, true
+	}
+	return MethodInfo{}, false
+}
+
+// MethodsChanged returns a channel that is closed when MethodInfo.Offered changes for any name.
+func (d *Dispatcher) MethodsChanged() <-chan struct{} {
+	m := &d.methods
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.changed == nil {
+		m.changed = make(chan struct{})
+	}
+	return m.changed
+}
+
+// count adds the methods of a session with delta 1, and removes them with -1.
+func (m *methodTable) count(r *Registration, delta int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range r.Functions {
+		if service, ok := method.Service(f); ok {
+			m.countName(f, delta, slices.Contains(r.Repeatable, f))
+			m.countName(service, delta, false)
+		}
+	}
+	for m.withdrawn.Len() > maxWithdrawn {
+		delete(m.byName, m.withdrawn.Remove(m.withdrawn.Front()).(string))
+	}
+}
+
+func (m *methodTable) countName(name string, delta int, repeatable bool) {
+	e := m.byName[name]
+	if e == nil {
+		if m.byName == nil {
+			m.byName = map[string]*methodEntry{}
+		}
+		e = &methodEntry{}
+		m.byName[name] = e
+	}
+	if e.offers += delta; repeatable {
+		e.repeatable += delta
+	}
+	if e.Offered != (e.offers > 0) && m.changed != nil {
+		close(m.changed)
+		m.changed = nil
+	}
+	if e.Offered = e.offers > 0; !e.Offered {
+		e.Withdrawn, e.place = time.Now(), m.withdrawn.PushBack(name)
+		return
+	}
+	e.Repeatable = e.repeatable == e.offers
+	if e.place != nil {
+		m.withdrawn.Remove(e.place)
+		e.place = nil
+	}
+}
+
+// limitMetadata replaces an answer with a failure if its metadata or status is too large.
+func limitMetadata(r *Result) {
+	var problem string
+	if size := task.MetadataBytes(r.Metadata); size > task.MaxMetadataBytes || len(r.Metadata) > task.MaxMetadataItems {
+		problem = fmt.Sprintf("the result's metadata has %d entries and %d bytes; at most %d and %d are allowed",
+			len(r.Metadata), size, task.MaxMetadataItems, task.MaxMetadataBytes)
+	} else if r.Failure != nil && len(r.Failure.Status) > task.MaxMetadataBytes {
+		problem = fmt.Sprintf("the status has %d bytes; at most %d are allowed", len(r.Failure.Status), task.MaxMetadataBytes)
+	} else {
+		return
+	}
+	r.Output, r.Blob, r.Metadata = nil, nil, nil
+	r.Failure = &task.Failure{Reason: task.ReasonMetadataTooLarge, Message: problem}
+}

@@ -1,0 +1,196 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// Options configure a Dispatcher. The zero value of each field means its default.
+type Options struct {
+	// FileLimits are in force from the start, before any stored task is due; see SetFileLimits.
+	FileLimits map[string]task.FunctionLimits
+	// Balance limits queues and attempts.
+	Balance balance.Options
+	// DefaultTimeout is the time limit of a task that sets none. Default 5 minutes.
+	DefaultTimeout time.Duration
+	// MaxTimeout is the longest time limit that a task may set. Default 24 h.
+	MaxTimeout time.Duration
+	// DefaultMaxAttempts is the MaxAttempts of a task that sets none. Default 3.
+	DefaultMaxAttempts int
+	// Store stores durable tasks. Without a store, Enqueue rejects all tasks.
+	Store Store
+	// Forward delivers answers to tasks that this balancer does not hold to the balancer
+	// that does, in a store that several balancers share. It returns nil if the workers
+	// need not keep the answers. It may block, and several calls may run concurrently.
+	// Default: such answers are discarded.
+	Forward func(ctx context.Context, results []LateResult) error
+	// Reload is for a store that several balancers share. It is called once the store works
+	// again after a write of new tasks has failed. These were refused, but the store may have
+	// them, and another balancer may have acknowledged them since. So they stay there, and
+	// Adopt must be called for each journal of this balancer. The same holds if Adopt has
+	// skipped a task that a client was repeating. Reload must neither block nor call the
+	// Dispatcher. Default: refused tasks are deleted.
+	Reload func()
+	// Blobs gives access to payloads and results in the blob store. Default: tasks with such
+	// payloads, which an earlier run of the balancer may have accepted, are not assigned.
+	Blobs Blobs
+	// StoreName describes the store in messages, e.g. "file:reparto-data".
+	StoreName string
+	// DefaultTTL is how long a durable task that sets no time to live may wait and run
+	// before it is EXPIRED, counted from when it may first run. Default 7 days.
+	DefaultTTL time.Duration
+	// MaxTTL limits the time to live, and how far ahead a task may be scheduled. Default
+	// 366 days.
+	MaxTTL time.Duration
+	// DefaultRetention is how long the outcome of a durable task is kept if the task sets
+	// no retention. Default 24 h.
+	DefaultRetention time.Duration
+	// MaxRetention limits the retention. Default 366 days.
+	MaxRetention time.Duration
+	// MaxPayload limits payloads and results, in bytes. Default 3 MiB: with its envelope
+	// that is below 4 MiB, the default receive limit of gRPC libraries.
+	MaxPayload int
+	// Heartbeat is the longest interval between two messages of either side of a session.
+	// A worker that is silent for three intervals counts as lost. Default 10 s; 10 ms to
+	// 24 h.
+	Heartbeat time.Duration
+	// SendLimit is how long a send to a worker or a client may block before its stream is
+	// closed. Default 10 s.
+	SendLimit time.Duration
+	// ClaimWindow is how long after a restart the balancer waits for the workers of tasks
+	// that were running. Workers reconnect sooner than that. Default 20 s.
+	ClaimWindow time.Duration
+	// Survives reports whether the balancer that next holds the stored tasks is the one to
+	// which the workers reconnect. Then Drain does not wait for running durable tasks. It
+	// must not block. Default: Drain waits for them.
+	Survives func() bool
+	// WorkerWait is how long after the start workers may still be reconnecting. Until then,
+	// a FailFast task whose function has no worker waits for one. Default: not at all.
+	WorkerWait time.Duration
+	// ExpiryGrace is how much time a durable task gets after a restart if its deadline
+	// passed while no balancer ran. Default 1 minute; negative: none.
+	ExpiryGrace time.Duration
+	// StoreLimit is how long one write to the store, or one lookup of a task, may take
+	// before the store counts as failing. It is also how long Close waits for a running
+	// write. Default 5 s.
+	StoreLimit time.Duration
+	// StoreCheck is how often an idle store is tested with an empty write, to detect a
+	// failure before a task is affected. Default 2 s.
+	StoreCheck time.Duration
+	// StoreFull returns why the store rejects new tasks, though it accepts all other
+	// changes, or nil. With task.ErrDiskFull, no durable task is assigned either. It is called
+	// at the start and after each write, and must not block. Default: always nil.
+	StoreFull func() error
+	// ReadLimit is how long reading a payload from the store may take before its task
+	// returns to its queue. Default 10 s.
+	ReadLimit time.Duration
+	// MaxReads is how many payloads are read concurrently. Default 32.
+	MaxReads int
+	// OnStore is called with an error when the store fails or rejects new tasks, and with
+	// nil when it works again. It must neither block nor call the Dispatcher. Default:
+	// none.
+	OnStore func(error)
+	// ReconnectWindow is how long tasks wait for their worker after its stream broke,
+	// before they are assigned to other workers. Default 1 s; negative: not at all.
+	ReconnectWindow time.Duration
+	// ReconnectAfter is how long workers should wait before they reconnect when the
+	// balancer stops. Default 500 ms.
+	ReconnectAfter time.Duration
+	// Tracer traces single tasks. Default: none.
+	Tracer Tracer
+	// Log receives a line for every event that an operator may act on, and at level debug
+	// for every task. Default: none.
+	Log *slog.Logger
+
+	wallClock func() time.Time // set by tests
+}
+
+// sweeps is how often the sessions are checked per heartbeat interval. So timeouts are
+// late, and heartbeats early, by at most this fraction of an interval.
+const sweeps = 16
+
+// missedHeartbeats is how many intervals of silence mean that a worker is lost.
+const missedHeartbeats = 3
+
+// maxHeartbeat is the longest interval: clients and workers accept none above a day.
+const maxHeartbeat = 24 * time.Hour
+
+// minStoreLimit is the shortest time limit for the store.
+const minStoreLimit = 10 * time.Millisecond
+
+func (o Options) validate() (Options, error) {
+	span := func(v *time.Duration, d time.Duration) {
+		if *v == 0 {
+			*v = d
+		}
+	}
+	span(&o.DefaultTimeout, 5*time.Minute)
+	span(&o.MaxTimeout, 24*time.Hour)
+	span(&o.DefaultTTL, 7*24*time.Hour)
+	span(&o.MaxTTL, 366*24*time.Hour)
+	span(&o.DefaultRetention, 24*time.Hour)
+	span(&o.MaxRetention, 366*24*time.Hour)
+	span(&o.Heartbeat, 10*time.Second)
+	span(&o.SendLimit, 10*time.Second)
+	span(&o.ReconnectAfter, 500*time.Millisecond)
+	span(&o.ReconnectWindow, time.Second)
+	o.Balance.ReconnectWindow = max(o.ReconnectWindow, 0)
+	span(&o.ClaimWindow, 20*time.Second)
+	span(&o.StoreLimit, 5*time.Second)
+	span(&o.StoreCheck, 2*time.Second)
+	span(&o.ReadLimit, 10*time.Second)
+	if o.MaxReads == 0 {
+		o.MaxReads = 32
+	}
+	span(&o.ExpiryGrace, time.Minute)
+	if o.wallClock == nil {
+		o.wallClock = func() time.Time { return time.Now().Round(0) }
+	}
+	if o.StoreFull == nil {
+		o.StoreFull = func() error { return nil }
+	}
+	if o.OnStore == nil {
+		o.OnStore = func(error) {}
+	}
+	if o.DefaultMaxAttempts == 0 {
+		o.DefaultMaxAttempts = 3
+	}
+	if o.MaxPayload == 0 {
+		o.MaxPayload = task.DefaultMaxPayload
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	switch {
+	case o.DefaultTimeout < task.MinTimeout || o.DefaultTimeout > o.MaxTimeout:
+		return o, fmt.Errorf("default timeout %v: want %v to the maximum of %v", o.DefaultTimeout, task.MinTimeout, o.MaxTimeout)
+	case o.Heartbeat < 10*time.Millisecond || o.Heartbeat > maxHeartbeat:
+		return o, fmt.Errorf("heartbeat %v: want 10ms to %v", o.Heartbeat, maxHeartbeat)
+	case o.DefaultTTL < task.MinTimeout || o.DefaultTTL > o.MaxTTL:
+		return o, fmt.Errorf("default time to live %v: want %v to the maximum of %v", o.DefaultTTL, task.MinTimeout, o.MaxTTL)
+	case o.DefaultRetention < time.Second || o.DefaultRetention > o.MaxRetention:
+		return o, fmt.Errorf("default retention %v: want 1s to the maximum of %v", o.DefaultRetention, o.MaxRetention)
+	case o.StoreLimit < minStoreLimit || o.ReadLimit < minStoreLimit || o.MaxReads < 1:
+		return o, fmt.Errorf("store limit %v, read limit %v, %d reads at a time: want at least %v, %v and 1", o.StoreLimit, o.ReadLimit, o.MaxReads, minStoreLimit, minStoreLimit)
+	case o.StoreCheck < minStoreLimit:
+		return o, fmt.Errorf("store check %v: want at least %v", o.StoreCheck, minStoreLimit)
+	case o.ClaimWindow < 0 || o.Balance.Aging < 0 || o.Balance.MaxDurableTasks < 0 || o.Balance.MaxResident < 0:
+		return o, errors.New("a duration or a limit is negative")
+	case o.SendLimit < 0 || o.WorkerWait < 0 || o.ReconnectAfter < 0 || o.Balance.Backoff < 0 || o.Balance.MaxBackoff < 0 || o.Balance.KeepFor < 0:
+		return o, errors.New("a duration is negative")
+	case o.MaxPayload < 0 || o.Balance.MaxQueuedTasks < 0 || o.Balance.MaxFunctionQueuedTasks < 0 || o.Balance.MaxKeys < 0 ||
+		o.Balance.MaxFunctionQueuedBytes < 0 || o.Balance.MaxBytes < 0 || o.Balance.MaxKeptBytes < 0:
+		return o, errors.New("a limit is negative")
+	case o.DefaultMaxAttempts < 1 || o.DefaultMaxAttempts > task.MaxMaxAttempts:
+		return o, fmt.Errorf("max attempts %d: want 1 to %d", o.DefaultMaxAttempts, task.MaxMaxAttempts)
+	case o.Balance.MaxLost < 0 || o.Balance.MaxLostDurable < 0:
+		return o, fmt.Errorf("max lost %d, max lost durable %d: want at least 1", o.Balance.MaxLost, o.Balance.MaxLostDurable)
+	}
+	return o, nil
+}

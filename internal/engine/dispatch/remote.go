@@ -1,0 +1,83 @@
+package dispatch
+
+import "reparto/internal/core/balance"
+
+type (
+	// Loss says that another balancer has lost the worker that ran an assignment.
+	Loss = balance.Loss
+	// Offer describes the free slots of workers that offer the same functions and have the
+	// same limit.
+	Offer = balance.Offer
+	// Origin is what another balancer must know of a task that it runs.
+	Origin = balance.Origin
+)
+
+// MaxLinkTasks replaces MaxFrameTasks between balancers: a message costs a broker as much as
+// hundreds of small tasks in it.
+const MaxLinkTasks = 1024
+
+func (s *session) SetSlots(slots int) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	s.d.state.SetSlots(s.d.now(), s.core, slots-s.core.Occupied())
+	s.d.settle()
+}
+
+func (s *session) Return(tokens []uint64) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	if s.d.trails != nil {
+		for _, token := range tokens {
+			s.d.trails.attemptEnded(s, token, AttemptEnd{Kind: NotSent, Reason: balance.ErrNoFreeSlot.Error()})
+		}
+	}
+	s.d.state.Return(s.d.now(), s.core, tokens)
+	s.d.settle()
+}
+
+func (s *session) Lost(losses []Loss) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	now := s.d.now()
+	for _, l := range losses {
+		if s.d.trails != nil {
+			s.d.trails.attemptEnded(s, l.Token, AttemptEnd{Kind: WorkerLost, Reason: "worker " + l.WorkerID + " was lost"})
+		}
+		s.d.state.Lose(now, s.core, l)
+	}
+	s.d.settle()
+}
+
+// Stop asks the worker of another balancer's task to stop, for a reason that the worker
+// gets. The task still ends with the worker's answer.
+func (d *Dispatcher) Stop(t Ticket, reason string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.state.Stop(d.now(), t.ref(), reason)
+	d.settle()
+}
+
+// Offers describes the slots of the connected workers, for other balancers: one entry for
+// each set of functions and limit. It leaves out paused functions. While the balancer is
+// stopping, it returns none.
+func (d *Dispatcher) Offers() []Offer {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Offers()
+}
+
+// OffersChanged returns a channel that receives when the free slots of an entry of Offers
+// have left or reached 0, or when the entries have changed. It holds at most one value.
+func (d *Dispatcher) OffersChanged() <-chan struct{} { return d.offersChanged }
+
+// Progress returns what workers have reported about tasks that were submitted with these
+// tickets, with the worker's ID; zero for a task that no worker has.
+func (d *Dispatcher) Progress(tickets []Ticket) []Progress {
+	all := make([]Progress, 0, len(tickets))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, t := range tickets {
+		all = append(all, d.state.Progressing(t.ref()))
+	}
+	return all
+}

@@ -1,0 +1,93 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Expired tasks are deleted in small steps, so that other work is not delayed.
+const (
+	sweepStep      = 200 // tasks that are deleted in one write
+	retentionPause = time.Second
+	stepPause      = retentionPause / 50 // if more tasks are left to delete
+	maxUndeletable = 10_000
+)
+
+// retention is the position of the repeated walk through the tasks that may be deleted.
+type retention struct {
+	next  string // the next page; empty: start again
+	early bool   // the last step found tasks that are not due yet; see forgettable
+	// undeletable are the IDs of tasks that the store refuses to delete, so that each is
+	// tried and logged only once. The set is cleared when it has more than maxUndeletable
+	// entries.
+	undeletable map[string]struct{}
+}
+
+// runRetention deletes tasks when their retention has passed.
+func (d *Dispatcher) runRetention(ctx context.Context) {
+	timer := time.NewTimer(retentionPause)
+	defer timer.Stop()
+	r := retention{undeletable: map[string]struct{}{}}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		d.forget(ctx, &r)
+		pause := retentionPause
+		if r.next != "" && !r.early {
+			pause = stepPause
+		}
+		timer.Reset(pause)
+	}
+}
+
+// forget deletes the tasks of one page, and skips those that must be kept. If the store
+// fails, the walk starts again; the committer reports the failure.
+func (d *Dispatcher) forget(ctx context.Context, r *retention) {
+	d.mu.Lock()
+	at := d.state.Forgettable(d.now())
+	d.mu.Unlock()
+	after := r.next
+	r.next, r.early = "", false
+	page, next, err := d.opt.Store.Forgettable(ctx, at, task.Page{After: after, Limit: sweepStep})
+	if err != nil {
+		return
+	}
+	page, early := d.forgettable(ctx, page)
+	r.early = early > 0
+	g := d.forgetAll(page, r.undeletable)
+	if g != nil {
+		if d.await(ctx, g) != nil {
+			return
+		}
+		if len(r.undeletable) > maxUndeletable {
+			clear(r.undeletable)
+		}
+		for id := range g.undeletable {
+			r.undeletable[id] = struct{}{}
+		}
+	}
+	r.next = next
+}
+
+// forgetAll adds the deletion of the page's tasks to the next write, except those that
+// must be kept. It returns the group of that write, or nil if there is nothing to delete.
+func (d *Dispatcher) forgetAll(page []task.Record, left map[string]struct{}) *group {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := len(d.extraChanges)
+	for i := range page {
+		id := page[i].ID
+		if _, skip := left[id]; !skip && d.state.MayForget(id) {
+			d.extraChanges = append(d.extraChanges, task.Change{Forget: id})
+		}
+	}
+	if len(d.extraChanges) == n {
+		return nil
+	}
+	return d.join()
+}

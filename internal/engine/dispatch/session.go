@@ -1,0 +1,440 @@
+package dispatch
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// ErrWorkerIDTaken rejects a worker if a worker of another principal is connected under
+// the same ID.
+var ErrWorkerIDTaken = errors.New("a worker of another principal is connected under this worker_id; take another id")
+
+// Types of the core, for the API layers, which do not import it.
+type (
+	// Registration is a worker's description of itself.
+	Registration = balance.Registration
+	// Claim is an assignment of an earlier session that the worker still has.
+	Claim = balance.Claim
+	// Result is a worker's answer to an assignment.
+	Result = balance.Result
+	// Progress is a worker's progress report for an assignment.
+	Progress = balance.Progress
+)
+
+// Assignment is a task for a worker.
+type Assignment struct {
+	TaskID   string
+	Attempt  int
+	Token    uint64
+	Function string
+	Payload  []byte
+	// Blob is set if the payload is in the blob store. Download then says where the worker
+	// gets it; it is nil for a worker that can't download: that one gets the Payload.
+	Blob     *task.Blob
+	Download *Download
+	// TakesBlob means that the worker may upload the result to the blob store.
+	TakesBlob bool
+	Metadata  map[string]string
+	Deadline  time.Time
+	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
+	AttemptMargin time.Duration
+	// Fetched means that payload and metadata were read from the store for this attempt.
+	Fetched bool
+	// Origin is set if the worker is another balancer. Do not modify it.
+	Origin *Origin
+}
+
+// Cancel asks a worker to stop an assignment.
+type Cancel struct {
+	TaskID string
+	Token  uint64
+	Reason string
+}
+
+// Session is the registered stream of one worker. The API layer that owns the stream
+// calls a method for each event of the conversation. Only one goroutine may call Next;
+// the other methods may be called concurrently. A decorator embeds the Session that it
+// changes.
+type Session interface {
+	// WorkerID returns the worker's ID, and ID the session's.
+	WorkerID() string
+	ID() string
+	// Settled returns the tokens of claimed results that the worker need not send. They
+	// belong into the session's first frame, before the worker sends anything.
+	Settled() []uint64
+
+	// Heard must be called for each message of the worker, of whatever kind.
+	Heard()
+	// Results accepts the worker's answers in one step. A later frame acknowledges each;
+	// for a durable task only after the result is on disk. An output over the payload
+	// limit becomes a failure. In failures, messages are cut after 8 KiB and reasons
+	// after 128 bytes. The caller keeps the slice.
+	Results(results []Result)
+	// Progress records the worker's progress with an assignment.
+	Progress(token uint64, p Progress)
+	// Drain must be called when the worker announces that it will leave. The worker gets
+	// no more tasks, and receives a drain notice after its last assignment.
+	Drain()
+
+	// SetSlots, Return and Lost are for sessions with Registration.Node only. Such a session's
+	// worker is another balancer. SetSlots sets how many slots that one has for this session:
+	// the free ones, and those in which it runs assignments of the session. An answer frees no
+	// slot: call SetSlots after each.
+	SetSlots(slots int)
+	// Return gives back assignments that the other balancer did not take: each task is where
+	// it was before, and nothing is counted. The session has no free slot until the next
+	// SetSlots.
+	Return(tokens []uint64)
+	// Lost reports that the other balancer has lost the workers of these assignments. It is
+	// treated like the loss of a worker here. Neither Return nor Lost is acknowledged.
+	Lost(losses []Loss)
+
+	// Next blocks until there is something to send, and fills f with it, reusing f's
+	// slices. If the session has ended, it returns the reason. Each call confirms that
+	// the previous frame has been sent.
+	Next(f *Frame) error
+	// ResultsAndNext calls Results, and fills f with the assignments that Next would
+	// return after it. So the goroutine that receives a worker's answer can send the next
+	// task as well. It returns false if there are no assignments, or if there is anything
+	// else to send; Next returns that. Call Sent once the frame has been sent. Frames of
+	// ResultsAndNext and Next may be delivered in either order.
+	ResultsAndNext(results []Result, f *Frame) bool
+	Sent()
+
+	// Detach ends the session after its stream has ended. cause is ErrLeft, ErrBroken,
+	// ErrGone or ErrRefused. After ErrBroken, the worker's tasks wait for it for the
+	// reconnect window; after the others they are lost at once. A worker that leaves with
+	// tasks and without a drain counts as gone. Detach may be called after the session
+	// has ended for another reason.
+	Detach(cause error)
+	// MessageTooLarge ends the session because the worker sent a message of more than
+	// limit bytes. When the worker reconnects, the task whose result was in that message
+	// fails with RESULT_TOO_LARGE; see Settled.
+	MessageTooLarge(limit int)
+	// Ended returns a channel that is closed when the session has ended; Err then returns
+	// the reason.
+	Ended() <-chan struct{}
+	Err() error
+}
+
+// session implements Session.
+type session struct {
+	d         *Dispatcher
+	core      *balance.Session
+	workerID  string
+	id        string
+	lastHeard atomic.Int64 // nanoseconds since d.watch.started
+
+	outbox
+	fetches                       // from the store, and from the blob store
+	pendingAcks     []uint64      // collected for putAllAcked; guarded by d.mu
+	pendingAckBytes int           // the size of the results in pendingAcks
+	inToSignal      bool          // it is in d.toSignal; guarded by d.mu
+	drainRequested  bool          // DrainWorker asked the worker to leave; guarded by d.mu
+	settled         []uint64      // see Settled; set before Attach returns
+	ended           chan struct{} // closed after err is set
+	err             error
+}
+
+// Attach registers a worker. It returns a *task.InvalidError if a field of the
+// registration is invalid, ErrDraining if the balancer is stopping, or ErrWorkerIDTaken.
+// An empty WorkerID gets a UUIDv7.
+func (d *Dispatcher) Attach(r Registration) (Session, error) {
+	ses, err := d.attach(r)
+	if err != nil {
+		return nil, err
+	}
+	return ses, nil
+}
+
+func (d *Dispatcher) attach(r Registration) (*session, error) {
+	if r.WorkerID == "" {
+		r.WorkerID = newID()
+	}
+	r.SessionID = newID()
+	if err := r.Check(); err != nil {
+		return nil, err
+	}
+	ses := &session{d: d, workerID: r.WorkerID, id: r.SessionID, ended: make(chan struct{})}
+	ses.outbox.ready = make(chan struct{}, 1)
+	ses.outbox.clock, ses.outbox.remote = d.watch, r.Node != ""
+	ses.Heard()
+	claims := r.Running
+	if d.opt.Blobs != nil {
+		r.MaxPayload = d.largestPayload(&r)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.now()
+	ses.outbox.since = now
+	if d.draining {
+		return nil, ErrDraining
+	}
+	var replaced balance.Leaving
+	if other := d.state.FindSession(r.WorkerID); other != nil {
+		if other.Principal != r.Principal || other.Node != r.Node {
+			return nil, ErrWorkerIDTaken
+		}
+		replaced = d.leaving(other.Owner.(*session))
+	}
+	culprit, limit := d.oversize.findCulprit(now, &r)
+	ses.core = d.state.Replace(now, r, replaced)
+	ses.core.Owner = ses
+	d.sessions[ses] = struct{}{}
+	d.methods.count(&r, 1)
+	if d.trails != nil {
+		d.trails.resumed(ses, claims)
+	}
+	if culprit != nil {
+		ses.settleOversize(now, culprit, limit)
+	}
+	if r.Node != "" {
+		d.log.Info("slots of another balancer registered", "node", r.Node, "session_id", r.SessionID, "functions", r.Functions, "free", r.Slots, "running", len(claims))
+	} else {
+		d.log.Info("worker registered", "worker_id", r.WorkerID, "remote", r.Address, "session_id", r.SessionID,
+			"functions", r.Functions, "slots", r.Slots, "running", len(claims))
+	}
+	d.settle()
+	return ses, nil
+}
+
+func (s *session) WorkerID() string { return s.workerID }
+
+func (s *session) ID() string { return s.id }
+
+func (s *session) Ended() <-chan struct{} { return s.ended }
+
+func (s *session) Err() error { return s.err }
+
+func (s *session) Heard() { s.lastHeard.Store(int64(time.Since(s.d.watch.started))) }
+
+func (s *session) heard() time.Time {
+	return s.d.watch.started.Round(0).Add(time.Duration(s.lastHeard.Load()))
+}
+
+func (s *session) Results(results []Result) {
+	if len(results) == 0 {
+		return
+	}
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	now := s.d.now()
+	for i := range results {
+		r := &results[i]
+		if r.TaskID == "" && s.core.Node != "" { // another balancer sends only the token
+			r.TaskID = s.d.state.TaskID(s.core, r.Token)
+		}
+		if r.Metadata != nil || r.Failure != nil {
+			limitMetadata(r)
+		}
+		if len(r.Output) > s.d.opt.MaxPayload {
+			r.Failure = tooLarge(len(r.Output), s.d.opt.MaxPayload)
+			r.Output = nil
+		} else if f := r.Failure; f != nil {
+			f.Reason, f.Message = cut(f.Reason, task.MaxFailureReason), cut(f.Message, task.MaxFailureMessage)
+		}
+		if s.d.logTasks {
+			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)
+		}
+		if s.d.trails != nil {
+			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure})
+		}
+		foreign := s.d.opt.Forward != nil && s.d.state.Unknown(s.core, r)
+		if s.d.state.Result(now, s.core, r) {
+			g := s.d.join()
+			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})
+		} else if foreign && r.Failure == nil {
+			s.d.foreign.add(s, r)
+		} else {
+			s.pendingAcks = append(s.pendingAcks, r.Token)
+			s.pendingAckBytes += len(r.Output)
+		}
+	}
+	s.putAllAcked()
+	s.d.settle()
+}
+
+func (s *session) ResultsAndNext(results []Result, f *Frame) bool {
+	s.suppressWake.Store(true)
+	s.Results(results)
+	s.suppressWake.Store(false) // takeAssigned finds all assignments added so far
+	if !s.takeAssigned(f) {
+		return false
+	}
+	s.d.releaseFetched(s, f)
+	return true
+}
+
+func (s *session) Sent() { s.done(s.d.now()) }
+
+// putAllAcked moves the tokens in pendingAcks to the outbox. The caller holds d.mu.
+func (s *session) putAllAcked() {
+	s.putAcks(s.pendingAcks, s.pendingAckBytes)
+	s.pendingAcks, s.pendingAckBytes = s.pendingAcks[:0], 0
+}
+
+func (s *session) Progress(token uint64, p Progress) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	s.d.state.Progress(s.core, token, p)
+}
+
+func (s *session) Drain() {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	s.d.state.Drain(s.core)
+	s.putDrain(0)
+	s.d.settle()
+	s.d.log.Info("worker is leaving", "worker_id", s.workerID)
+}
+
+func (s *session) Next(f *Frame) error {
+	s.done(s.d.now())
+	for {
+		select {
+		case <-s.ended:
+			return s.err
+		default:
+		}
+		// Let goroutines that are about to add something run first, so that it fits into
+		// this frame. This gives a tenth more unary calls per second, and costs nothing
+		// when there is only one call at a time.
+		runtime.Gosched()
+		if s.take(f) {
+			s.d.releaseFetched(s, f)
+			return nil
+		}
+		select {
+		case <-s.ready:
+		case <-s.ended:
+		}
+	}
+}
+
+func (s *session) Detach(cause error) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	if held, draining := s.core.Held(); errors.Is(cause, ErrLeft) && held > 0 && !draining {
+		cause = ErrGone
+	}
+	s.d.endLocked(cause, s)
+}
+
+// endLocked ends sessions together and carries out the effects. It ignores sessions that
+// have already ended. The caller holds d.mu.
+func (d *Dispatcher) endLocked(cause error, all ...*session) {
+	var leaving []balance.Leaving
+	for _, s := range all {
+		if _, live := d.sessions[s]; !live {
+			continue
+		}
+		delete(d.sessions, s)
+		d.methods.count(&s.core.Registration, -1)
+		l := d.leaving(s)
+		l.Broken = errors.Is(cause, ErrBroken) || errors.Is(cause, ErrMessageTooLarge)
+		leaving = append(leaving, l)
+		d.dropFetches(s, cause)
+		if d.trails != nil {
+			d.trails.sessionEnded(s, cause)
+		}
+		s.err = cause
+		close(s.ended)
+		held, _ := s.core.Held()
+		d.recordEnd(s, cause, held)
+	}
+	if len(leaving) == 0 || cause == ErrReplaced { // ErrReplaced: settle is already running
+		return
+	}
+	d.state.Leave(d.now(), leaving...)
+	d.settle()
+}
+
+// leaving describes a session that ends, for the state. It takes back the assignments
+// that were not sent. The caller holds d.mu.
+func (d *Dispatcher) leaving(s *session) balance.Leaving {
+	l := balance.Leaving{Session: s.core, Heard: s.heard(), Unsent: s.takeUnsent()}
+	for token := range s.fetching {
+		l.Unsent = append(l.Unsent, token)
+	}
+	return l
+}
+
+// assign puts a task into its session's outbox, or first has its payload read from the
+// store. The caller holds d.mu.
+func (d *Dispatcher) assign(e *balance.Effect) {
+	ses := e.Session.Owner.(*session)
+	if _, live := d.sessions[ses]; !live && e.Durable {
+		return // the worker left during the write, and the task waits again
+	}
+	if d.logTasks {
+		d.log.Debug("task assigned", "task_id", e.TaskID, "worker_id", ses.workerID, "attempt", e.Attempt)
+	}
+	metadata, carry := e.Task.Metadata, map[string]string(nil)
+	if d.trails != nil && !e.Foreign {
+		metadata, carry = d.trails.assigned(ses, e)
+	}
+	a := Assignment{
+		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token,
+		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.watch.real(e.Task.Deadline),
+		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin,
+		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob,
+	}
+	switch {
+	case e.Task.Absent:
+		d.fetch(ses, a, carry)
+	case a.Blob != nil:
+		if !e.Durable {
+			ses.reserve()
+		}
+		d.fetchBlob(ses, a)
+	case e.Durable:
+		d.putDurable(ses, a)
+	default:
+		d.put(ses, a)
+	}
+}
+
+// putDurable puts a durable task into its session's outbox, where it was reserved. The
+// caller holds d.mu.
+func (d *Dispatcher) putDurable(ses *session, a Assignment) {
+	d.state.Posted(d.now(), ses.core, a.Token)
+	ses.stagedReserved++
+	d.put(ses, a)
+}
+
+// put adds an assignment to its session; flush must follow. The caller holds d.mu.
+func (d *Dispatcher) put(ses *session, a Assignment) {
+	ses.stage(a)
+	if !ses.inToSignal {
+		ses.inToSignal = true
+		d.toSignal = append(d.toSignal, ses)
+	}
+}
+
+// tooLarge returns the failure for a result over the payload limit.
+func tooLarge(size, limit int) *task.Failure {
+	return &task.Failure{
+		Reason:  task.ReasonResultTooLarge,
+		Message: fmt.Sprintf("the result has %d bytes; at most %d are allowed", size, limit),
+	}
+}
+
+// cut returns at most limit bytes of s, ending between two characters. It copies them, so
+// that the rest of s does not stay in memory.
+func cut(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	for limit > 0 && !utf8.RuneStart(s[limit]) {
+		limit--
+	}
+	return strings.Clone(s[:limit])
+}

@@ -1,0 +1,218 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// Waiter receives the outcomes of the tasks that it has submitted.
+type Waiter interface {
+	// Done receives outcomes that became ready together. It receives each outcome exactly
+	// once, possibly before Submit has returned. It must neither block nor call the
+	// Dispatcher. The slice is valid only during the call; the results in it stay valid.
+	Done(finished []Finished)
+}
+
+// Finished is the outcome of the task that was submitted with Number.
+type Finished struct {
+	Number  uint64
+	TaskID  string
+	Outcome task.Outcome
+}
+
+// Submission is one task of a batch. The waiter chooses Number. Submit sets Ticket, or
+// Err if it rejects the task: ErrDraining, ErrNoWorker, ErrNoFreeSlot, ErrIDConflict, a
+// *LimitError or a *QueueFullError. Done is not called for a rejected task.
+type Submission struct {
+	Number uint64
+	Task   task.Task
+	// OnlyIfFree rejects a new task with ErrNoFreeSlot unless a connected worker has a
+	// free slot for it now. Metrics do not count such a rejection. A Foreign task is always
+	// treated like that.
+	OnlyIfFree bool
+	Ticket     Ticket
+	Err        error
+}
+
+// ErrNoFreeSlot rejects a task with OnlyIfFree.
+var ErrNoFreeSlot = balance.ErrNoFreeSlot
+
+// Ticket identifies a waiter's interest in a task, for Abandon. It is a plain value;
+// other backends may fill it as they like.
+type Ticket struct {
+	Task   uint64 // identifies the task in the backend
+	Number uint64 // chosen by the waiter
+}
+
+func ticket(ref balance.Ref, number uint64) Ticket {
+	return Ticket{uint64(ref.Generation)<<32 | uint64(ref.Index), number}
+}
+
+func (t Ticket) ref() balance.Ref {
+	return balance.Ref{Index: uint32(t.Task), Generation: uint32(t.Task >> 32)}
+}
+
+// waiterList passes an outcome on to several waiters: clients that submitted a task with
+// the same ID of their own.
+type waiterList struct{ waiters []balance.Waiter }
+
+// Done implements Waiter.
+func (l *waiterList) Done(finished []Finished) {
+	for _, f := range finished {
+		for _, w := range l.waiters {
+			f.Number = w.Number
+			w.Receiver.(Waiter).Done([]Finished{f})
+		}
+	}
+}
+
+// Submit accepts a batch of valid tasks. A task without an ID gets a UUIDv7.
+func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
+	started := time.Now()
+	d.ids.assignIDs(batch, started)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.now()
+	for i := range batch {
+		b := &batch[i]
+		b.Task.Deadline = d.deadline(b.Task.Deadline)
+		if b.OnlyIfFree && !d.state.Fits(&b.Task) {
+			b.Err = ErrNoFreeSlot
+			continue
+		}
+		before := d.state.Accepted()
+		ref, err := d.state.Submit(now, &b.Task)
+		if err != nil {
+			b.Err = err
+			continue
+		}
+		b.Ticket = ticket(ref, b.Number)
+		if d.state.Accepted() == before { // it joined an existing task
+			d.waitUntil(w, b.Ticket, b.Task.ID, b.Task.Deadline)
+		} else {
+			d.wait(w, b.Ticket)
+			if d.trails != nil && b.Task.Foreign == 0 { // the owner traces it
+				d.trails.follow(&b.Task, started)
+			}
+		}
+		if d.logTasks && !d.state.Offered(b.Task.Function) {
+			d.log.Debug("no worker available", "task_id", b.Task.ID, "function", b.Task.Function)
+		}
+	}
+	d.settle()
+}
+
+// wait adds a waiter to a task in the state. The caller holds d.mu.
+func (d *Dispatcher) wait(w Waiter, t Ticket) {
+	at, next := d.state.Waiter(t.ref()), balance.Waiter{Receiver: w, Number: t.Number}
+	switch who := at.Receiver.(type) {
+	case nil:
+		*at = next
+	case *waiterList:
+		who.waiters = append(who.waiters, next)
+	default:
+		*at = balance.Waiter{Receiver: &waiterList{[]balance.Waiter{*at, next}}}
+	}
+}
+
+// Abandon removes w as a waiter of the given tickets. A task without any waiter is
+// cancelled, unless it is durable. Abandon ignores tickets of finished tasks and of other
+// waiters.
+func (d *Dispatcher) Abandon(w Waiter, tickets ...Ticket) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.now()
+	for _, t := range tickets {
+		d.abandon(now, w, t, task.CancelClientGone)
+	}
+}
+
+// abandon removes one waiter from a task. The caller holds d.mu.
+func (d *Dispatcher) abandon(now time.Time, w Waiter, t Ticket, reason string) {
+	at := d.state.Waiter(t.ref())
+	if at == nil {
+		return
+	}
+	if l, many := at.Receiver.(*waiterList); many {
+		l.waiters = slices.DeleteFunc(l.waiters, func(one balance.Waiter) bool { return isWaiter(one, w, t.Number) })
+		if len(l.waiters) == 1 {
+			*at = l.waiters[0]
+		}
+	} else if isWaiter(*at, w, t.Number) {
+		*at = balance.Waiter{}
+		d.state.Abandon(now, t.ref(), reason)
+		d.settle()
+	}
+}
+
+// isWaiter reports whether one is w's entry with the given number, either directly or as
+// a joined waiter. It ends the time limit of a joined waiter that it finds.
+func isWaiter(one balance.Waiter, w Waiter, number uint64) bool {
+	if one.Number != number {
+		return false
+	}
+	if j, ok := one.Receiver.(*joinedWaiter); ok && one.Receiver != w {
+		if j.waiter != w {
+			return false
+		}
+		j.leave()
+		return true
+	}
+	return one.Receiver == w
+}
+
+// finish collects an outcome for its waiter. The caller holds d.mu.
+func (d *Dispatcher) finish(e *balance.Effect) {
+	if d.logTasks {
+		d.log.Debug("task finished", "task_id", e.TaskID, "state", e.Outcome.State.String())
+	}
+	if d.trails != nil && !e.Foreign {
+		d.trails.taskFinished(e)
+	}
+	w := e.Waiter
+	if w.Receiver == nil { // the state still has the task
+		at := d.state.Waiter(e.Ref)
+		if at == nil || at.Receiver == nil {
+			return
+		}
+		w, *at = *at, balance.Waiter{}
+	}
+	if waiter := w.Receiver.(Waiter); waiter != d.waiter {
+		d.deliverOutcomes()
+		d.waiter = waiter
+	}
+	d.finished = append(d.finished, Finished{w.Number, e.TaskID, e.Outcome})
+}
+
+// flush delivers the collected outcomes and assignments, each waiter's and each
+// session's together. So each of their locks is taken once, and a writer is not woken
+// before its whole batch is ready. The caller holds d.mu.
+func (d *Dispatcher) flush() {
+	d.deliverOutcomes()
+	for _, s := range d.toSignal {
+		s.inToSignal = false
+		s.putAssignments()
+		s.signal()
+	}
+	clear(d.toSignal)
+	d.toSignal = d.toSignal[:0]
+}
+
+// deliverOutcomes passes the collected outcomes to their waiter. The caller holds d.mu.
+func (d *Dispatcher) deliverOutcomes() {
+	waiter, finished := d.waiter, d.finished
+	d.waiter, d.finished = nil, nil // before the call: if Done panics, it must not be called again
+	if len(finished) > 0 {
+		waiter.Done(finished)
+	}
+	if cap(finished) <= maxReusedOutcomes { // do not keep the memory of one long list
+		clear(finished)
+		d.finished = finished[:0]
+	}
+}
+
+// maxReusedOutcomes limits the memory that is reused for lists of outcomes, in entries.
+const maxReusedOutcomes = 4096

@@ -1,0 +1,234 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// Task returns all data of a durable task, or ErrTaskNotFound or a *StoreError.
+func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) {
+	d.mu.Lock()
+	var live *task.Record
+	if ref, ok := d.state.Find(id); ok {
+		live = d.state.Record(ref)
+	}
+	storeErr := cmp.Or(d.storeErr, d.postponed.of(id))
+	d.mu.Unlock()
+	switch {
+	case live == nil:
+		return d.stored(ctx, id)
+	case live.State.Terminal() && storeErr != nil:
+		return nil, &StoreError{storeErr}
+	case live.State.Terminal(): // the outcome is not on disk yet, so it must not be reported
+		return d.WaitTask(ctx, id)
+	case live.Payload == nil && live.Metadata == nil:
+		if r, err := d.get(ctx, id); err == nil && r != nil {
+			live.Payload, live.Metadata = r.Payload, r.Metadata
+		}
+	}
+	return live, nil
+}
+
+// outcomeWaiter waits for one outcome.
+type outcomeWaiter chan struct{}
+
+// Done implements Waiter.
+func (w outcomeWaiter) Done([]Finished) { close(w) }
+
+// WaitTask returns the task once it has its outcome, or in its current state when ctx
+// ends.
+func (d *Dispatcher) WaitTask(ctx context.Context, id string) (*task.Record, error) {
+	w := make(outcomeWaiter)
+	d.mu.Lock()
+	ref, ok := d.state.Find(id)
+	t := ticket(ref, 0)
+	if ok {
+		d.wait(w, t)
+	}
+	d.mu.Unlock()
+	if !ok {
+		return d.stored(ctx, id)
+	}
+	select {
+	case <-w: // Done is called after the commit, so the store has the outcome
+		return d.stored(context.WithoutCancel(ctx), id)
+	case <-ctx.Done():
+	}
+	d.Abandon(w, t)
+	d.mu.Lock()
+	r := d.state.Record(ref)
+	d.mu.Unlock()
+	if r == nil || r.State.Terminal() {
+		return d.stored(context.WithoutCancel(ctx), id)
+	}
+	return r, nil
+}
+
+// ListTasks returns a page of stored tasks; see Store.List.
+func (d *Dispatcher) ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
+	if d.opt.Store == nil {
+		return nil, "", nil
+	}
+	page, next, err = d.opt.Store.List(ctx, q)
+	if err != nil {
+		return nil, "", &StoreError{err}
+	}
+	return page, next, nil
+}
+
+// CancelTask cancels a durable task and returns it once that is on disk. A task that
+// already has its outcome is returned unchanged.
+func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, error) {
+	d.mu.Lock()
+	ref, ok := d.state.Find(id)
+	if !ok {
+		d.mu.Unlock()
+		return d.stored(ctx, id)
+	}
+	if d.storeErr != nil {
+		defer d.mu.Unlock()
+		return nil, &StoreError{d.storeErr}
+	}
+	d.state.Cancel(d.now(), ref, task.ReasonCancelled)
+	d.settle()
+	g := d.join()
+	d.mu.Unlock()
+	if err := d.await(ctx, g); err != nil {
+		return nil, err
+	}
+	if g.refusal(id) != nil { // the task gets another outcome
+		return d.WaitTask(ctx, id)
+	}
+	d.mu.Lock()
+	later := d.postponed.of(id)
+	d.mu.Unlock()
+	if later != nil {
+		return nil, &StoreError{later}
+	}
+	return d.stored(ctx, id)
+}
+
+// RetryTask queues a FAILED, CANCELLED or EXPIRED task again and returns it once that is
+// on disk. In any other state it returns ErrNotFinished. A task with a callback may be refused
+// with a *QueueFullError.
+func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, error) {
+	if !d.beginRetry(id) {
+		return nil, ErrTaskNotFound
+	}
+	defer d.endRetry(id)
+	if _, ok := d.find(id); ok {
+		r, err := d.Task(ctx, id)
+		if err != nil || !r.State.Terminal() {
+			return nil, orError(err, ErrNotFinished)
+		}
+	}
+	r, err := d.stored(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if r.State != task.Failed && r.State != task.Cancelled && r.State != task.Expired {
+		return nil, ErrNotFinished
+	}
+	d.mu.Lock()
+	if d.storeErr != nil {
+		defer d.mu.Unlock()
+		return nil, &StoreError{d.storeErr}
+	}
+	if d.lapsedLocked(r) { // it may be deleted at any moment
+		d.mu.Unlock()
+		return nil, ErrTaskNotFound
+	}
+	if err := d.state.MayRevive(r); err != nil {
+		d.mu.Unlock()
+		return nil, err
+	}
+	d.state.ForgetKept(id)
+	delete(d.unrecorded, id)
+	if !d.state.Knows(id) { // otherwise another call was faster
+		now := d.now()
+		d.state.Revive(now, r)
+		if d.trails != nil {
+			d.trails.follow(&r.Task, time.Now())
+		}
+		d.settle()
+	}
+	g := d.join()
+	d.mu.Unlock()
+	if err := d.await(ctx, g); err != nil {
+		return nil, err
+	}
+	return d.Task(ctx, id) // perhaps another balancer has revived it first
+}
+
+func orError(err, or error) error {
+	if err != nil {
+		return err
+	}
+	return or
+}
+
+// ExplainTask reports why a durable task is in its current state.
+func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, error) {
+	now := d.now()
+	d.mu.Lock()
+	ref, ok := d.state.Find(id)
+	var core balance.Explanation
+	if ok {
+		core, ok = d.state.Explain(now, ref)
+	}
+	storeErr, wall := d.notAssigning(), d.state.Wall(now)
+	d.mu.Unlock()
+	if !ok || core.Record.State.Terminal() {
+		r, err := d.Task(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		return &Explanation{Record: r, LastHeard: -1, StuckAt: d.stuckAt(r)}, nil
+	}
+	x := &Explanation{
+		Record: core.Record, Workers: core.Workers, Slots: core.Slots, FreeSlots: core.FreeSlots, TooSmall: core.TooSmall, Paused: core.Paused,
+		Peers: core.Peers, PeerSlots: core.PeerSlots, FunctionUse: core.FunctionUse, KeyUse: core.KeyUse,
+		StoreDown: storeErr, Position: core.Position, Awaited: core.Awaited, Suspect: core.Suspect, LastHeard: -1,
+		StuckSlots: core.StuckSlots, StuckAt: d.stuckAt(core.Record),
+	}
+	if n := len(core.Record.Attempts); n > 0 && core.Record.State == task.Running {
+		last := core.Record.Attempts[n-1]
+		x.WorkerID, x.Attempt, x.Running = last.WorkerID, last.Number, wall.Sub(last.Started)
+	}
+	if core.Session != nil {
+		ses := core.Session.Owner.(*session)
+		x.WorkerID, x.LastHeard, x.Running, x.Unsent = ses.workerID, now.Sub(ses.heard()), now.Sub(core.Started), core.Unsent
+		if x.Node = core.Session.Node; x.Node != "" {
+			x.WorkerID, x.LastHeard = core.PeerWorker, -1
+		}
+	}
+	return x, nil
+}
+
+func (d *Dispatcher) stuckAt(r *task.Record) (workers []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.StuckAt(d.now(), r)
+}
+
+// DrainWorker assigns no more tasks to a worker and asks it to leave. It returns false if
+// no such worker is connected.
+func (d *Dispatcher) DrainWorker(workerID string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	core := d.state.FindSession(workerID)
+	if core == nil || core.Node != "" {
+		return false
+	}
+	d.state.Drain(core)
+	ses := core.Owner.(*session)
+	ses.drainRequested = true
+	ses.putLeave()
+	d.settle()
+	d.log.Info("worker is asked to leave", "worker_id", workerID)
+	return true
+}

@@ -1,0 +1,269 @@
+package link
+
+import (
+	"sync"
+	"time"
+
+	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// foreign is a task of another balancer that runs here, or has run. Link.mu guards it.
+type foreign struct {
+	owner    *owner
+	share    *share
+	id       string
+	attempt  int32
+	token    uint64
+	journal  uint32 // 0: not of a durable task that other balancers can adopt
+	claimed  bool   // it was assigned in an earlier conversation
+	number   uint64 // in Link.running; 0: it has ended
+	ticket   dispatch.Ticket
+	progress dispatch.Progress // as the owner knows it
+
+	// How it has ended; result and lost are nil if it was returned.
+	result *linkpb.Result // points to answer
+	lost   *linkpb.Lost
+	worker string
+	answer linkpb.Result
+}
+
+// maxUnusedTasks is how many foreign values are kept for reuse.
+const maxUnusedTasks = 4096
+
+func (l *Link) newForeign() *foreign {
+	last := len(l.unused) - 1
+	if last < 0 {
+		return &foreign{}
+	}
+	f := l.unused[last]
+	l.unused[last], l.unused = nil, l.unused[:last]
+	return f
+}
+
+// acknowledged deletes the results that the owner does not need any more.
+func (o *owner) acknowledged(tokens []uint64) {
+	for _, token := range tokens {
+		f := o.tasks[token]
+		if f == nil || f.number != 0 {
+			continue
+		}
+		delete(o.tasks, token)
+		if len(o.ended) == 0 && len(o.l.unused) < maxUnusedTasks { // o.ended may refer to it
+			*f = foreign{}
+			o.l.unused = append(o.l.unused, f)
+		}
+	}
+}
+
+// run submits the tasks of an Assign.
+func (o *owner) run(m *linkpb.Assign) {
+	if len(m.Tasks) == 0 {
+		return
+	}
+	l, now := o.l, time.Now()
+	o.active = true
+	share := o.share(l.offer(m.Offer, m.Tasks[0].Function))
+	batch := l.batch[:0]
+	for _, t := range m.Tasks {
+		if o.tasks[t.Token] != nil {
+			continue // which can't happen, since tokens are unique
+		}
+		f := l.newForeign()
+		f.owner, f.share, f.id, f.attempt, f.token, f.journal = o, share, t.TaskId, t.Attempt, t.Token, t.Journal
+		o.tasks[t.Token] = f
+		if !valid(t) {
+			o.ended = append(o.ended, f)
+			continue
+		}
+		l.numbers++
+		f.number = l.numbers
+		*l.running.Add(f.number) = f
+		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Task: task.Task{
+			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
+			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, Metadata: t.Metadata,
+			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
+		}})
+		t.Payload, t.Metadata = nil, nil // l.reader keeps the message
+	}
+	l.backend.Submit(&l.outcomes, batch)
+	for i := range batch {
+		b := &batch[i]
+		f := *l.running.Find(b.Number)
+		if share.running++; b.Err != nil {
+			f.end(nil)
+			continue
+		}
+		f.ticket = b.Ticket
+		o.taken++
+	}
+	clear(batch)
+	l.batch = batch
+}
+
+// valid reports whether a task can be submitted. Another version may allow more.
+func valid(t *linkpb.Task) bool {
+	return t.Attempt > 0 && task.CheckID(t.TaskId) == nil && task.CheckFunction(t.Function) == nil && t.RemainingUs > 0 &&
+		t.Priority >= 0 && t.Priority <= task.Idle && t.AttemptRemainingUs >= 0 && len(t.Key) <= task.MaxKeyLen
+}
+
+// offer returns the offer with an ID, which may not exist any more.
+func (l *Link) offer(id uint32, function string) *linkpb.Offer {
+	for _, o := range l.offers.now {
+		if o.Id == id {
+			return o
+		}
+	}
+	return &linkpb.Offer{Id: id, Functions: []string{function}}
+}
+
+// end records that the task has ended with a result, or without one.
+func (f *foreign) end(r *linkpb.Result) {
+	f.owner.l.running.Remove(f.number)
+	f.number = 0
+	f.share.running--
+	if f.result = r; r != nil {
+		r.Attempt, r.Token, r.Offer = f.attempt, f.token, f.share.offer.Id
+	}
+	f.owner.ended = append(f.owner.ended, f)
+}
+
+// outcomes collects the outcomes of foreign tasks. It is their dispatch.Waiter.
+type outcomes struct {
+	ready    chan struct{}
+	mu       sync.Mutex
+	finished []dispatch.Finished
+	taken    []dispatch.Finished // reused by take
+}
+
+// Done implements dispatch.Waiter.
+func (o *outcomes) Done(finished []dispatch.Finished) {
+	o.mu.Lock()
+	o.finished = append(o.finished, finished...)
+	o.mu.Unlock()
+	select {
+	case o.ready <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the outcomes since the last call. The slice is valid until the next one.
+func (o *outcomes) take() []dispatch.Finished {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.finished, o.taken = o.taken[:0], o.finished
+	return o.taken
+}
+
+// finish sends the outcomes of foreign tasks to their owners.
+func (l *Link) finish() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	finished := l.outcomes.take()
+	for i := range finished {
+		if f := l.running.Find(finished[i].Number); f != nil {
+			(*f).finish(&finished[i].Outcome)
+		}
+	}
+	clear(finished)
+	for _, o := range l.owners {
+		if len(o.ended) > 0 {
+			o.answer()
+		}
+	}
+}
+
+// finish records the outcome of the task.
+func (f *foreign) finish(o *task.Outcome) {
+	f.worker, f.answer.Metadata = o.WorkerID, o.Metadata
+	switch x := o.Failure; {
+	case o.State == task.Succeeded:
+		f.answer.Output, f.answer.OutputBlob = o.Result, blobToWire(o.Blob)
+		f.end(&f.answer)
+	case o.State != task.Failed && o.Attempt == 0: // no worker has had it
+		f.end(nil)
+	case o.State != task.Failed: // the owner decides whether another attempt follows
+		f.answer.Failure = &linkpb.Failure{Reason: task.ReasonCancelled, Message: "the balancer that ran the attempt has ended it early", Retry: true}
+		f.end(&f.answer)
+	case x.Reason == task.ReasonWorkerLost:
+		f.lost = &linkpb.Lost{Token: f.token, Offer: f.share.offer.Id, WorkerId: o.WorkerID, Counted: o.LossCounted}
+		f.end(nil)
+	default:
+		f.answer.Failure = &linkpb.Failure{
+			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(), Status: []byte(x.Status),
+		}
+		f.end(&f.answer)
+	}
+}
+
+// answer sends Results: what has ended, and the free slots.
+func (o *owner) answer(progress ...*linkpb.Progress) {
+	if o.conversation == 0 || o.l.up.IsZero() {
+		return
+	}
+	for last := false; !last; {
+		m := &linkpb.Results{Conversation: o.conversation, Number: o.sent + 1, Seen: o.seen, Progress: progress, Results: o.l.results}
+		n := o.fill(m)
+		if last = n == len(o.ended); last {
+			o.l.refreshOffers()
+			o.active = false
+			for _, s := range o.shares {
+				o.active = o.active || s.running > 0
+				m.Slots = append(m.Slots, &linkpb.Slots{Offer: s.offer.Id, Free: s.offer.Free, Running: s.running})
+			}
+		}
+		sent := o.l.send(o.address, &linkpb.Message{Results: m})
+		clear(m.Results)
+		o.l.results = m.Results[:0]
+		if !sent {
+			return // the rest is sent later
+		}
+		o.sent++
+		progress = nil
+		for _, f := range o.ended[:n] {
+			if f.result == nil { // the owner need not acknowledge it
+				delete(o.tasks, f.token)
+			}
+		}
+		clear(o.ended[:n])
+		o.ended = o.ended[:copy(o.ended, o.ended[n:])]
+	}
+}
+
+// resultAfter returns the result for a message in which one of the given worker precedes it.
+// It leaves out the IDs that the owner knows, which are most of a small result.
+func (f *foreign) resultAfter(worker string) *linkpb.Result {
+	r := f.result
+	if f.claimed {
+		r.TaskId = f.id
+	}
+	if r.WorkerId = f.worker; f.worker == worker && r.Failure == nil {
+		r.WorkerId = ""
+	}
+	return r
+}
+
+// fill adds as many ended tasks as fit into a message, and returns how many.
+func (o *owner) fill(m *linkpb.Results) (n int) {
+	size, worker := 0, ""
+	for _, f := range o.ended {
+		if n == dispatch.MaxLinkTasks || n > 0 && size+len(f.result.GetOutput()) > dispatch.MaxFrameBytes {
+			break
+		}
+		n++
+		size += len(f.result.GetOutput()) + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
+		size += len(f.result.GetFailure().GetMessage())
+		switch {
+		case f.result != nil:
+			m.Results = append(m.Results, f.resultAfter(worker))
+			worker = f.worker
+		case f.lost != nil:
+			m.Lost = append(m.Lost, f.lost)
+		default:
+			m.Returned = append(m.Returned, &linkpb.Returned{Token: f.token, Offer: f.share.offer.Id})
+			o.returned++
+		}
+	}
+	return n
+}

@@ -1,0 +1,40 @@
+package link
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+func TestTasks_KeyHasALimit_KeepItAtThePeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork()
+		a, b := start(t, n, "a", dispatch.Options{}, Options{}), start(t, n, "b", dispatch.Options{}, Options{})
+		a.SetFileLimits(map[string]task.FunctionLimits{"f": {KeyMaxRunning: 2}})
+		var withKey atomic.Int64
+		n.watch(func(_, _ string, m *linkpb.Message) {
+			for _, sent := range m.GetAssign().GetTasks() {
+				withKey.Add(int64(btoi(sent.Key == "acme")))
+			}
+		})
+		w := b.work(t, "w", 9, takes(time.Second, "done"), "f")
+		meet()
+		c := newClient()
+		for i := range uint64(6) {
+			tk := newTask("f")
+			tk.Key = "acme"
+			a.submit(t, c, i, tk)
+		}
+		if time.Sleep(time.Second / 2); w.count() != 2 || withKey.Load() != 2 {
+			t.Errorf("%d tasks run, and %d were sent with their key; want 2", w.count(), withKey.Load())
+		}
+		for i := range uint64(6) {
+			c.succeeded(t, i, "done")
+		}
+	})
+}

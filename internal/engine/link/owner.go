@@ -1,0 +1,200 @@
+package link
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/engine/dispatch"
+)
+
+// owner is another balancer, which has handed over tasks that run here. Link.mu guards it.
+type owner struct {
+	l       *Link
+	address string
+	heard   time.Time
+
+	conversation uint64
+	seen, sent   uint64 // the numbers of the last Assign and of the last Results
+	broken       bool   // an Assign is missing
+
+	tasks  map[uint64]*foreign // by token; also those with a result that is not acknowledged
+	shares map[uint32]*share   // by offer
+	ended  []*foreign          // what became of these must be sent
+	active bool                // it has had tasks since it last got the free slots
+
+	taken, returned int64
+}
+
+// share is the part of an offer that an owner uses.
+type share struct {
+	offer   *linkpb.Offer
+	running int32
+}
+
+// heardHello handles Hello: it answers with all tasks that it has for the owner.
+func (l *Link) heardHello(from string, h *linkpb.Hello) {
+	o := l.owners[from]
+	if o == nil {
+		o = &owner{l: l, address: from, tasks: map[uint64]*foreign{}, shares: map[uint32]*share{}}
+		l.owners[from] = o
+	}
+	if h.Conversation <= o.conversation {
+		return // repeated, or delayed
+	}
+	l.heard(from, time.Now())
+	l.adopt(o, h.Journals)
+	o.conversation, o.seen, o.sent, o.broken = h.Conversation, 0, 0, false
+	l.readOffers()
+	maps.DeleteFunc(o.shares, func(_ uint32, s *share) bool { return s.running == 0 })
+	m := &linkpb.Running{Conversation: h.Conversation, Offers: slices.Clone(l.offers.now)}
+	o.ended = o.ended[:0]
+	for _, f := range o.tasks {
+		f.claimed = true
+		m.Tasks = append(m.Tasks, &linkpb.RunningTask{TaskId: f.id, Attempt: f.attempt, Token: f.token, Offer: f.share.offer.Id, Finished: f.result != nil})
+		if !slices.Contains(m.Offers, f.share.offer) {
+			m.Offers = append(m.Offers, f.share.offer)
+		}
+		if f.number == 0 {
+			o.ended = append(o.ended, f)
+		}
+	}
+	if l.send(from, &linkpb.Message{Running: m}) {
+		o.answer()
+	}
+}
+
+// adopt makes o the owner of all tasks in its journals.
+func (l *Link) adopt(o *owner, journals []*linkpb.Journal) {
+	held := map[uint32]bool{}
+	for _, j := range journals {
+		if j.Id != 0 && j.Epoch >= l.epochs[j.Id] {
+			l.epochs[j.Id], held[j.Id] = j.Epoch, true
+		}
+	}
+	for _, other := range l.owners {
+		if other == o || len(held) == 0 {
+			continue
+		}
+		for token, f := range other.tasks {
+			if !held[f.journal] || o.tasks[token] != nil {
+				continue
+			}
+			other.remove(f)
+			f.owner, f.share = o, o.share(f.share.offer)
+			o.tasks[token] = f
+			if f.number != 0 {
+				f.share.running++
+			}
+		}
+		other.removed()
+	}
+}
+
+// heardAssign handles Assign.
+func (l *Link) heardAssign(from string, m *linkpb.Assign) {
+	o := l.owners[from]
+	if o != nil && m.Conversation < o.conversation || o != nil && m.Conversation == o.conversation && m.Number <= o.seen {
+		return // of an earlier conversation, or repeated
+	}
+	l.heard(from, time.Now())
+	if o == nil || o.broken || m.Conversation != o.conversation || m.Number != o.seen+1 {
+		if o != nil {
+			o.broken = true
+		}
+		l.send(from, &linkpb.Message{Resume: &linkpb.Resume{Conversation: m.Conversation}})
+		return
+	}
+	o.seen = m.Number
+	o.acknowledged(m.Acked)
+	o.run(m)
+	for _, c := range m.Cancels {
+		if f := o.tasks[c.Token]; f != nil && f.number != 0 {
+			l.backend.Stop(f.ticket, c.Reason)
+		}
+	}
+	if m.Answer || len(o.ended) > 0 {
+		o.answer()
+	}
+}
+
+// share returns the owner's share of an offer.
+func (o *owner) share(offer *linkpb.Offer) *share {
+	s := o.shares[offer.Id]
+	if s == nil {
+		s = &share{offer: offer}
+		o.shares[offer.Id] = s
+	}
+	return s
+}
+
+// check runs every reportInterval.
+func (o *owner) check(now time.Time) {
+	l := o.l
+	gone := now.Sub(o.heard) >= l.opt.Grace && (l.up.IsZero() || now.Sub(l.up) >= l.opt.Silence)
+	switch {
+	case gone && now.Sub(o.heard) >= keepDurable:
+		o.forget(func(*foreign) bool { return true })
+	case gone:
+		o.forget(func(f *foreign) bool { return f.journal == 0 })
+	case !l.up.IsZero():
+		o.reportProgress()
+	}
+	if gone && len(o.tasks) == 0 {
+		delete(l.owners, o.address)
+	}
+}
+
+// reportProgress sends what workers have reported since the last time.
+func (o *owner) reportProgress() {
+	var running []*foreign
+	var tickets []dispatch.Ticket
+	for _, f := range o.tasks {
+		if f.number != 0 {
+			running, tickets = append(running, f), append(tickets, f.ticket)
+		}
+	}
+	var changed []*linkpb.Progress
+	for n := 0; n < len(running); n += dispatch.MaxFrameTasks {
+		end := min(n+dispatch.MaxFrameTasks, len(running))
+		for i, p := range o.l.backend.Progress(tickets[n:end]) {
+			if f := running[n+i]; p != f.progress {
+				f.progress = p
+				changed = append(changed, &linkpb.Progress{Token: f.token, Offer: f.share.offer.Id, Percent: p.Percent, Message: p.Message, WorkerId: p.WorkerID})
+			}
+		}
+	}
+	if len(changed) > 0 || len(o.ended) > 0 || o.active {
+		o.answer(changed...)
+	}
+}
+
+// forget drops tasks, and cancels those that run.
+func (o *owner) forget(which func(*foreign) bool) {
+	var tickets []dispatch.Ticket
+	for _, f := range o.tasks {
+		if !which(f) {
+			continue
+		}
+		if f.number != 0 {
+			tickets = append(tickets, f.ticket)
+			o.l.running.Remove(f.number)
+		}
+		o.remove(f)
+	}
+	o.removed()
+	o.l.backend.Abandon(&o.l.outcomes, tickets...)
+}
+
+// remove removes a task from the owner. Call removed after the last one.
+func (o *owner) remove(f *foreign) {
+	delete(o.tasks, f.token)
+	if f.number != 0 {
+		f.share.running--
+	}
+}
+
+func (o *owner) removed() {
+	o.ended = slices.DeleteFunc(o.ended, func(f *foreign) bool { return o.tasks[f.token] != f })
+}

@@ -1,0 +1,185 @@
+package scheduler
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"reparto/internal/core/schedule"
+)
+
+// Refresh makes Run read all schedules again, because another balancer has changed one. It does
+// not block.
+func (s *Scheduler) Refresh() { signal(s.outdated) }
+
+// SetFile makes Run store these valid definitions as the schedules of the balancer's file, and
+// delete the file's other schedules. Unchanged entries keep their state. SetFile takes over the
+// slice and does not block. If the definitions exceed a limit, it changes nothing.
+func (s *Scheduler) SetFile(all []schedule.Definition) error {
+	if len(all) > s.opt.MaxSchedules {
+		return fmt.Errorf("it has %d schedules; at most %d are allowed (--max-schedules)", len(all), s.opt.MaxSchedules)
+	}
+	for i := range all {
+		d := &all[i]
+		content, err := json.Marshal(d)
+		if err == nil {
+			err = s.checkSize(d)
+		}
+		if err != nil {
+			return fmt.Errorf("schedule %s: %w", d.ID, err)
+		}
+		d.FileHash = fmt.Sprintf("%.16x", sha256.Sum256(content))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.file = &all
+	signal(s.outdated)
+	return nil
+}
+
+// runLoads follows changes of the file and those of other balancers.
+func (s *Scheduler) runLoads(ctx context.Context) {
+	var regularly <-chan time.Time
+	if s.opt.Delay != nil {
+		regularly = time.Tick(loadPause)
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-regularly:
+		case <-s.outdated:
+		}
+		if s.loadUntilDone(ctx) {
+			pause(ctx, retryPause) // a series of changes causes few loads
+		}
+	}
+}
+
+// quietTries is how often a load fails before that is logged. The dispatcher logs most failures
+// of the store.
+const quietTries = 60
+
+// loadUntilDone stores the file and reads all schedules. It returns false if ctx ends first.
+func (s *Scheduler) loadUntilDone(ctx context.Context) bool {
+	for tries := 1; ctx.Err() == nil; tries++ {
+		select {
+		case <-s.outdated:
+		default:
+		}
+		err := s.storeFile(ctx)
+		if err == nil {
+			err = s.load(ctx)
+		}
+		if err == nil {
+			return true
+		}
+		if tries == quietTries {
+			s.opt.Log.Warn("the schedules can't be loaded; trying again until they are", "error", err)
+		}
+		pause(ctx, retryPause)
+	}
+	return false
+}
+
+// load plans the next step of each stored schedule.
+func (s *Scheduler) load(ctx context.Context) error {
+	before := s.Stats()
+	for found, err := range s.All(ctx, "") {
+		if err != nil {
+			return err
+		}
+		stats, known := before[found.ID]
+		delete(before, found.ID)
+		if known && stats.Paused == found.Paused && stats.Next.Equal(found.NextDue()) && len(found.Active)+len(found.Waiting) == 0 {
+			continue
+		}
+		s.mu.Lock()
+		s.statsOf(found.ID)
+		s.mu.Unlock()
+		s.plan(found.ID, s.Now())
+	}
+	for id := range before { // the step finds out whether it was deleted
+		s.plan(id, s.Now())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.loaded = true
+	return nil
+}
+
+// storeFile stores the definitions of the last SetFile, unless that was done.
+func (s *Scheduler) storeFile(ctx context.Context) error {
+	s.mu.Lock()
+	file := s.file
+	s.mu.Unlock()
+	if file == nil {
+		return nil
+	}
+	changes := map[string]*schedule.Definition{} // nil: delete
+	for _, d := range *file {
+		changes[d.ID] = &d
+	}
+	for found, err := range s.All(ctx, "") {
+		if err != nil {
+			return err
+		}
+		if d := changes[found.ID]; d != nil && d.FileHash == found.FileHash {
+			delete(changes, found.ID)
+		} else if found.FileHash != "" {
+			changes[found.ID] = d
+		}
+	}
+	for id, d := range changes {
+		if err := s.storeEntry(ctx, id, d); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.file == file {
+		s.file = nil
+	}
+	return nil
+}
+
+// storeEntry stores an entry of the file, or deletes it if d is nil. Another balancer with the
+// same file may have done so just now.
+func (s *Scheduler) storeEntry(ctx context.Context, id string, d *schedule.Definition) error {
+	_, err := s.transact(ctx, id, func(t *transaction) error {
+		switch {
+		case t.unreadable != nil:
+			return t.unreadable
+		case d == nil && t.FileHash != "":
+			t.Delete()
+		case d != nil && t.FileHash != d.FileHash:
+			return t.Put(s.Now(), *d, s.Zone)
+		}
+		return nil
+	})
+	if errors.Is(err, ErrUnreadable) { // must not block the other entries
+		s.opt.Log.Warn("an entry of the file is not applied, because the stored schedule can't be read", "schedule", id, "error", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if d == nil {
+		s.opt.Log.Info("a schedule is deleted, because it is no longer in the file", "schedule", id)
+	} else {
+		s.opt.Log.Info("a schedule of the file is new or has changed", "schedule", id)
+		s.plan(id, s.Now())
+	}
+	return nil
+}
+
+// pause waits for d, or until ctx ends.
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

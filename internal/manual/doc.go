@@ -1,4 +1,0 @@
-// Package manual checks the documentation: every link leads to a file and a heading, and
-// the README leads to every page. The commands of the README and the tutorial run in
-// internal/e2e.
-package manual

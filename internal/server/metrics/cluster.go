@@ -1,0 +1,89 @@
+package metrics
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"reparto/internal/engine/dispatch"
+)
+
+var (
+	journals     = describe("journals", "Journals that this balancer holds.")
+	journalEpoch = describe("journal_epoch", "Epoch of each journal that this balancer holds.", "journal")
+	beatAge      = describe("beat_age_seconds", "Time since the shared store last confirmed that this balancer holds its journals.")
+	adoptions    = describe("adoptions_total", "Journals adopted from other balancers, by what had happened to these.", "reason")
+	isFenced     = describe("fenced", "1 after another balancer has adopted the tasks of this one, else 0.")
+	connections  = describe("store_connections", "Open connections to the database.", "state")
+	connWait     = describe("store_connection_wait_seconds_total", "Time that reads waited for a connection to the database.")
+)
+
+var (
+	linkUp      = describe("link_up", "1 while messages to other balancers pass through RabbitMQ, else 0.")
+	linkPeers   = describe("link_peers", "Other balancers to which tasks can be handed over.")
+	linkIgnored = describe("link_messages_ignored_total", "Messages that came from another program, or that only newer versions know.")
+)
+
+// Link is the state of the exchange of tasks with other balancers.
+type Link struct {
+	Up      bool  // messages pass
+	Peers   int   // balancers to which tasks can be handed over
+	Ignored int64 // messages that were not understood
+}
+
+// WatchLink adds the metrics of the exchange of tasks with other balancers. Call it at most
+// once.
+func (m *Metrics) WatchLink(state func() Link) { m.registry.MustRegister(linkCollector(state)) }
+
+type linkCollector func() Link
+
+// Describe implements prometheus.Collector.
+func (linkCollector) Describe(to chan<- *prometheus.Desc) {
+	to <- linkUp
+	to <- linkPeers
+	to <- linkIgnored
+}
+
+// Collect implements prometheus.Collector.
+func (state linkCollector) Collect(to chan<- prometheus.Metric) {
+	l := state()
+	send(to, linkUp, prometheus.GaugeValue, one(l.Up), nil)
+	send(to, linkPeers, prometheus.GaugeValue, float64(l.Peers), nil)
+	send(to, linkIgnored, prometheus.CounterValue, float64(l.Ignored), nil)
+}
+
+// Cluster is the source of the metrics of a store that several balancers share.
+type Cluster struct {
+	Sharing func() dispatch.Sharing
+	// Connections returns the connections to the database that are in use and idle, and for how
+	// long reads have waited for one in all.
+	Connections func() (busy, idle int, waited time.Duration)
+}
+
+// WatchCluster adds the metrics of a shared store. Call it at most once.
+func (m *Metrics) WatchCluster(c Cluster) { m.registry.MustRegister(&clusterCollector{c}) }
+
+type clusterCollector struct{ from Cluster }
+
+// Describe sends nothing, because the series depend on the journals held.
+func (*clusterCollector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (c *clusterCollector) Collect(to chan<- prometheus.Metric) {
+	s := c.from.Sharing()
+	send(to, journals, prometheus.GaugeValue, float64(len(s.Held)), nil)
+	for _, j := range s.Held {
+		send(to, journalEpoch, prometheus.GaugeValue, float64(j.Epoch), []string{strconv.FormatUint(uint64(j.ID), 10)})
+	}
+	if s.LastBeat >= 0 {
+		send(to, beatAge, prometheus.GaugeValue, s.LastBeat.Seconds(), nil)
+	}
+	send(to, adoptions, prometheus.CounterValue, float64(s.AdoptedReleased), []string{"released"})
+	send(to, adoptions, prometheus.CounterValue, float64(s.AdoptedSilent), []string{"silent"})
+	send(to, isFenced, prometheus.GaugeValue, one(s.Fenced), nil)
+	busy, idle, waited := c.from.Connections()
+	send(to, connections, prometheus.GaugeValue, float64(busy), []string{"busy"})
+	send(to, connections, prometheus.GaugeValue, float64(idle), []string{"idle"})
+	send(to, connWait, prometheus.CounterValue, waited.Seconds(), nil)
+}

@@ -1,0 +1,258 @@
+//go:build unix
+
+package compat
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
+)
+
+const (
+	scheduled = pb.TaskState_TASK_STATE_SCHEDULED
+	queued    = pb.TaskState_TASK_STATE_QUEUED
+	succeeded = pb.TaskState_TASK_STATE_SUCCEEDED
+	failed    = pb.TaskState_TASK_STATE_FAILED
+	expired   = pb.TaskState_TASK_STATE_EXPIRED
+)
+
+// write has a balancer store all that its version can store, and kills it. It leaves a fixture
+// in dir, and returns the version of its format.
+func write(t *testing.T, by programs, k kind, dir string) (version int) {
+	t.Helper()
+	location := k.create(t, dir)
+	f := &filler{balancer: by.open(t, location, dir), report: newReport(), round: "early"}
+	f.addTasks(by.hasFlag(t, "--blobs"))
+	// After a clean stop and a kill, each kind of task is both in the store's tables and in its log.
+	stop(t, f.Process)
+	f.balancer, f.round = by.open(t, location, dir), "late"
+	f.addTasks(by.hasFlag(t, "--blobs"))
+	f.addSettings()
+	f.addSchedules()
+	running := f.add(shop, f.detailed("running"))
+	f.report.running = f.register(running.Function).next()
+	f.report.contents = f.contents()
+	f.Kill()
+	f.report.save(t, dir)
+	return k.save(t, by, location, dir)
+}
+
+// filler fills the store of a balancer of any version.
+type filler struct {
+	*balancer
+	report *report
+	round  string // begins the IDs and functions of tasks
+}
+
+// content returns n bytes that are no text, and depend on the name.
+func content(name string, n int) []byte {
+	return bytes.Repeat([]byte("\x00\xff"+name), n)[:n]
+}
+
+// plain returns a task that is the only one of its function.
+func (f *filler) plain(name string) *pb.EnqueueTask {
+	name = f.round + "." + name
+	return &pb.EnqueueTask{TaskId: name, Function: name, Payload: content(name, 20)}
+}
+
+// detailed is like plain, with a value for each option.
+func (f *filler) detailed(name string) *pb.EnqueueTask {
+	task := f.plain(name)
+	task.Payload = content(name, 2000)
+	task.Metadata = map[string]string{"name": name, "größe": "10 €", "empty": ""}
+	task.Key, task.Priority, task.MaxAttempts = "tenant ñ", 2, 7
+	task.Backoff = &pb.Backoff{Initial: durationpb.New(5 * time.Hour), Multiplier: 3, Maximum: durationpb.New(20 * time.Hour), Jitter: 0.01}
+	task.AttemptTimeout, task.TimeToLive, task.Retention = durationpb.New(50*year), durationpb.New(95*year), durationpb.New(90*year)
+	task.OnFinish = &pb.Callback{Function: "notify", Metadata: map[string]string{"about": name}}
+	return task
+}
+
+// add enqueues a task, and records the request without the options that the balancer ignored.
+func (f *filler) add(principal string, task *pb.EnqueueTask) *pb.EnqueueTask {
+	f.t.Helper()
+	answer := f.enqueue(principal, task)
+	if answer.Error != nil {
+		f.t.Fatalf("enqueue %s: %v", task.TaskId, answer.Error)
+	}
+	stored := f.get(answer.TaskId)
+	task.Key = stored.Key
+	if stored.OnFinish == nil {
+		task.OnFinish = nil
+	}
+	if task.TaskId != "" {
+		requests := f.report.requests[principal]
+		requests.Tasks = append(requests.Tasks, task)
+	}
+	return task
+}
+
+// run enqueues a task, answers its attempts, and waits for the state that follows.
+func (f *filler) run(task *pb.EnqueueTask, state pb.TaskState, answers ...*pb.TaskResult) {
+	f.t.Helper()
+	f.add(shop, task)
+	w := f.register(task.Function)
+	defer w.leave()
+	for _, answer := range answers {
+		w.answer(w.next(), answer)
+	}
+	f.await(task.TaskId, state)
+}
+
+func failure(message string, retry bool) *pb.TaskResult {
+	return &pb.TaskResult{Failure: &pb.Failure{Reason: "OUT_OF_PAPER", Message: message, Retry: retry}}
+}
+
+func (f *filler) addTasks(blobs bool) {
+	f.addWaitingTasks()
+	f.addAttemptedTasks()
+	if !blobs {
+		return
+	}
+	for _, name := range []string{"blob-queued", "blob-succeeded"} {
+		task := f.detailed(name)
+		task.Payload = nil
+		task.PayloadRef = f.upload(shop, &pb.PrepareUploadRequest{Function: task.Function, TaskId: task.TaskId}, content(name, 300<<10))
+		f.add(shop, task)
+	}
+	w := f.register(f.plain("blob-succeeded").Function)
+	defer w.leave()
+	a := w.next()
+	ref := f.upload(operator, &pb.PrepareUploadRequest{Function: a.Function, TaskId: a.TaskId, Result: true}, content("result", 400<<10))
+	w.answer(a, &pb.TaskResult{ResultRef: ref})
+	f.await(a.TaskId, succeeded)
+}
+
+// addWaitingTasks adds the tasks that no worker has seen.
+func (f *filler) addWaitingTasks() {
+	f.add(shop, f.detailed("queued"))
+	f.add(billing, f.plain("of-billing"))
+	f.add(shop, &pb.EnqueueTask{Function: "without-id"})
+	f.add(shop, &pb.EnqueueTask{Function: "text", TaskId: f.round + ":text", OptionalText: &pb.EnqueueTask_Text{Text: "año"}})
+	for _, size := range []int{20, 2000} { // as the SDKs send tasks without an ID
+		f.add(shop, &pb.EnqueueTask{Function: "fresh", TaskId: must(uuid.NewV7())(f.t).String(), FreshId: true, Payload: content("fresh", size)})
+	}
+	large := f.plain("large")
+	large.Payload = content("large", 200<<10)
+	f.add(shop, large)
+
+	delayed, timed := f.detailed("delayed"), f.plain("timed")
+	delayed.Delay = durationpb.New(60 * year)
+	timed.RunAt, timed.ExpireTime = timestamppb.New(time.Now().Add(60*year)), timestamppb.New(time.Now().Add(61*year))
+	f.add(shop, delayed)
+	f.add(billing, timed)
+
+	must(f.tasks().CancelTask(f.as(shop), &pb.CancelTaskRequest{TaskId: f.add(shop, f.detailed("cancelled")).TaskId}))(f.t)
+	late := f.plain("expired")
+	late.TimeToLive = durationpb.New(time.Millisecond)
+	f.await(f.add(shop, late).TaskId, expired)
+
+	// Only the first versions accept such a name.
+	f.enqueue(shop, &pb.EnqueueTask{Function: "_reserved", TaskId: f.round + ".reserved"})
+}
+
+func (f *filler) addAttemptedTasks() {
+	soon := &pb.Backoff{Initial: durationpb.New(time.Millisecond)}
+	f.run(f.detailed("succeeded"), succeeded, &pb.TaskResult{Result: content("result", 20)})
+	f.run(f.plain("empty-result"), succeeded, &pb.TaskResult{})
+	f.run(f.plain("large-result"), succeeded, &pb.TaskResult{Result: content("result", 200<<10)})
+	f.run(f.detailed("failed"), failed, failure(strings.Repeat("é", 1500), false))
+
+	third, exhausted, backoff := f.plain("third-attempt"), f.plain("exhausted"), f.plain("backoff")
+	third.Backoff, third.MaxAttempts = soon, 3
+	f.run(third, succeeded, failure("short", true), failure(strings.Repeat("long ", 400), true), &pb.TaskResult{Result: []byte("at last")})
+	exhausted.Backoff, exhausted.MaxAttempts = soon, 2
+	f.run(exhausted, failed, failure("first", true), failure("second", true))
+	backoff.Backoff = &pb.Backoff{Initial: durationpb.New(20 * time.Minute), Maximum: durationpb.New(time.Hour)}
+	f.run(backoff, scheduled, failure("later", true))
+
+	retried := f.plain("retried")
+	f.run(retried, failed, failure("by hand", false))
+	f.awaitNoWorkers()
+	must(f.tasks().RetryTask(f.as(shop), &pb.RetryTaskRequest{TaskId: retried.TaskId}))(f.t)
+
+	lost := f.plain("lost")
+	lost.Backoff = soon
+	w := f.register(f.add(shop, lost).Function)
+	w.next()
+	w.leave()
+	f.await(lost.TaskId, queued)
+}
+
+func (f *filler) awaitNoWorkers() {
+	f.t.Helper()
+	testkit.Eventually(f.t, "the workers have left", func() bool {
+		return len(must(f.admin().ListWorkers(f.as(operator), &pb.ListWorkersRequest{}))(f.t).Workers) == 0
+	})
+}
+
+// addSettings pauses and limits functions, with and without tasks.
+func (f *filler) addSettings() {
+	for _, function := range []string{f.plain("large").Function, "paused-and-idle", "resumed"} {
+		must(f.admin().PauseFunction(f.as(operator), &pb.PauseFunctionRequest{Function: function}))(f.t)
+	}
+	must(f.admin().ResumeFunction(f.as(operator), &pb.ResumeFunctionRequest{Function: "resumed"}))(f.t)
+	minute := durationpb.New(time.Minute)
+	for function, limits := range map[string]*pb.FunctionLimits{
+		f.plain("delayed").Function: {
+			MaxRunning: 9, Rate: &pb.Rate{Count: 100, Per: minute, Burst: 20},
+			KeyMaxRunning: 2, KeyRate: &pb.Rate{Count: 10, Per: minute, Burst: 3},
+			KeyWeights: []*pb.KeyWeight{{Pattern: "gold-*", Weight: 5}, {Pattern: "*", Weight: 2}},
+			OnLimit:    pb.OnLimit_ON_LIMIT_WAIT, Admit: pb.Admit_ADMIT_WOULD_MEET_DEADLINE,
+		},
+		"limited-and-idle": {KeyMaxRunning: 1, OnLimit: pb.OnLimit_ON_LIMIT_KEEP_LATEST},
+	} {
+		f.knows(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))
+	}
+}
+
+// addSchedules adds schedules that have no further tick for decades.
+func (f *filler) addSchedules() {
+	if !f.knows(f.schedules().ListSchedules(f.as(operator), &pb.ListSchedulesRequest{})) {
+		return
+	}
+	put := func(s *pb.Schedule) {
+		s.Task = f.detailed(s.ScheduleId)
+		s.Task.TaskId = ""
+		must(f.schedules().PutSchedule(f.as(operator), &pb.PutScheduleRequest{Schedule: s}))(f.t)
+	}
+	trigger := func(id string) string {
+		return must(f.schedules().TriggerSchedule(f.as(operator), &pb.TriggerScheduleRequest{ScheduleId: id}))(f.t).Run.TaskId
+	}
+	await := func(id, what string, holds func(*pb.Schedule) bool) {
+		testkit.Eventually(f.t, fmt.Sprintf("the schedule %s %s", id, what), func() bool { return holds(f.schedule(id)) })
+	}
+	start := time.Now().Add(60 * year)
+
+	put(&pb.Schedule{
+		ScheduleId: "future", Cron: []string{"30 2 * * mon-fri", "@monthly"}, TimeZone: "Asia/Tokyo",
+		Every: durationpb.New(36 * time.Hour), Offset: durationpb.New(time.Hour), Jitter: durationpb.New(time.Minute),
+		StartTime: timestamppb.New(start), EndTime: timestamppb.New(start.Add(year)),
+		Overlap: pb.Overlap_OVERLAP_QUEUE_ONE, CatchUp: pb.CatchUp_CATCH_UP_ALL, CatchUpWindow: durationpb.New(time.Hour),
+		Note: "für später", PauseAfterFailures: 4, OptionalRunsLeft: &pb.Schedule_RunsLeft{RunsLeft: 12},
+	})
+	for range 3 { // one run gets a task, one waits, and one is skipped
+		trigger("future")
+	}
+
+	put(&pb.Schedule{ScheduleId: "paused", Cron: []string{"@daily"}, StartTime: timestamppb.New(start)})
+	must(f.schedules().PauseSchedule(f.as(operator), &pb.PauseScheduleRequest{ScheduleId: "paused", Note: "by hand"}))(f.t)
+
+	put(&pb.Schedule{ScheduleId: "ended", Every: durationpb.New(time.Second), OptionalRunsLeft: &pb.Schedule_RunsLeft{RunsLeft: 1}})
+	await("ended", "has had its tick", func(s *pb.Schedule) bool { return s.GetRunsLeft() == 0 && s.WaitingRuns == 0 })
+
+	put(&pb.Schedule{ScheduleId: "failing", Cron: []string{"@daily"}, StartTime: timestamppb.New(start), PauseAfterFailures: 1})
+	trigger("failing")
+	w := f.register(f.plain("failing").Function)
+	defer w.leave()
+	w.answer(w.next(), failure("of a schedule", false))
+	await("failing", "is paused", func(s *pb.Schedule) bool { return s.PausedByFailures })
+}

@@ -1,0 +1,144 @@
+//go:build unix
+
+package compat
+
+import (
+	"archive/zip"
+	"bytes"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
+)
+
+var (
+	fixtureBy    = flag.String("fixture.by", "", "write fixtures with the programs in this directory, which is named after their commit")
+	fixtureKinds = flag.String("fixture.kinds", "", "the kinds of fixtures to write, separated by spaces")
+)
+
+// fixtures returns the paths of the fixtures whose names, KIND-VERSION-COMMIT, match a pattern.
+func fixtures(t *testing.T, pattern string) []string {
+	t.Helper()
+	return must(filepath.Glob(filepath.Join("testdata", pattern+".zip")))(t)
+}
+
+func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	for _, path := range fixtures(t, "*") {
+		name := strings.TrimSuffix(filepath.Base(path), ".zip")
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			files := must(zip.OpenReader(path))(t)
+			defer files.Close()
+			dir := t.TempDir()
+			check(t, os.CopyFS(dir, files))
+			parts := strings.Split(name, "-")
+			verify(t, parts[2], kinds[parts[0]], dir)
+		})
+	}
+}
+
+// Today's programs write a store, which shows the version of their format.
+func TestFixtures_EachVersionOfEachFormat_HasOne(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	for name, k := range kinds {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			newest := write(t, today(t), k, dir)
+			if newest < 1 {
+				t.Fatalf("the version of the format is %d", newest)
+			}
+			for version := 1; version <= newest; version++ {
+				if len(fixtures(t, fmt.Sprintf("%s-%d-*", name, version))) == 0 {
+					t.Errorf("version %d has no fixture: run .ci/fixture COMMIT %s with a commit that writes it", version, name)
+				}
+			}
+			wantEveryField(t, loadReport(t, dir).fields())
+		})
+	}
+}
+
+// notInFixtures are the fields that write need not fill.
+var notInFixtures = []string{
+	// They depend on the caller or on the running balancer.
+	"Task.content_withheld", "Schedule.content_withheld", "Schedule.problem",
+	// They are no part of a stored task.
+	"Failure.status", "Failure.retry_after_ms",
+	// They need a file of schedules, or a change of the balancer's limits.
+	"Schedule.from_file", "ScheduleRun.message",
+}
+
+// wantEveryField makes sure that new fixtures grow with the contract.
+func wantEveryField(t *testing.T, filled fieldSet) {
+	t.Helper()
+	for _, m := range []proto.Message{
+		&pb.Task{}, &pb.Attempt{}, &pb.Failure{}, &pb.Callback{}, &pb.Blob{},
+		&pb.Schedule{}, &pb.ScheduleRun{}, &pb.FunctionLimits{}, &pb.Rate{}, &pb.KeyWeight{},
+	} {
+		for i, fields := 0, m.ProtoReflect().Descriptor().Fields(); i < fields.Len(); i++ {
+			name := fields.Get(i).FullName()
+			if !filled[name] && !slices.Contains(notInFixtures, strings.TrimPrefix(string(name), "reparto.v1.")) {
+				t.Errorf("no fixture would have %s: fill it in fill_test.go, or add it to notInFixtures", name)
+			}
+		}
+	}
+}
+
+// A release may store more than the one before, even in the same format.
+func TestFixtures_EachRelease_HasItsOwn(t *testing.T) {
+	for _, commit := range releases(t) {
+		for name := range kinds {
+			// The first release only had the file store.
+			if (name == "file" || commit != releases(t)[0]) && len(fixtures(t, name+"-*-"+commit)) == 0 {
+				t.Errorf("a fixture is missing: run .ci/fixture %s %s", commit, name)
+			}
+		}
+	}
+}
+
+// Right after an upgrade, the IDs that SDKs have made are still fresh, and a balancer treats
+// their repeats differently. No fixture stays that young.
+func TestStore_JustWrittenByRelease_OpensWhole(t *testing.T) {
+	t.Parallel()
+	for _, commit := range releases(t) {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			write(t, released(t, commit), kinds["file"], dir)
+			verify(t, commit, kinds["file"], dir)
+		})
+	}
+}
+
+// TestWriteFixture is the main part of .ci/fixture.
+func TestWriteFixture(t *testing.T) {
+	if *fixtureBy == "" {
+		t.Skip("only .ci/fixture runs it")
+	}
+	for name := range strings.FieldsSeq(*fixtureKinds) {
+		k, ok := kinds[name]
+		if !ok {
+			t.Fatalf("unknown kind %q: give file, postgres or archive", name)
+		}
+		dir := t.TempDir()
+		version := write(t, programs(*fixtureBy), k, dir)
+		var packed bytes.Buffer
+		files := zip.NewWriter(&packed)
+		check(t, files.AddFS(os.DirFS(dir)))
+		check(t, files.Close())
+		path := fmt.Sprintf("testdata/%s-%d-%s.zip", name, version, filepath.Base(*fixtureBy))
+		check(t, os.WriteFile(path, packed.Bytes(), 0o644))
+		t.Logf("wrote internal/test/compat/%s, %d bytes", path, packed.Len())
+	}
+}

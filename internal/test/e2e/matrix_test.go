@@ -1,0 +1,155 @@
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
+)
+
+var (
+	matrixSeed   = flag.Uint64("matrix.seed", 0, "the seed of the kill matrix; 0 takes a random one")
+	matrixRounds = flag.Int("matrix.rounds", 3, "how many cells of the kill matrix are tested")
+	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds; half of them use RabbitMQ, and half S3")
+	matrixCells  = flag.String("matrix.cells", "", "test only cells that match this regular expression, such as 'kill holder'")
+)
+
+// cell is a combination of the kill matrix: what happens to which process, and when.
+type cell struct{ how, whom, when string }
+
+func (c cell) String() string { return c.how + " " + c.whom + " " + c.when }
+
+// What happens.
+const (
+	kill    = "kill"    // SIGKILL, or a crash of the server
+	suspend = "suspend" // for longer than the lease
+	cut     = "cut off" // from the database or the broker, for longer than the lease
+	stop    = "stop"    // SIGTERM
+)
+
+// The targets of a disturbance.
+const (
+	holder   = "holder"  // the balancer that holds the tasks
+	another  = "another" // balancer
+	aWorker  = "worker"  // that runs the tasks
+	database = "database"
+	broker   = "broker" // RabbitMQ, in the groups that use it
+)
+
+// The moment of a disturbance: the state of the tasks of a round.
+const (
+	beforeCommit   = "before commit"    // PostgreSQL has not received the tasks yet
+	afterCommit    = "after commit"     // PostgreSQL has them, and its answer is lost
+	whileQueued    = "while queued"     //
+	whileRunning   = "while running"    //
+	resultInFlight = "result in flight" // the workers have finished, PostgreSQL does not know
+	duringAdoption = "during adoption"  // the first holder was killed; the holder is its successor
+)
+
+// leftOut returns why a cell is not tested, or "".
+func (c cell) leftOut() string {
+	beforeRunning := c.when == beforeCommit || c.when == afterCommit || c.when == whileQueued
+	switch {
+	case c.how == cut && c.whom == aWorker:
+		return "workers have no connection to PostgreSQL"
+	case c.whom == aWorker && beforeRunning:
+		return "no worker has the tasks yet"
+	case c.whom == broker && beforeRunning:
+		return "the tasks have not been handed over yet"
+	}
+	return ""
+}
+
+// allCells returns the cells for a group that uses RabbitMQ, or for one that does not.
+func allCells(linked bool) (cells []cell) {
+	targets := []string{holder, another, aWorker, database}
+	if linked {
+		targets = append(targets, broker)
+	}
+	for _, how := range []string{kill, suspend, cut, stop} {
+		for _, whom := range targets {
+			for _, when := range []string{beforeCommit, afterCommit, whileQueued, whileRunning, resultInFlight, duringAdoption} {
+				if c := (cell{how, whom, when}); c.leftOut() == "" {
+					cells = append(cells, c)
+				}
+			}
+		}
+	}
+	return cells
+}
+
+// drawCells returns n random cells that -matrix.cells selects. None repeats before all were
+// drawn. It returns none if no cell is selected.
+func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
+	only := regexp.MustCompile(*matrixCells)
+	cells := slices.DeleteFunc(allCells(linked), func(c cell) bool { return !only.MatchString(c.String()) })
+	for len(cells) > 0 && len(drawn) < n {
+		rng.Shuffle(len(cells), func(i, k int) { cells[i], cells[k] = cells[k], cells[i] })
+		drawn = append(drawn, cells[:min(len(cells), n-len(drawn))]...)
+	}
+	return drawn
+}
+
+// TestKillMatrix_SeveralBalancers_KeepTheirPromises disturbs three balancers, their
+// workers, PostgreSQL and RabbitMQ at chosen moments, while clients use all balancers. In
+// each round, some tasks are in the state that the cell names. They must have their result
+// at each balancer, and must not run more often than the disturbances explain. At the end,
+// the test checks all promises to clients at each balancer, and the rows that the database
+// still has. No worker may exit. The test prints how long each kind of fault stopped clients.
+func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
+	testkit.Slow(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
+	seed := *matrixSeed
+	if seed == 0 {
+		seed = rand.Uint64()
+	}
+	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", *matrixRounds, *matrixGroups, seed, *matrixCells)
+	// Most of the time of a round is waiting, so several groups share the machine.
+	var running sync.WaitGroup
+	var measured availability
+	all := 0
+	for g := range *matrixGroups {
+		linked, name := g%2 == 1, fmt.Sprint("group ", g)
+		if linked {
+			name += " with RabbitMQ"
+		}
+		onS3 := g%4 >= 2
+		if onS3 {
+			name += " on S3"
+		}
+		rng := rand.New(rand.NewPCG(seed, uint64(g)))
+		rounds := drawCells(rng, linked, (*matrixRounds+g)/(*matrixGroups))
+		if all += len(rounds); len(rounds) == 0 {
+			continue
+		}
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				blobs := "file:" + t.TempDir()
+				if onS3 {
+					blobs = servers.SharedS3(t).Bucket(t)
+				}
+				m := startMatrix(t, rng, linked, blobs)
+				m.availability = &measured
+				for i, c := range rounds {
+					began := time.Now()
+					m.round(i, c)
+					t.Logf("round %d, %s: %.1f s", i, c, time.Since(began).Seconds())
+				}
+				m.check()
+			})
+		})
+	}
+	running.Wait()
+	if all == 0 {
+		t.Error("no cell matches")
+	}
+	fmt.Print(measured.table())
+}

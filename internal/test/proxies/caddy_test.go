@@ -1,0 +1,85 @@
+package proxies
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"reparto/client"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
+)
+
+// startCaddy starts Caddy with the shipped configuration in front of a balancer, until
+// the test ends. It returns the addresses for clients and workers.
+func startCaddy(t *testing.T, balancer string) (clients, workers string) {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "caddy", "Caddyfile"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	clients, workers = testkit.FreePort(t), testkit.FreePort(t)
+	text := string(raw)
+	for _, change := range [][2]string{
+		{"{\n\tservers {\n", "{\n\tadmin off\n\tauto_https off\n\tservers {\n"},
+		{"http://:9090 ", "http://" + clients + " "}, {"http://:9091 ", "http://" + workers + " "}, {"http://:9092 ", "http://" + testkit.FreePort(t) + " "},
+		{"10.0.0.11:9090", balancer}, {"10.0.0.12:9090", balancer},
+	} {
+		if !strings.Contains(text, change[0]) {
+			t.Fatalf("deploy/caddy/Caddyfile has no %q any more: change the test with it", change[0])
+		}
+		text = strings.ReplaceAll(text, change[0], change[1])
+	}
+	dir := t.TempDir()
+	config := filepath.Join(dir, "Caddyfile")
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(testkit.Program(t, "caddy"), "run", "--config", config, "--adapter", "caddyfile")
+	cmd.Env = append(os.Environ(), "HOME="+dir)
+	testkit.Start(t, cmd)
+	for _, address := range []string{clients, workers} {
+		testkit.Eventually(t, "Caddy listens", func() bool {
+			c, err := net.DialTimeout("tcp", address, time.Second)
+			if err == nil {
+				c.Close()
+			}
+			return err == nil
+		})
+	}
+	return clients, workers
+}
+
+func TestCaddy_AllCalls_Pass(t *testing.T) {
+	testkit.Program(t, "caddy")
+	t.Parallel()
+	b := startBalancer(t, dispatch.Options{Heartbeat: 100 * time.Millisecond})
+	clients, workers := startCaddy(t, b)
+	allKindsOfCallsPass(t, clients, workers)
+}
+
+// TestCaddy_Heartbeats_Pass: heartbeats pass in both directions, so neither side
+// considers the other dead.
+func TestCaddy_Heartbeats_Pass(t *testing.T) {
+	testkit.Program(t, "caddy")
+	t.Parallel()
+	const heartbeat = time.Second
+	b := startBalancer(t, dispatch.Options{Heartbeat: heartbeat})
+	clients, workers := startCaddy(t, b)
+	w, c := startCrew(t, workers), dialSDK(t, clients)
+	held := submit(t, c, client.Task{Function: "hold", Payload: []byte("held")})
+	testkit.Receive(t, "the task runs", w.began)
+	select {
+	case r := <-held:
+		t.Fatalf("it ended before: %q, %v", r.out.Result, r.err)
+	case <-time.After(4 * heartbeat): // longer than the timeout of a silent peer
+	}
+	close(w.letGo)
+	if r := testkit.Receive(t, "the outcome", held); r.err != nil || string(r.out.Result) != "held" {
+		t.Errorf("%q, %v", r.out.Result, r.err)
+	}
+}

@@ -13,59 +13,6 @@ import (
 	"reparto/internal/api/auth"
 )
 
-// rightTo maps each method to the right that it requires. Methods not listed require the
-// right to administer.
-var rightTo = map[string]admission.Right{
-	pb.TaskService_Submit_FullMethodName:         admission.Submit,
-	pb.TaskService_SubmitStream_FullMethodName:   admission.Submit,
-	pb.TaskService_Enqueue_FullMethodName:        admission.Submit,
-	pb.TaskService_EnqueueStream_FullMethodName:  admission.Submit,
-	pb.TaskService_RunTask_FullMethodName:        admission.Submit,
-	pb.TaskService_WatchTasks_FullMethodName:     admission.Read,
-	pb.TaskService_GetTask_FullMethodName:        admission.Read,
-	pb.TaskService_WaitTask_FullMethodName:       admission.Read,
-	pb.TaskService_ListTasks_FullMethodName:      admission.Read,
-	pb.TaskService_ExplainTask_FullMethodName:    admission.Read,
-	pb.TaskService_CancelTask_FullMethodName:     admission.Manage,
-	pb.TaskService_RetryTask_FullMethodName:      admission.Manage,
-	pb.TaskService_CancelTasks_FullMethodName:    admission.Manage,
-	pb.TaskService_DeleteTasks_FullMethodName:    admission.Manage,
-	pb.TaskService_RetryTasks_FullMethodName:     admission.Manage,
-	pb.WorkerService_Work_FullMethodName:         admission.Work,
-	pb.AdminService_ListWorkers_FullMethodName:   admission.Observe,
-	pb.AdminService_ListFunctions_FullMethodName: admission.Observe,
-	pb.AdminService_ListNodes_FullMethodName:     admission.Observe,
-	pb.AdminService_ListTextPeers_FullMethodName: admission.Observe,
-	pb.AdminService_GetSettings_FullMethodName:   admission.Observe,
-	pb.AdminService_GetServerInfo_FullMethodName: admission.Anybody,
-
-	pb.TaskService_ListFailureReasons_FullMethodName: admission.Read,
-
-	AnyMethod: admission.Submit,
-
-	pb.AdminService_GetFunctionLimits_FullMethodName: admission.Observe,
-	pb.AdminService_ListKeys_FullMethodName:          admission.Observe,
-
-	pb.AdminService_ReportTextPeers_FullMethodName: admission.Adapt,
-
-	pb.PayloadService_PrepareUpload_FullMethodName:   admission.Anybody, // the right depends on the function
-	pb.PayloadService_CompleteUpload_FullMethodName:  admission.Anybody,
-	pb.PayloadService_PrepareDownload_FullMethodName: admission.Read,
-
-	pb.ScheduleService_PutSchedule_FullMethodName:      admission.Schedule,
-	pb.ScheduleService_DeleteSchedule_FullMethodName:   admission.Schedule,
-	pb.ScheduleService_PauseSchedule_FullMethodName:    admission.Schedule,
-	pb.ScheduleService_ResumeSchedule_FullMethodName:   admission.Schedule,
-	pb.ScheduleService_TriggerSchedule_FullMethodName:  admission.Schedule,
-	pb.ScheduleService_BackfillSchedule_FullMethodName: admission.Schedule,
-	pb.ScheduleService_GetSchedule_FullMethodName:      admission.ReadSchedules,
-	pb.ScheduleService_ListSchedules_FullMethodName:    admission.ReadSchedules,
-	pb.ScheduleService_PreviewSchedule_FullMethodName:  admission.ReadSchedules,
-
-	"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo":      admission.Anybody,
-	"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": admission.Anybody,
-}
-
 // lasting are the unary methods that may take minutes.
 var lasting = map[string]bool{
 	AnyMethod: true,

@@ -9,6 +9,7 @@ package repartov1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	descriptorpb "google.golang.org/protobuf/types/descriptorpb"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
@@ -3311,12 +3312,32 @@ func (x *Journal) GetEpoch() uint32 {
 	return 0
 }
 
+var file_reparto_v1_admin_proto_extTypes = []protoimpl.ExtensionInfo{
+	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*string)(nil),
+		Field:         83742,
+		Name:          "reparto.v1.admin_right",
+		Tag:           "bytes,83742,opt,name=admin_right",
+		Filename:      "reparto/v1/admin.proto",
+	},
+}
+
+// Extension fields to descriptorpb.MethodOptions.
+var (
+	// The same as `right` in payload.proto. This file has an option of its own so that it can
+	// be compiled without the others.
+	//
+	// optional string admin_right = 83742;
+	E_AdminRight = &file_reparto_v1_admin_proto_extTypes[0]
+)
+
 var File_reparto_v1_admin_proto protoreflect.FileDescriptor
 
 const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x16reparto/v1/admin.proto\x12\n" +
-	"reparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"l\n" +
+	"reparto.v1\x1a google/protobuf/descriptor.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"l\n" +
 	"\x12ListWorkersRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -3588,22 +3609,29 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\fTextPeerKind\x12\x1e\n" +
 	"\x1aTEXT_PEER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15TEXT_PEER_KIND_CLIENT\x10\x01\x12\x19\n" +
-	"\x15TEXT_PEER_KIND_WORKER\x10\x022\xe7\t\n" +
-	"\fAdminService\x12S\n" +
-	"\vListWorkers\x12\x1e.reparto.v1.ListWorkersRequest\x1a\x1f.reparto.v1.ListWorkersResponse\"\x03\x90\x02\x01\x12Y\n" +
-	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x03\x90\x02\x01\x12Y\n" +
-	"\rGetServerInfo\x12 .reparto.v1.GetServerInfoRequest\x1a!.reparto.v1.GetServerInfoResponse\"\x03\x90\x02\x01\x12T\n" +
-	"\rPauseFunction\x12 .reparto.v1.PauseFunctionRequest\x1a!.reparto.v1.PauseFunctionResponse\x12W\n" +
-	"\x0eResumeFunction\x12!.reparto.v1.ResumeFunctionRequest\x1a\".reparto.v1.ResumeFunctionResponse\x12`\n" +
-	"\x11SetFunctionLimits\x12$.reparto.v1.SetFunctionLimitsRequest\x1a%.reparto.v1.SetFunctionLimitsResponse\x12e\n" +
-	"\x11GetFunctionLimits\x12$.reparto.v1.GetFunctionLimitsRequest\x1a%.reparto.v1.GetFunctionLimitsResponse\"\x03\x90\x02\x01\x12J\n" +
-	"\bListKeys\x12\x1b.reparto.v1.ListKeysRequest\x1a\x1c.reparto.v1.ListKeysResponse\"\x03\x90\x02\x01\x12N\n" +
-	"\vDrainWorker\x12\x1e.reparto.v1.DrainWorkerRequest\x1a\x1f.reparto.v1.DrainWorkerResponse\x12]\n" +
-	"\x10CreateCheckpoint\x12#.reparto.v1.CreateCheckpointRequest\x1a$.reparto.v1.CreateCheckpointResponse\x12M\n" +
-	"\tListNodes\x12\x1c.reparto.v1.ListNodesRequest\x1a\x1d.reparto.v1.ListNodesResponse\"\x03\x90\x02\x01\x12S\n" +
-	"\vGetSettings\x12\x1e.reparto.v1.GetSettingsRequest\x1a\x1f.reparto.v1.GetSettingsResponse\"\x03\x90\x02\x01\x12Y\n" +
-	"\rListTextPeers\x12 .reparto.v1.ListTextPeersRequest\x1a!.reparto.v1.ListTextPeersResponse\"\x03\x90\x02\x01\x12Z\n" +
-	"\x0fReportTextPeers\x12\".reparto.v1.ReportTextPeersRequest\x1a#.reparto.v1.ReportTextPeersResponseB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"\x15TEXT_PEER_KIND_WORKER\x10\x022\x9a\v\n" +
+	"\fAdminService\x12^\n" +
+	"\vListWorkers\x12\x1e.reparto.v1.ListWorkersRequest\x1a\x1f.reparto.v1.ListWorkersResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
+	"\rListFunctions\x12 .reparto.v1.ListFunctionsRequest\x1a!.reparto.v1.ListFunctionsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
+	"\rGetServerInfo\x12 .reparto.v1.GetServerInfoRequest\x1a!.reparto.v1.GetServerInfoResponse\"\x0e\xf2\xf1(\aanybody\x90\x02\x01\x12d\n" +
+	"\rPauseFunction\x12 .reparto.v1.PauseFunctionRequest\x1a!.reparto.v1.PauseFunctionResponse\"\x0e\xf2\xf1(\n" +
+	"administer\x12g\n" +
+	"\x0eResumeFunction\x12!.reparto.v1.ResumeFunctionRequest\x1a\".reparto.v1.ResumeFunctionResponse\"\x0e\xf2\xf1(\n" +
+	"administer\x12p\n" +
+	"\x11SetFunctionLimits\x12$.reparto.v1.SetFunctionLimitsRequest\x1a%.reparto.v1.SetFunctionLimitsResponse\"\x0e\xf2\xf1(\n" +
+	"administer\x12p\n" +
+	"\x11GetFunctionLimits\x12$.reparto.v1.GetFunctionLimitsRequest\x1a%.reparto.v1.GetFunctionLimitsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12U\n" +
+	"\bListKeys\x12\x1b.reparto.v1.ListKeysRequest\x1a\x1c.reparto.v1.ListKeysResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12^\n" +
+	"\vDrainWorker\x12\x1e.reparto.v1.DrainWorkerRequest\x1a\x1f.reparto.v1.DrainWorkerResponse\"\x0e\xf2\xf1(\n" +
+	"administer\x12m\n" +
+	"\x10CreateCheckpoint\x12#.reparto.v1.CreateCheckpointRequest\x1a$.reparto.v1.CreateCheckpointResponse\"\x0e\xf2\xf1(\n" +
+	"administer\x12X\n" +
+	"\tListNodes\x12\x1c.reparto.v1.ListNodesRequest\x1a\x1d.reparto.v1.ListNodesResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12^\n" +
+	"\vGetSettings\x12\x1e.reparto.v1.GetSettingsRequest\x1a\x1f.reparto.v1.GetSettingsResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12d\n" +
+	"\rListTextPeers\x12 .reparto.v1.ListTextPeersRequest\x1a!.reparto.v1.ListTextPeersResponse\"\x0e\xf2\xf1(\aobserve\x90\x02\x01\x12e\n" +
+	"\x0fReportTextPeers\x12\".reparto.v1.ReportTextPeersRequest\x1a#.reparto.v1.ReportTextPeersResponse\"\t\xf2\xf1(\x05adapt:A\n" +
+	"\vadmin_right\x12\x1e.google.protobuf.MethodOptions\x18\x9e\x8e\x05 \x01(\tR\n" +
+	"adminRightB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_admin_proto_rawDescOnce sync.Once
@@ -3620,56 +3648,57 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_reparto_v1_admin_proto_goTypes = []any{
-	(OnLimit)(0),                      // 0: reparto.v1.OnLimit
-	(Admit)(0),                        // 1: reparto.v1.Admit
-	(TextPeerKind)(0),                 // 2: reparto.v1.TextPeerKind
-	(*ListWorkersRequest)(nil),        // 3: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),       // 4: reparto.v1.ListWorkersResponse
-	(*Worker)(nil),                    // 5: reparto.v1.Worker
-	(*Running)(nil),                   // 6: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),      // 7: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),     // 8: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                  // 9: reparto.v1.Function
-	(*Latency)(nil),                   // 10: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),      // 11: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),     // 12: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),     // 13: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),    // 14: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),            // 15: reparto.v1.FunctionLimits
-	(*Rate)(nil),                      // 16: reparto.v1.Rate
-	(*KeyWeight)(nil),                 // 17: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),  // 18: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil), // 19: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),  // 20: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil), // 21: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),           // 22: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),          // 23: reparto.v1.ListKeysResponse
-	(*Key)(nil),                       // 24: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),        // 25: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),       // 26: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),   // 27: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),  // 28: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),      // 29: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),     // 30: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                  // 31: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),    // 32: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),   // 33: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),      // 34: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),     // 35: reparto.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),              // 36: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),        // 37: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),       // 38: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                   // 39: reparto.v1.Setting
-	(*Principal)(nil),                 // 40: reparto.v1.Principal
-	(*ListNodesRequest)(nil),          // 41: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),         // 42: reparto.v1.ListNodesResponse
-	(*Node)(nil),                      // 43: reparto.v1.Node
-	(*NodeLink)(nil),                  // 44: reparto.v1.NodeLink
-	(*Journal)(nil),                   // 45: reparto.v1.Journal
-	nil,                               // 46: reparto.v1.Worker.LabelsEntry
-	nil,                               // 47: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),       // 48: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),     // 49: google.protobuf.Timestamp
+	(OnLimit)(0),                       // 0: reparto.v1.OnLimit
+	(Admit)(0),                         // 1: reparto.v1.Admit
+	(TextPeerKind)(0),                  // 2: reparto.v1.TextPeerKind
+	(*ListWorkersRequest)(nil),         // 3: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 4: reparto.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 5: reparto.v1.Worker
+	(*Running)(nil),                    // 6: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 7: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 8: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 9: reparto.v1.Function
+	(*Latency)(nil),                    // 10: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 11: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 12: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 13: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 14: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 15: reparto.v1.FunctionLimits
+	(*Rate)(nil),                       // 16: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 17: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 18: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 19: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 20: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 21: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 22: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 23: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 24: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 25: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 26: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 27: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 28: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 29: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 30: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 31: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 32: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 33: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 34: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 35: reparto.v1.GetServerInfoResponse
+	(*ServerLimits)(nil),               // 36: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 37: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 38: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 39: reparto.v1.Setting
+	(*Principal)(nil),                  // 40: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 41: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 42: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 43: reparto.v1.Node
+	(*NodeLink)(nil),                   // 44: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 45: reparto.v1.Journal
+	nil,                                // 46: reparto.v1.Worker.LabelsEntry
+	nil,                                // 47: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 48: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 49: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 50: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	5,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
@@ -3718,38 +3747,39 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	47, // 43: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
 	48, // 44: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
 	48, // 45: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	3,  // 46: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	7,  // 47: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	34, // 48: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	11, // 49: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	13, // 50: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	18, // 51: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	20, // 52: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	22, // 53: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	25, // 54: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	27, // 55: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	41, // 56: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	37, // 57: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	29, // 58: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	32, // 59: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	4,  // 60: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	8,  // 61: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	35, // 62: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	12, // 63: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	14, // 64: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	19, // 65: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	21, // 66: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	23, // 67: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	26, // 68: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	28, // 69: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	42, // 70: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	38, // 71: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	30, // 72: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	33, // 73: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	60, // [60:74] is the sub-list for method output_type
-	46, // [46:60] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
+	50, // 46: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	3,  // 47: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	7,  // 48: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	34, // 49: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	11, // 50: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	13, // 51: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	18, // 52: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	20, // 53: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	22, // 54: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	25, // 55: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	27, // 56: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	41, // 57: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	37, // 58: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	29, // 59: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	32, // 60: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	4,  // 61: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	8,  // 62: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	35, // 63: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	12, // 64: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	14, // 65: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	19, // 66: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	21, // 67: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	23, // 68: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	26, // 69: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	28, // 70: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	42, // 71: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	38, // 72: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	30, // 73: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	33, // 74: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	61, // [61:75] is the sub-list for method output_type
+	47, // [47:61] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	46, // [46:47] is the sub-list for extension extendee
 	0,  // [0:46] is the sub-list for field type_name
 }
 
@@ -3765,13 +3795,14 @@ func file_reparto_v1_admin_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      3,
 			NumMessages:   45,
-			NumExtensions: 0,
+			NumExtensions: 1,
 			NumServices:   1,
 		},
 		GoTypes:           file_reparto_v1_admin_proto_goTypes,
 		DependencyIndexes: file_reparto_v1_admin_proto_depIdxs,
 		EnumInfos:         file_reparto_v1_admin_proto_enumTypes,
 		MessageInfos:      file_reparto_v1_admin_proto_msgTypes,
+		ExtensionInfos:    file_reparto_v1_admin_proto_extTypes,
 	}.Build()
 	File_reparto_v1_admin_proto = out.File
 	file_reparto_v1_admin_proto_goTypes = nil

@@ -9,6 +9,7 @@ package repartov1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	descriptorpb "google.golang.org/protobuf/types/descriptorpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -880,12 +881,44 @@ func (x *CollectBlobsResponse) GetKeptBytes() int64 {
 	return 0
 }
 
+var file_reparto_v1_payload_proto_extTypes = []protoimpl.ExtensionInfo{
+	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*string)(nil),
+		Field:         83741,
+		Name:          "reparto.v1.right",
+		Tag:           "bytes,83741,opt,name=right",
+		Filename:      "reparto/v1/payload.proto",
+	},
+}
+
+// Extension fields to descriptorpb.MethodOptions.
+var (
+	// What a principal needs for a call, if the balancer runs with --auth:
+	//
+	//	anybody         nothing; the call may check a right for its function
+	//	submit          `submit` for some function
+	//	read            that, or `observe`
+	//	manage          `submit` for some function, or `admin`
+	//	work            `work` for some function
+	//	adapt           `submit` or `work` for some function, and no end users
+	//	schedule        to change schedules
+	//	read_schedules  to read schedules
+	//	observe         `observe`
+	//	administer      `admin`
+	//
+	// docs/reference/rights.md has the answer of each call to each kind of caller.
+	//
+	// optional string right = 83741;
+	E_Right = &file_reparto_v1_payload_proto_extTypes[0]
+)
+
 var File_reparto_v1_payload_proto protoreflect.FileDescriptor
 
 const file_reparto_v1_payload_proto_rawDesc = "" +
 	"\n" +
 	"\x18reparto/v1/payload.proto\x12\n" +
-	"reparto.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x01\n" +
+	"reparto.v1\x1a google/protobuf/descriptor.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x01\n" +
 	"\x14PrepareUploadRequest\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x03R\tsizeBytes\x12\x16\n" +
@@ -959,13 +992,16 @@ const file_reparto_v1_payload_proto_rawDesc = "" +
 	"\n" +
 	"kept_blobs\x18\x03 \x01(\x03R\tkeptBlobs\x12\x1d\n" +
 	"\n" +
-	"kept_bytes\x18\x04 \x01(\x03R\tkeptBytes2\xb8\x03\n" +
-	"\x0ePayloadService\x12T\n" +
-	"\rPrepareUpload\x12 .reparto.v1.PrepareUploadRequest\x1a!.reparto.v1.PrepareUploadResponse\x12W\n" +
-	"\x0eCompleteUpload\x12!.reparto.v1.CompleteUploadRequest\x1a\".reparto.v1.CompleteUploadResponse\x12Z\n" +
-	"\x0fPrepareDownload\x12\".reparto.v1.PrepareDownloadRequest\x1a#.reparto.v1.PrepareDownloadResponse\x12H\n" +
-	"\tListBlobs\x12\x1c.reparto.v1.ListBlobsRequest\x1a\x1d.reparto.v1.ListBlobsResponse\x12Q\n" +
-	"\fCollectBlobs\x12\x1f.reparto.v1.CollectBlobsRequest\x1a .reparto.v1.CollectBlobsResponseB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"kept_bytes\x18\x04 \x01(\x03R\tkeptBytes2\xfc\x03\n" +
+	"\x0ePayloadService\x12a\n" +
+	"\rPrepareUpload\x12 .reparto.v1.PrepareUploadRequest\x1a!.reparto.v1.PrepareUploadResponse\"\v\xea\xf1(\aanybody\x12d\n" +
+	"\x0eCompleteUpload\x12!.reparto.v1.CompleteUploadRequest\x1a\".reparto.v1.CompleteUploadResponse\"\v\xea\xf1(\aanybody\x12d\n" +
+	"\x0fPrepareDownload\x12\".reparto.v1.PrepareDownloadRequest\x1a#.reparto.v1.PrepareDownloadResponse\"\b\xea\xf1(\x04read\x12X\n" +
+	"\tListBlobs\x12\x1c.reparto.v1.ListBlobsRequest\x1a\x1d.reparto.v1.ListBlobsResponse\"\x0e\xea\xf1(\n" +
+	"administer\x12a\n" +
+	"\fCollectBlobs\x12\x1f.reparto.v1.CollectBlobsRequest\x1a .reparto.v1.CollectBlobsResponse\"\x0e\xea\xf1(\n" +
+	"administer:6\n" +
+	"\x05right\x12\x1e.google.protobuf.MethodOptions\x18\x9d\x8e\x05 \x01(\tR\x05rightB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_payload_proto_rawDescOnce sync.Once
@@ -981,23 +1017,24 @@ func file_reparto_v1_payload_proto_rawDescGZIP() []byte {
 
 var file_reparto_v1_payload_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_reparto_v1_payload_proto_goTypes = []any{
-	(*PrepareUploadRequest)(nil),    // 0: reparto.v1.PrepareUploadRequest
-	(*PrepareUploadResponse)(nil),   // 1: reparto.v1.PrepareUploadResponse
-	(*UploadPart)(nil),              // 2: reparto.v1.UploadPart
-	(*CompleteUploadRequest)(nil),   // 3: reparto.v1.CompleteUploadRequest
-	(*CompleteUploadResponse)(nil),  // 4: reparto.v1.CompleteUploadResponse
-	(*Download)(nil),                // 5: reparto.v1.Download
-	(*Blob)(nil),                    // 6: reparto.v1.Blob
-	(*PrepareDownloadRequest)(nil),  // 7: reparto.v1.PrepareDownloadRequest
-	(*PrepareDownloadResponse)(nil), // 8: reparto.v1.PrepareDownloadResponse
-	(*ListBlobsRequest)(nil),        // 9: reparto.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),       // 10: reparto.v1.ListBlobsResponse
-	(*StoredBlob)(nil),              // 11: reparto.v1.StoredBlob
-	(*CollectBlobsRequest)(nil),     // 12: reparto.v1.CollectBlobsRequest
-	(*CollectBlobsResponse)(nil),    // 13: reparto.v1.CollectBlobsResponse
-	nil,                             // 14: reparto.v1.UploadPart.HeadersEntry
-	nil,                             // 15: reparto.v1.Download.HeadersEntry
-	(*timestamppb.Timestamp)(nil),   // 16: google.protobuf.Timestamp
+	(*PrepareUploadRequest)(nil),       // 0: reparto.v1.PrepareUploadRequest
+	(*PrepareUploadResponse)(nil),      // 1: reparto.v1.PrepareUploadResponse
+	(*UploadPart)(nil),                 // 2: reparto.v1.UploadPart
+	(*CompleteUploadRequest)(nil),      // 3: reparto.v1.CompleteUploadRequest
+	(*CompleteUploadResponse)(nil),     // 4: reparto.v1.CompleteUploadResponse
+	(*Download)(nil),                   // 5: reparto.v1.Download
+	(*Blob)(nil),                       // 6: reparto.v1.Blob
+	(*PrepareDownloadRequest)(nil),     // 7: reparto.v1.PrepareDownloadRequest
+	(*PrepareDownloadResponse)(nil),    // 8: reparto.v1.PrepareDownloadResponse
+	(*ListBlobsRequest)(nil),           // 9: reparto.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),          // 10: reparto.v1.ListBlobsResponse
+	(*StoredBlob)(nil),                 // 11: reparto.v1.StoredBlob
+	(*CollectBlobsRequest)(nil),        // 12: reparto.v1.CollectBlobsRequest
+	(*CollectBlobsResponse)(nil),       // 13: reparto.v1.CollectBlobsResponse
+	nil,                                // 14: reparto.v1.UploadPart.HeadersEntry
+	nil,                                // 15: reparto.v1.Download.HeadersEntry
+	(*timestamppb.Timestamp)(nil),      // 16: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 17: google.protobuf.MethodOptions
 }
 var file_reparto_v1_payload_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.PrepareUploadResponse.parts:type_name -> reparto.v1.UploadPart
@@ -1008,20 +1045,21 @@ var file_reparto_v1_payload_proto_depIdxs = []int32{
 	11, // 5: reparto.v1.ListBlobsResponse.blobs:type_name -> reparto.v1.StoredBlob
 	16, // 6: reparto.v1.StoredBlob.create_time:type_name -> google.protobuf.Timestamp
 	16, // 7: reparto.v1.StoredBlob.keep_until:type_name -> google.protobuf.Timestamp
-	0,  // 8: reparto.v1.PayloadService.PrepareUpload:input_type -> reparto.v1.PrepareUploadRequest
-	3,  // 9: reparto.v1.PayloadService.CompleteUpload:input_type -> reparto.v1.CompleteUploadRequest
-	7,  // 10: reparto.v1.PayloadService.PrepareDownload:input_type -> reparto.v1.PrepareDownloadRequest
-	9,  // 11: reparto.v1.PayloadService.ListBlobs:input_type -> reparto.v1.ListBlobsRequest
-	12, // 12: reparto.v1.PayloadService.CollectBlobs:input_type -> reparto.v1.CollectBlobsRequest
-	1,  // 13: reparto.v1.PayloadService.PrepareUpload:output_type -> reparto.v1.PrepareUploadResponse
-	4,  // 14: reparto.v1.PayloadService.CompleteUpload:output_type -> reparto.v1.CompleteUploadResponse
-	8,  // 15: reparto.v1.PayloadService.PrepareDownload:output_type -> reparto.v1.PrepareDownloadResponse
-	10, // 16: reparto.v1.PayloadService.ListBlobs:output_type -> reparto.v1.ListBlobsResponse
-	13, // 17: reparto.v1.PayloadService.CollectBlobs:output_type -> reparto.v1.CollectBlobsResponse
-	13, // [13:18] is the sub-list for method output_type
-	8,  // [8:13] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
+	17, // 8: reparto.v1.right:extendee -> google.protobuf.MethodOptions
+	0,  // 9: reparto.v1.PayloadService.PrepareUpload:input_type -> reparto.v1.PrepareUploadRequest
+	3,  // 10: reparto.v1.PayloadService.CompleteUpload:input_type -> reparto.v1.CompleteUploadRequest
+	7,  // 11: reparto.v1.PayloadService.PrepareDownload:input_type -> reparto.v1.PrepareDownloadRequest
+	9,  // 12: reparto.v1.PayloadService.ListBlobs:input_type -> reparto.v1.ListBlobsRequest
+	12, // 13: reparto.v1.PayloadService.CollectBlobs:input_type -> reparto.v1.CollectBlobsRequest
+	1,  // 14: reparto.v1.PayloadService.PrepareUpload:output_type -> reparto.v1.PrepareUploadResponse
+	4,  // 15: reparto.v1.PayloadService.CompleteUpload:output_type -> reparto.v1.CompleteUploadResponse
+	8,  // 16: reparto.v1.PayloadService.PrepareDownload:output_type -> reparto.v1.PrepareDownloadResponse
+	10, // 17: reparto.v1.PayloadService.ListBlobs:output_type -> reparto.v1.ListBlobsResponse
+	13, // 18: reparto.v1.PayloadService.CollectBlobs:output_type -> reparto.v1.CollectBlobsResponse
+	14, // [14:19] is the sub-list for method output_type
+	9,  // [9:14] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	8,  // [8:9] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
 }
 
@@ -1037,12 +1075,13 @@ func file_reparto_v1_payload_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_payload_proto_rawDesc), len(file_reparto_v1_payload_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   16,
-			NumExtensions: 0,
+			NumExtensions: 1,
 			NumServices:   1,
 		},
 		GoTypes:           file_reparto_v1_payload_proto_goTypes,
 		DependencyIndexes: file_reparto_v1_payload_proto_depIdxs,
 		MessageInfos:      file_reparto_v1_payload_proto_msgTypes,
+		ExtensionInfos:    file_reparto_v1_payload_proto_extTypes,
 	}.Build()
 	File_reparto_v1_payload_proto = out.File
 	file_reparto_v1_payload_proto_goTypes = nil

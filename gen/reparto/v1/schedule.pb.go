@@ -1579,7 +1579,7 @@ var File_reparto_v1_schedule_proto protoreflect.FileDescriptor
 const file_reparto_v1_schedule_proto_rawDesc = "" +
 	"\n" +
 	"\x19reparto/v1/schedule.proto\x12\n" +
-	"reparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15reparto/v1/task.proto\"\xb7\b\n" +
+	"reparto.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xb7\b\n" +
 	"\bSchedule\x12\x1f\n" +
 	"\vschedule_id\x18\x01 \x01(\tR\n" +
 	"scheduleId\x12\x12\n" +
@@ -1702,17 +1702,17 @@ const file_reparto_v1_schedule_proto_rawDesc = "" +
 	"\x17RUN_STATUS_SKIPPED_LATE\x10\x04\x12\x1d\n" +
 	"\x19RUN_STATUS_SKIPPED_EXISTS\x10\x05\x12\x1e\n" +
 	"\x1aRUN_STATUS_SKIPPED_REFUSED\x10\x06\x12\x1e\n" +
-	"\x1aRUN_STATUS_SKIPPED_STOPPED\x10\a2\xb5\x06\n" +
-	"\x0fScheduleService\x12N\n" +
-	"\vPutSchedule\x12\x1e.reparto.v1.PutScheduleRequest\x1a\x1f.reparto.v1.PutScheduleResponse\x12S\n" +
-	"\vGetSchedule\x12\x1e.reparto.v1.GetScheduleRequest\x1a\x1f.reparto.v1.GetScheduleResponse\"\x03\x90\x02\x01\x12Y\n" +
-	"\rListSchedules\x12 .reparto.v1.ListSchedulesRequest\x1a!.reparto.v1.ListSchedulesResponse\"\x03\x90\x02\x01\x12W\n" +
-	"\x0eDeleteSchedule\x12!.reparto.v1.DeleteScheduleRequest\x1a\".reparto.v1.DeleteScheduleResponse\x12T\n" +
-	"\rPauseSchedule\x12 .reparto.v1.PauseScheduleRequest\x1a!.reparto.v1.PauseScheduleResponse\x12W\n" +
-	"\x0eResumeSchedule\x12!.reparto.v1.ResumeScheduleRequest\x1a\".reparto.v1.ResumeScheduleResponse\x12Z\n" +
-	"\x0fTriggerSchedule\x12\".reparto.v1.TriggerScheduleRequest\x1a#.reparto.v1.TriggerScheduleResponse\x12]\n" +
-	"\x10BackfillSchedule\x12#.reparto.v1.BackfillScheduleRequest\x1a$.reparto.v1.BackfillScheduleResponse\x12_\n" +
-	"\x0fPreviewSchedule\x12\".reparto.v1.PreviewScheduleRequest\x1a#.reparto.v1.PreviewScheduleResponse\"\x03\x90\x02\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"\x1aRUN_STATUS_SKIPPED_STOPPED\x10\a2\xbf\a\n" +
+	"\x0fScheduleService\x12\\\n" +
+	"\vPutSchedule\x12\x1e.reparto.v1.PutScheduleRequest\x1a\x1f.reparto.v1.PutScheduleResponse\"\f\xea\xf1(\bschedule\x12e\n" +
+	"\vGetSchedule\x12\x1e.reparto.v1.GetScheduleRequest\x1a\x1f.reparto.v1.GetScheduleResponse\"\x15\xea\xf1(\x0eread_schedules\x90\x02\x01\x12k\n" +
+	"\rListSchedules\x12 .reparto.v1.ListSchedulesRequest\x1a!.reparto.v1.ListSchedulesResponse\"\x15\xea\xf1(\x0eread_schedules\x90\x02\x01\x12e\n" +
+	"\x0eDeleteSchedule\x12!.reparto.v1.DeleteScheduleRequest\x1a\".reparto.v1.DeleteScheduleResponse\"\f\xea\xf1(\bschedule\x12b\n" +
+	"\rPauseSchedule\x12 .reparto.v1.PauseScheduleRequest\x1a!.reparto.v1.PauseScheduleResponse\"\f\xea\xf1(\bschedule\x12e\n" +
+	"\x0eResumeSchedule\x12!.reparto.v1.ResumeScheduleRequest\x1a\".reparto.v1.ResumeScheduleResponse\"\f\xea\xf1(\bschedule\x12h\n" +
+	"\x0fTriggerSchedule\x12\".reparto.v1.TriggerScheduleRequest\x1a#.reparto.v1.TriggerScheduleResponse\"\f\xea\xf1(\bschedule\x12k\n" +
+	"\x10BackfillSchedule\x12#.reparto.v1.BackfillScheduleRequest\x1a$.reparto.v1.BackfillScheduleResponse\"\f\xea\xf1(\bschedule\x12q\n" +
+	"\x0fPreviewSchedule\x12\".reparto.v1.PreviewScheduleRequest\x1a#.reparto.v1.PreviewScheduleResponse\"\x15\xea\xf1(\x0eread_schedules\x90\x02\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_schedule_proto_rawDescOnce sync.Once
@@ -1819,6 +1819,7 @@ func file_reparto_v1_schedule_proto_init() {
 	if File_reparto_v1_schedule_proto != nil {
 		return
 	}
+	file_reparto_v1_payload_proto_init()
 	file_reparto_v1_task_proto_init()
 	file_reparto_v1_schedule_proto_msgTypes[0].OneofWrappers = []any{
 		(*Schedule_RunsLeft)(nil),

@@ -4195,27 +4195,37 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bTaskView\x12\x19\n" +
 	"\x15TASK_VIEW_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eTASK_VIEW_FULL\x10\x01\x12\x13\n" +
-	"\x0fTASK_VIEW_BASIC\x10\x022\xfd\t\n" +
-	"\vTaskService\x12?\n" +
-	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\x12U\n" +
-	"\fSubmitStream\x12\x1f.reparto.v1.SubmitStreamRequest\x1a .reparto.v1.SubmitStreamResponse(\x010\x01\x12B\n" +
-	"\aEnqueue\x12\x1a.reparto.v1.EnqueueRequest\x1a\x1b.reparto.v1.EnqueueResponse\x12X\n" +
-	"\rEnqueueStream\x12 .reparto.v1.EnqueueStreamRequest\x1a!.reparto.v1.EnqueueStreamResponse(\x010\x01\x12G\n" +
-	"\aGetTask\x12\x1a.reparto.v1.GetTaskRequest\x1a\x1b.reparto.v1.GetTaskResponse\"\x03\x90\x02\x01\x12J\n" +
-	"\bWaitTask\x12\x1b.reparto.v1.WaitTaskRequest\x1a\x1c.reparto.v1.WaitTaskResponse\"\x03\x90\x02\x01\x12M\n" +
-	"\tListTasks\x12\x1c.reparto.v1.ListTasksRequest\x1a\x1d.reparto.v1.ListTasksResponse\"\x03\x90\x02\x01\x12K\n" +
+	"\x0fTASK_VIEW_BASIC\x10\x022\xa7\v\n" +
+	"\vTaskService\x12K\n" +
+	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
+	"\xea\xf1(\x06submit\x12a\n" +
+	"\fSubmitStream\x12\x1f.reparto.v1.SubmitStreamRequest\x1a .reparto.v1.SubmitStreamResponse\"\n" +
+	"\xea\xf1(\x06submit(\x010\x01\x12N\n" +
+	"\aEnqueue\x12\x1a.reparto.v1.EnqueueRequest\x1a\x1b.reparto.v1.EnqueueResponse\"\n" +
+	"\xea\xf1(\x06submit\x12d\n" +
+	"\rEnqueueStream\x12 .reparto.v1.EnqueueStreamRequest\x1a!.reparto.v1.EnqueueStreamResponse\"\n" +
+	"\xea\xf1(\x06submit(\x010\x01\x12O\n" +
+	"\aGetTask\x12\x1a.reparto.v1.GetTaskRequest\x1a\x1b.reparto.v1.GetTaskResponse\"\v\xea\xf1(\x04read\x90\x02\x01\x12R\n" +
+	"\bWaitTask\x12\x1b.reparto.v1.WaitTaskRequest\x1a\x1c.reparto.v1.WaitTaskResponse\"\v\xea\xf1(\x04read\x90\x02\x01\x12U\n" +
+	"\tListTasks\x12\x1c.reparto.v1.ListTasksRequest\x1a\x1d.reparto.v1.ListTasksResponse\"\v\xea\xf1(\x04read\x90\x02\x01\x12W\n" +
 	"\n" +
-	"CancelTask\x12\x1d.reparto.v1.CancelTaskRequest\x1a\x1e.reparto.v1.CancelTaskResponse\x12H\n" +
-	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\x12N\n" +
-	"\vCancelTasks\x12\x1e.reparto.v1.CancelTasksRequest\x1a\x1f.reparto.v1.CancelTasksResponse\x12K\n" +
+	"CancelTask\x12\x1d.reparto.v1.CancelTaskRequest\x1a\x1e.reparto.v1.CancelTaskResponse\"\n" +
+	"\xea\xf1(\x06manage\x12T\n" +
+	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\"\n" +
+	"\xea\xf1(\x06manage\x12Z\n" +
+	"\vCancelTasks\x12\x1e.reparto.v1.CancelTasksRequest\x1a\x1f.reparto.v1.CancelTasksResponse\"\n" +
+	"\xea\xf1(\x06manage\x12W\n" +
 	"\n" +
-	"RetryTasks\x12\x1d.reparto.v1.RetryTasksRequest\x1a\x1e.reparto.v1.RetryTasksResponse\x12N\n" +
-	"\vDeleteTasks\x12\x1e.reparto.v1.DeleteTasksRequest\x1a\x1f.reparto.v1.DeleteTasksResponse\x12h\n" +
-	"\x12ListFailureReasons\x12%.reparto.v1.ListFailureReasonsRequest\x1a&.reparto.v1.ListFailureReasonsResponse\"\x03\x90\x02\x01\x12S\n" +
-	"\vExplainTask\x12\x1e.reparto.v1.ExplainTaskRequest\x1a\x1f.reparto.v1.ExplainTaskResponse\"\x03\x90\x02\x01\x12B\n" +
-	"\aRunTask\x12\x1a.reparto.v1.RunTaskRequest\x1a\x1b.reparto.v1.RunTaskResponse\x12M\n" +
+	"RetryTasks\x12\x1d.reparto.v1.RetryTasksRequest\x1a\x1e.reparto.v1.RetryTasksResponse\"\n" +
+	"\xea\xf1(\x06manage\x12Z\n" +
+	"\vDeleteTasks\x12\x1e.reparto.v1.DeleteTasksRequest\x1a\x1f.reparto.v1.DeleteTasksResponse\"\n" +
+	"\xea\xf1(\x06manage\x12p\n" +
+	"\x12ListFailureReasons\x12%.reparto.v1.ListFailureReasonsRequest\x1a&.reparto.v1.ListFailureReasonsResponse\"\v\xea\xf1(\x04read\x90\x02\x01\x12[\n" +
+	"\vExplainTask\x12\x1e.reparto.v1.ExplainTaskRequest\x1a\x1f.reparto.v1.ExplainTaskResponse\"\v\xea\xf1(\x04read\x90\x02\x01\x12N\n" +
+	"\aRunTask\x12\x1a.reparto.v1.RunTaskRequest\x1a\x1b.reparto.v1.RunTaskResponse\"\n" +
+	"\xea\xf1(\x06submit\x12W\n" +
 	"\n" +
-	"WatchTasks\x12\x1d.reparto.v1.WatchTasksRequest\x1a\x1e.reparto.v1.WatchTasksResponse0\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"WatchTasks\x12\x1d.reparto.v1.WatchTasksRequest\x1a\x1e.reparto.v1.WatchTasksResponse\"\b\xea\xf1(\x04read0\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_task_proto_rawDescOnce sync.Once

@@ -1164,9 +1164,9 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\tHeartbeat\"K\n" +
 	"\x05Drain\x12,\n" +
 	"\x12reconnect_after_ms\x18\x01 \x01(\x03R\x10reconnectAfterMs\x12\x14\n" +
-	"\x05leave\x18\x02 \x01(\bR\x05leave2N\n" +
-	"\rWorkerService\x12=\n" +
-	"\x04Work\x12\x17.reparto.v1.WorkRequest\x1a\x18.reparto.v1.WorkResponse(\x010\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"\x05leave\x18\x02 \x01(\bR\x05leave2X\n" +
+	"\rWorkerService\x12G\n" +
+	"\x04Work\x12\x17.reparto.v1.WorkRequest\x1a\x18.reparto.v1.WorkResponse\"\b\xea\xf1(\x04work(\x010\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_worker_proto_rawDescOnce sync.Once

@@ -11,10 +11,11 @@ from google.protobuf import symbol_database as _symbol_database
 _sym_db = _symbol_database.Default()
 
 
+from google.protobuf import descriptor_pb2 as google_dot_protobuf_dot_descriptor__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reparto/v1/payload.proto\x12\nreparto.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8f\x01\n\x14PrepareUploadRequest\x12\x12\n\nsize_bytes\x18\x01 \x01(\x03\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\x12\x10\n\x08\x66unction\x18\x03 \x01(\t\x12\x0f\n\x07task_id\x18\x04 \x01(\t\x12\x0e\n\x06result\x18\x05 \x01(\x08\x12\x13\n\x0bpart_sha256\x18\x06 \x03(\x0c\x12\x0b\n\x03ref\x18\x07 \x01(\t\"\\\n\x15PrepareUploadResponse\x12\x0b\n\x03ref\x18\x01 \x01(\t\x12%\n\x05parts\x18\x02 \x03(\x0b\x32\x16.reparto.v1.UploadPart\x12\x0f\n\x07task_id\x18\x03 \x01(\t\"\xd4\x01\n\nUploadPart\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x34\n\x07headers\x18\x02 \x03(\x0b\x32#.reparto.v1.UploadPart.HeadersEntry\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x12\n\nsize_bytes\x18\x04 \x01(\x03\x12/\n\x0b\x65xpire_time\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x1a.\n\x0cHeadersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"$\n\x15\x43ompleteUploadRequest\x12\x0b\n\x03ref\x18\x01 \x01(\t\"\x18\n\x16\x43ompleteUploadResponse\"\x9f\x01\n\x08\x44ownload\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x32\n\x07headers\x18\x02 \x03(\x0b\x32!.reparto.v1.Download.HeadersEntry\x12\x12\n\nsize_bytes\x18\x03 \x01(\x03\x12\x0e\n\x06sha256\x18\x04 \x01(\x0c\x1a.\n\x0cHeadersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"*\n\x04\x42lob\x12\x12\n\nsize_bytes\x18\x01 \x01(\x03\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\":\n\x16PrepareDownloadRequest\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07payload\x18\x02 \x01(\x08\"A\n\x17PrepareDownloadResponse\x12&\n\x08\x64ownload\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Download\"9\n\x10ListBlobsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\"S\n\x11ListBlobsResponse\x12%\n\x05\x62lobs\x18\x01 \x03(\x0b\x32\x16.reparto.v1.StoredBlob\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xad\x01\n\nStoredBlob\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x12\n\nsize_bytes\x18\x02 \x01(\x03\x12/\n\x0b\x63reate_time\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07task_id\x18\x04 \x01(\t\x12\x0c\n\x04used\x18\x05 \x01(\x08\x12.\n\nkeep_until\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"&\n\x13\x43ollectBlobsRequest\x12\x0f\n\x07\x64ry_run\x18\x01 \x01(\x08\"\\\n\x14\x43ollectBlobsResponse\x12\r\n\x05\x62lobs\x18\x01 \x01(\x03\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x12\n\nkept_blobs\x18\x03 \x01(\x03\x12\x12\n\nkept_bytes\x18\x04 \x01(\x03\x32\xb8\x03\n\x0ePayloadService\x12T\n\rPrepareUpload\x12 .reparto.v1.PrepareUploadRequest\x1a!.reparto.v1.PrepareUploadResponse\x12W\n\x0e\x43ompleteUpload\x12!.reparto.v1.CompleteUploadRequest\x1a\".reparto.v1.CompleteUploadResponse\x12Z\n\x0fPrepareDownload\x12\".reparto.v1.PrepareDownloadRequest\x1a#.reparto.v1.PrepareDownloadResponse\x12H\n\tListBlobs\x12\x1c.reparto.v1.ListBlobsRequest\x1a\x1d.reparto.v1.ListBlobsResponse\x12Q\n\x0c\x43ollectBlobs\x12\x1f.reparto.v1.CollectBlobsRequest\x1a .reparto.v1.CollectBlobsResponseB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reparto/v1/payload.proto\x12\nreparto.v1\x1a google/protobuf/descriptor.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8f\x01\n\x14PrepareUploadRequest\x12\x12\n\nsize_bytes\x18\x01 \x01(\x03\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\x12\x10\n\x08\x66unction\x18\x03 \x01(\t\x12\x0f\n\x07task_id\x18\x04 \x01(\t\x12\x0e\n\x06result\x18\x05 \x01(\x08\x12\x13\n\x0bpart_sha256\x18\x06 \x03(\x0c\x12\x0b\n\x03ref\x18\x07 \x01(\t\"\\\n\x15PrepareUploadResponse\x12\x0b\n\x03ref\x18\x01 \x01(\t\x12%\n\x05parts\x18\x02 \x03(\x0b\x32\x16.reparto.v1.UploadPart\x12\x0f\n\x07task_id\x18\x03 \x01(\t\"\xd4\x01\n\nUploadPart\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x34\n\x07headers\x18\x02 \x03(\x0b\x32#.reparto.v1.UploadPart.HeadersEntry\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x12\n\nsize_bytes\x18\x04 \x01(\x03\x12/\n\x0b\x65xpire_time\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x1a.\n\x0cHeadersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"$\n\x15\x43ompleteUploadRequest\x12\x0b\n\x03ref\x18\x01 \x01(\t\"\x18\n\x16\x43ompleteUploadResponse\"\x9f\x01\n\x08\x44ownload\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x32\n\x07headers\x18\x02 \x03(\x0b\x32!.reparto.v1.Download.HeadersEntry\x12\x12\n\nsize_bytes\x18\x03 \x01(\x03\x12\x0e\n\x06sha256\x18\x04 \x01(\x0c\x1a.\n\x0cHeadersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"*\n\x04\x42lob\x12\x12\n\nsize_bytes\x18\x01 \x01(\x03\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\":\n\x16PrepareDownloadRequest\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07payload\x18\x02 \x01(\x08\"A\n\x17PrepareDownloadResponse\x12&\n\x08\x64ownload\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Download\"9\n\x10ListBlobsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\"S\n\x11ListBlobsResponse\x12%\n\x05\x62lobs\x18\x01 \x03(\x0b\x32\x16.reparto.v1.StoredBlob\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"\xad\x01\n\nStoredBlob\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x12\n\nsize_bytes\x18\x02 \x01(\x03\x12/\n\x0b\x63reate_time\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07task_id\x18\x04 \x01(\t\x12\x0c\n\x04used\x18\x05 \x01(\x08\x12.\n\nkeep_until\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"&\n\x13\x43ollectBlobsRequest\x12\x0f\n\x07\x64ry_run\x18\x01 \x01(\x08\"\\\n\x14\x43ollectBlobsResponse\x12\r\n\x05\x62lobs\x18\x01 \x01(\x03\x12\r\n\x05\x62ytes\x18\x02 \x01(\x03\x12\x12\n\nkept_blobs\x18\x03 \x01(\x03\x12\x12\n\nkept_bytes\x18\x04 \x01(\x03\x32\xfc\x03\n\x0ePayloadService\x12\x61\n\rPrepareUpload\x12 .reparto.v1.PrepareUploadRequest\x1a!.reparto.v1.PrepareUploadResponse\"\x0b\xea\xf1(\x07\x61nybody\x12\x64\n\x0e\x43ompleteUpload\x12!.reparto.v1.CompleteUploadRequest\x1a\".reparto.v1.CompleteUploadResponse\"\x0b\xea\xf1(\x07\x61nybody\x12\x64\n\x0fPrepareDownload\x12\".reparto.v1.PrepareDownloadRequest\x1a#.reparto.v1.PrepareDownloadResponse\"\x08\xea\xf1(\x04read\x12X\n\tListBlobs\x12\x1c.reparto.v1.ListBlobsRequest\x1a\x1d.reparto.v1.ListBlobsResponse\"\x0e\xea\xf1(\nadminister\x12\x61\n\x0c\x43ollectBlobs\x12\x1f.reparto.v1.CollectBlobsRequest\x1a .reparto.v1.CollectBlobsResponse\"\x0e\xea\xf1(\nadminister:/\n\x05right\x12\x1e.google.protobuf.MethodOptions\x18\x9d\x8e\x05 \x01(\tB\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto.v1.payload_pb2', globals())
@@ -26,38 +27,48 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _UPLOADPART_HEADERSENTRY._serialized_options = b'8\001'
   _DOWNLOAD_HEADERSENTRY._options = None
   _DOWNLOAD_HEADERSENTRY._serialized_options = b'8\001'
-  _PREPAREUPLOADREQUEST._serialized_start=74
-  _PREPAREUPLOADREQUEST._serialized_end=217
-  _PREPAREUPLOADRESPONSE._serialized_start=219
-  _PREPAREUPLOADRESPONSE._serialized_end=311
-  _UPLOADPART._serialized_start=314
-  _UPLOADPART._serialized_end=526
-  _UPLOADPART_HEADERSENTRY._serialized_start=480
-  _UPLOADPART_HEADERSENTRY._serialized_end=526
-  _COMPLETEUPLOADREQUEST._serialized_start=528
-  _COMPLETEUPLOADREQUEST._serialized_end=564
-  _COMPLETEUPLOADRESPONSE._serialized_start=566
-  _COMPLETEUPLOADRESPONSE._serialized_end=590
-  _DOWNLOAD._serialized_start=593
-  _DOWNLOAD._serialized_end=752
-  _DOWNLOAD_HEADERSENTRY._serialized_start=480
-  _DOWNLOAD_HEADERSENTRY._serialized_end=526
-  _BLOB._serialized_start=754
-  _BLOB._serialized_end=796
-  _PREPAREDOWNLOADREQUEST._serialized_start=798
-  _PREPAREDOWNLOADREQUEST._serialized_end=856
-  _PREPAREDOWNLOADRESPONSE._serialized_start=858
-  _PREPAREDOWNLOADRESPONSE._serialized_end=923
-  _LISTBLOBSREQUEST._serialized_start=925
-  _LISTBLOBSREQUEST._serialized_end=982
-  _LISTBLOBSRESPONSE._serialized_start=984
-  _LISTBLOBSRESPONSE._serialized_end=1067
-  _STOREDBLOB._serialized_start=1070
-  _STOREDBLOB._serialized_end=1243
-  _COLLECTBLOBSREQUEST._serialized_start=1245
-  _COLLECTBLOBSREQUEST._serialized_end=1283
-  _COLLECTBLOBSRESPONSE._serialized_start=1285
-  _COLLECTBLOBSRESPONSE._serialized_end=1377
-  _PAYLOADSERVICE._serialized_start=1380
-  _PAYLOADSERVICE._serialized_end=1820
+  _PAYLOADSERVICE.methods_by_name['PrepareUpload']._options = None
+  _PAYLOADSERVICE.methods_by_name['PrepareUpload']._serialized_options = b'\352\361(\007anybody'
+  _PAYLOADSERVICE.methods_by_name['CompleteUpload']._options = None
+  _PAYLOADSERVICE.methods_by_name['CompleteUpload']._serialized_options = b'\352\361(\007anybody'
+  _PAYLOADSERVICE.methods_by_name['PrepareDownload']._options = None
+  _PAYLOADSERVICE.methods_by_name['PrepareDownload']._serialized_options = b'\352\361(\004read'
+  _PAYLOADSERVICE.methods_by_name['ListBlobs']._options = None
+  _PAYLOADSERVICE.methods_by_name['ListBlobs']._serialized_options = b'\352\361(\nadminister'
+  _PAYLOADSERVICE.methods_by_name['CollectBlobs']._options = None
+  _PAYLOADSERVICE.methods_by_name['CollectBlobs']._serialized_options = b'\352\361(\nadminister'
+  _PREPAREUPLOADREQUEST._serialized_start=108
+  _PREPAREUPLOADREQUEST._serialized_end=251
+  _PREPAREUPLOADRESPONSE._serialized_start=253
+  _PREPAREUPLOADRESPONSE._serialized_end=345
+  _UPLOADPART._serialized_start=348
+  _UPLOADPART._serialized_end=560
+  _UPLOADPART_HEADERSENTRY._serialized_start=514
+  _UPLOADPART_HEADERSENTRY._serialized_end=560
+  _COMPLETEUPLOADREQUEST._serialized_start=562
+  _COMPLETEUPLOADREQUEST._serialized_end=598
+  _COMPLETEUPLOADRESPONSE._serialized_start=600
+  _COMPLETEUPLOADRESPONSE._serialized_end=624
+  _DOWNLOAD._serialized_start=627
+  _DOWNLOAD._serialized_end=786
+  _DOWNLOAD_HEADERSENTRY._serialized_start=514
+  _DOWNLOAD_HEADERSENTRY._serialized_end=560
+  _BLOB._serialized_start=788
+  _BLOB._serialized_end=830
+  _PREPAREDOWNLOADREQUEST._serialized_start=832
+  _PREPAREDOWNLOADREQUEST._serialized_end=890
+  _PREPAREDOWNLOADRESPONSE._serialized_start=892
+  _PREPAREDOWNLOADRESPONSE._serialized_end=957
+  _LISTBLOBSREQUEST._serialized_start=959
+  _LISTBLOBSREQUEST._serialized_end=1016
+  _LISTBLOBSRESPONSE._serialized_start=1018
+  _LISTBLOBSRESPONSE._serialized_end=1101
+  _STOREDBLOB._serialized_start=1104
+  _STOREDBLOB._serialized_end=1277
+  _COLLECTBLOBSREQUEST._serialized_start=1279
+  _COLLECTBLOBSREQUEST._serialized_end=1317
+  _COLLECTBLOBSRESPONSE._serialized_start=1319
+  _COLLECTBLOBSRESPONSE._serialized_end=1411
+  _PAYLOADSERVICE._serialized_start=1414
+  _PAYLOADSERVICE._serialized_end=1922
 # @@protoc_insertion_point(module_scope)

@@ -62,7 +62,7 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 			continue
 		}
 		s.ForgetKept(r.ID)
-		if e := s.byID[r.ID]; e != nil {
+		if e := s.tasks.byID[r.ID]; e != nil {
 			if e.d == nil {
 				left++
 			} else {
@@ -70,7 +70,7 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 			}
 			continue
 		}
-		e := s.entry(s.Restore(now, r, a.claimUntil))
+		e := s.tasks.get(s.Restore(now, r, a.claimUntil))
 		if e.state == task.Queued {
 			a.sort(e)
 			s.assignWaiting(now, e.fn)
@@ -85,7 +85,7 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 // which an Adoption skipped the stored one. That happens if a client repeats a task during
 // its adoption. Then the journals must be adopted again.
 func (s *State) TakeMissing() (missing bool) {
-	missing, s.missing = s.missing, false
+	missing, s.changes.missing = s.changes.missing, false
 	return missing
 }
 
@@ -105,7 +105,7 @@ func (a *Adoption) sort(e *entry) {
 	var near *entry
 	left := i // marks[left:i] have left the queue
 	for ; left > 0 && near == nil; left-- {
-		near = a.s.entry(marks[left-1].ref)
+		near = a.s.tasks.get(marks[left-1].ref)
 		if near != nil && (near.state != task.Queued || near.queueIndex() != at.index) {
 			near = nil
 		}

@@ -16,7 +16,7 @@ type assignment struct {
 	key           *keyQueue        // whose limits it counts against; nil for a foreign or unknown task
 	began         time.Duration    // when it began, after session.joined
 	extra         *assignmentExtra // nil while empty
-	index         uint32           // in State.assignments
+	index         uint32           // in assignmentTable.all
 	pos           uint32           // in session.held or session.pendingResults
 	attempt       int32
 	cancelSent    bool // the worker was asked to stop
@@ -93,15 +93,8 @@ func (s *State) enqueue(e *entry) {
 // becomeQueued makes e QUEUED. The caller must then add it to the queue.
 func (s *State) becomeQueued(e *entry) {
 	s.become(e, task.Queued)
-	s.countQueued(e, 1)
+	s.counts.addQueued(e, 1)
 	s.setTimer(e)
-}
-
-func (s *State) countQueued(e *entry, sign int) {
-	s.queued += sign
-	if e.d == nil {
-		s.queuedSubmitted += sign
-	}
 }
 
 // become changes the state of e. A change that task.State.MayBecome forbids is a bug,
@@ -114,7 +107,7 @@ func (s *State) become(e *entry, next task.State) {
 	if next == task.Queued && e.fn != nil {
 		e.big = e.fn.ring.isBig(e.size)
 	}
-	s.touch(e)
+	s.changes.touch(e)
 }
 
 // leaveState removes e from the queue and the counts of its present state.
@@ -122,17 +115,17 @@ func (s *State) leaveState(e *entry) {
 	switch e.state {
 	case task.Queued:
 		e.fn.queue.remove(e)
-		s.countQueued(e, -1)
+		s.counts.addQueued(e, -1)
 	case task.Scheduled:
-		s.scheduled--
+		s.counts.scheduled--
 		e.fn.waiting--
 		s.uncount(e.key)
 		e.key = nil
 	case task.Running:
-		s.running--
+		s.counts.running--
 		e.fn.running--
 		if e.d != nil {
-			s.runningDurables--
+			s.counts.runningDurables--
 			e.d.unsent = false
 		}
 	}
@@ -142,10 +135,8 @@ func (s *State) leaveState(e *entry) {
 // Join it runs last: Tick first ends the tasks that have run out of time, and Join
 // first handles the worker's claims.
 func (s *State) assignWaiting(now time.Time, f *function) {
-	if s.deferring {
-		if n := len(s.deferred); n == 0 || s.deferred[n-1] != f {
-			s.deferred = append(s.deferred, f)
-		}
+	if s.pending.deferring {
+		s.pending.addDeferred(f)
 		return
 	}
 	for {
@@ -177,15 +168,15 @@ func (s *State) overdue(now time.Time, e *entry) bool {
 }
 
 // deferAssigning postpones the work of assignWaiting until assignDeferred.
-func (s *State) deferAssigning() { s.deferring = true }
+func (s *State) deferAssigning() { s.pending.deferring = true }
 
 func (s *State) assignDeferred(now time.Time) {
-	s.deferring = false
-	for i := 0; i < len(s.deferred); i++ {
-		s.assignWaiting(now, s.deferred[i])
+	s.pending.deferring = false
+	for i := 0; i < len(s.pending.deferred); i++ {
+		s.assignWaiting(now, s.pending.deferred[i])
 	}
-	clear(s.deferred)
-	s.deferred = s.deferred[:0]
+	clear(s.pending.deferred)
+	s.pending.deferred = s.pending.deferred[:0]
 	s.assignReopened(now)
 }
 
@@ -195,14 +186,14 @@ func (s *State) assignDeferred(now time.Time) {
 // The rings learn of a slot only if it is still free after that, so a worker that is
 // always busy costs nothing for each function that it offers.
 func (s *State) fillFreeSlots(now time.Time, ses *Session) {
-	if len(s.reopened) > 0 {
+	if len(s.pending.reopened) > 0 {
 		s.assignReopenedInTurn(now)
 	}
 	s.assignTo(now, ses)
 	if ses.free() > 0 && !ses.draining {
 		ses.setAvailable(true)
 	}
-	if len(s.reopened) > 0 {
+	if len(s.pending.reopened) > 0 {
 		s.assignReopened(now)
 	}
 }
@@ -264,9 +255,8 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		}
 		e.fn.dispatched(now, now.Sub(e.due))
 	}
-	a := s.newAssignment(ses, int(e.attempt), now, false)
-	s.generation++
-	a.token = s.tokens.seal(uint64(s.generation)<<32 | uint64(a.index))
+	a := s.assignments.add(ses, int(e.attempt), now, false)
+	s.assignments.giveToken(a, s.tasks.nextGeneration())
 	a.trial = e.suspect()
 	if e.d != nil {
 		e.d.unsent = true // until Posted
@@ -303,10 +293,10 @@ func (s *State) run(e *entry, a *assignment) {
 	s.become(e, task.Running)
 	e.current = a
 	e.fn.running++
-	s.running++
+	s.counts.running++
 	e.awaitedAttempt = 0
 	if e.d != nil {
-		s.runningDurables++
+		s.counts.runningDurables++
 	}
 	a.entry = e
 	s.setTimer(e)
@@ -328,25 +318,6 @@ func (s *State) sendCancel(now time.Time, a *assignment, reason string) {
 	s.effects = append(s.effects, Effect{
 		Kind: CancelAssignment, Session: a.session, Token: a.token, Reason: reason, TaskID: id, Durable: a.durable(),
 	})
-}
-
-func (s *State) newAssignment(ses *Session, attempt int, now time.Time, resultPending bool) *assignment {
-	var a *assignment
-	if n := len(s.unusedSlots); n > 0 {
-		a = s.assignments[s.unusedSlots[n-1]]
-		s.unusedSlots = s.unusedSlots[:n-1]
-	} else {
-		a = &assignment{index: uint32(len(s.assignments))}
-		s.assignments = append(s.assignments, a)
-	}
-	a.session, a.attempt, a.began, a.resultPending = ses, int32(attempt), now.Sub(ses.joined), resultPending
-	list := ses.listOf(a)
-	a.pos = uint32(len(*list))
-	*list = append(*list, a)
-	if !resultPending && ses.free() == 0 {
-		ses.setAvailable(false)
-	}
-	return a
 }
 
 // release frees the slot of an assignment that has ended at the worker. Call
@@ -387,11 +358,7 @@ func (ses *Session) otherSuspect() *assignment {
 
 func (s *State) recycle(a *assignment) {
 	s.uncount(a.key)
-	if a.extra != nil {
-		*a.extra = assignmentExtra{}
-	}
-	*a = assignment{index: a.index, extra: a.extra}
-	s.unusedSlots = append(s.unusedSlots, a.index)
+	s.assignments.free(a)
 }
 
 // seq returns the sequence number of its task, for sorting by order of acceptance; 0

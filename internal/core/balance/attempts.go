@@ -11,7 +11,7 @@ import (
 // the given pause, as if it had not been assigned. A token that the session does not
 // hold is ignored.
 func (s *State) Unassign(now time.Time, ses *Session, token uint64, pause time.Duration) {
-	a := s.held(ses, token)
+	a := s.assignments.held(ses, token)
 	if a == nil {
 		return
 	}
@@ -57,7 +57,7 @@ func (s *State) schedule(e *entry, at time.Time) {
 	s.leaveState(e)
 	s.become(e, task.Scheduled)
 	e.due = at
-	s.scheduled++
+	s.counts.scheduled++
 	e.fn.waiting++
 	if e.awaitedAttempt > 0 {
 		e.key = e.countEarlier()

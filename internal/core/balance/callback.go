@@ -33,8 +33,7 @@ func (s *State) callbackOf(r *task.Record) *task.Record {
 		return nil
 	}
 	callback := r.CallbackTask()
-	s.lastSeq++
-	callback.Seq = s.lastSeq
+	callback.Seq = s.tasks.nextSeq()
 	return callback
 }
 
@@ -48,7 +47,7 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 	if r.Due = s.Wall(now); r.Payload == nil {
 		r.Payload = []byte{} // nil would mean that it must be read from the store
 	}
-	e := s.entry(s.Restore(now, &r, now))
+	e := s.tasks.get(s.Restore(now, &r, now))
 	s.countSubmitted(now, e.fn)
 	s.makeAbsent(e)
 	s.assignWaiting(now, e.fn)
@@ -61,7 +60,7 @@ func (s *State) MayRevive(r *task.Record) error {
 	switch {
 	case r.OnFinish() == nil:
 		return nil
-	case s.durables >= s.opt.MaxDurableTasks:
+	case s.counts.durables >= s.opt.MaxDurableTasks:
 		return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
 	case r.Owner != "":
 		return s.checkOwnerLimits(r.Owner, r.Bytes())

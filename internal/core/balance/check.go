@@ -21,7 +21,7 @@ func (s *State) Check() error {
 	tasks := map[*function]int{}
 	held := map[string]ownerUsage{}
 	over, durables, unsettled, resident, live := 0, 0, 0, 0, 0
-	for i, e := range s.entries {
+	for i, e := range s.tasks.entries {
 		if e == nil {
 			continue
 		}
@@ -59,25 +59,25 @@ func (s *State) Check() error {
 			running[e.fn]++
 		}
 	}
-	if durables != s.durables || unsettled != s.unsettled || resident != s.resident {
+	if durables != s.counts.durables || unsettled != s.counts.unsettled || resident != s.counts.resident {
 		return fmt.Errorf("%d durable tasks, %d unsettled, %d bytes are counted; the tables hold %d, %d, %d",
-			s.durables, s.unsettled, s.resident, durables, unsettled, resident)
+			s.counts.durables, s.counts.unsettled, s.counts.resident, durables, unsettled, resident)
 	}
-	if s.postponed > len(s.changed) {
-		return fmt.Errorf("%d changes are postponed, but only %d are to be written", s.postponed, len(s.changed))
+	if s.changes.postponed > len(s.changes.changed) {
+		return fmt.Errorf("%d changes are postponed, but only %d are to be written", s.changes.postponed, len(s.changes.changed))
 	}
-	if live != s.queuedSubmitted {
-		return fmt.Errorf("%d tasks for which a client waits are counted as queued; the tables hold %d", s.queuedSubmitted, live)
+	if live != s.counts.queuedSubmitted {
+		return fmt.Errorf("%d tasks for which a client waits are counted as queued; the tables hold %d", s.counts.queuedSubmitted, live)
 	}
-	for name, h := range s.owners {
+	for name, h := range s.owners.usage {
 		if held[name] != *h {
 			return fmt.Errorf("%+v is counted; the tables hold %+v", *h, held[name])
 		}
 	}
-	if len(held) != len(s.owners) {
-		return fmt.Errorf("%d owners are known, %d have tasks", len(s.owners), len(held))
+	if len(held) != len(s.owners.usage) {
+		return fmt.Errorf("%d owners are known, %d have tasks", len(s.owners.usage), len(held))
 	}
-	for _, ses := range s.byWorker {
+	for _, ses := range s.sessions.byWorker {
 		c.Sessions += btoi(!ses.remote())
 	}
 	if got := s.Counts(); got != c {
@@ -92,7 +92,7 @@ func (s *State) Check() error {
 			return fmt.Errorf("function %s: %w", f.name, err)
 		}
 	}
-	for _, ses := range s.sessions {
+	for _, ses := range s.sessions.all {
 		if ses == nil {
 			continue
 		}
@@ -100,15 +100,15 @@ func (s *State) Check() error {
 			return fmt.Errorf("session of %s: %w", ses.WorkerID, err)
 		}
 	}
-	if err := s.kept.check(func(e *entry) bool { return e.state.Terminal() && s.byID[e.task.ID] == e }); err != nil {
+	if err := s.tasks.kept.check(func(e *entry) bool { return e.state.Terminal() && s.tasks.byID[e.task.ID] == e }); err != nil {
 		return fmt.Errorf("kept outcomes: %w", err)
 	}
-	if s.kept.len != over || s.kept.bytes > s.opt.MaxKeptBytes {
+	if s.tasks.kept.len != over || s.tasks.kept.bytes > s.opt.MaxKeptBytes {
 		return fmt.Errorf("%d outcomes are kept, %d tasks are over; %d bytes of at most %d",
-			s.kept.len, over, s.kept.bytes, s.opt.MaxKeptBytes)
+			s.tasks.kept.len, over, s.tasks.kept.bytes, s.opt.MaxKeptBytes)
 	}
-	for _, ref := range s.expected.tasks {
-		if e := s.entry(ref); e != nil && (!e.task.FailFast || !e.accepted.Before(s.expected.until)) {
+	for _, ref := range s.sessions.expected.tasks {
+		if e := s.tasks.get(ref); e != nil && (!e.task.FailFast || !e.accepted.Before(s.sessions.expected.until)) {
 			return fmt.Errorf("task %s awaits a worker, but does not fail fast, or came after workers were expected", e.task.ID)
 		}
 	}
@@ -149,9 +149,9 @@ func (s *State) checkEntry(index uint32, e *entry) error {
 		}
 	}
 	switch {
-	case e.ref.Index != index || e.indexed && s.byID[e.task.ID] != e:
+	case e.ref.Index != index || e.indexed && s.tasks.byID[e.task.ID] != e:
 		return fmt.Errorf("the tables disagree on where it is")
-	case !e.foreign() && (e.task.OwnID || e.d != nil || len(e.past()) > 0) && s.byID[e.task.ID] == nil:
+	case !e.foreign() && (e.task.OwnID || e.d != nil || len(e.past()) > 0) && s.tasks.byID[e.task.ID] == nil:
 		return fmt.Errorf("nobody would find it by its id")
 	case queued != btoi(e.state == task.Queued):
 		return fmt.Errorf("it stands %d times in its queue", queued)
@@ -171,7 +171,7 @@ func (s *State) checkEntry(index uint32, e *entry) error {
 		return fmt.Errorf("it is over, and who waits for it was not told")
 	case e.state == task.Queued && e.big != e.fn.ring.isBig(e.size):
 		return fmt.Errorf("it stands in the wrong queue for its %d bytes and the limit of %d", e.size, e.fn.ring.limit)
-	case e.tooLarge() && s.timers.heap[e.timer-1].wake.After(e.failsAt()):
+	case e.tooLarge() && s.tasks.timers.heap[e.timer-1].wake.After(e.failsAt()):
 		return fmt.Errorf("no session accepts it, and it does not end by that")
 	case e.task.Payload != nil && e.size != sizeOf(&e.task):
 		return fmt.Errorf("its payload has %d bytes and is said to have %d", len(e.task.Payload), e.size)
@@ -269,7 +269,7 @@ func (s *State) checkForeign(e *entry) error {
 		return fmt.Errorf("it belongs to another balancer, and was handed on to %s", e.current.session.Node)
 	}
 	for _, p := range e.past() {
-		if s.foreign[p.token] != e {
+		if s.tasks.foreign[p.token] != e {
 			return fmt.Errorf("its worker can't claim it under token %x", p.token)
 		}
 	}
@@ -279,7 +279,7 @@ func (s *State) checkForeign(e *entry) error {
 // checkOffers verifies the groups of the sessions that offer slots to other balancers.
 func (s *State) checkOffers() error {
 	sessions, available := map[*offerGroup]int{}, map[*offerGroup]int{}
-	for _, ses := range s.sessions {
+	for _, ses := range s.sessions.all {
 		if ses != nil && (ses.group == nil) != ses.remote() {
 			return fmt.Errorf("%s is remote: %v, and is offered: %v", ses.WorkerID, ses.remote(), ses.group != nil)
 		}
@@ -288,13 +288,13 @@ func (s *State) checkOffers() error {
 			available[ses.group] += btoi(ses.free() > 0 && !ses.draining)
 		}
 	}
-	for _, g := range s.offers.groups {
+	for _, g := range s.sessions.offers.groups {
 		if g.sessions != sessions[g] || g.available != available[g] {
 			return fmt.Errorf("offer %q counts %d sessions, %d with free slots; there are %d, %d", g.key, g.sessions, g.available, sessions[g], available[g])
 		}
 	}
-	if len(sessions) != len(s.offers.groups) {
-		return fmt.Errorf("%d offers are known, and sessions belong to %d", len(s.offers.groups), len(sessions))
+	if len(sessions) != len(s.sessions.offers.groups) {
+		return fmt.Errorf("%d offers are known, and sessions belong to %d", len(s.sessions.offers.groups), len(sessions))
 	}
 	return nil
 }
@@ -325,7 +325,7 @@ func (s *State) checkSession(ses *Session) error {
 			return fmt.Errorf("assignment %d of %s is not its own", a.attempt, taskID)
 		case a.entry != nil && a.entry.current == a && !accepts(ses.MaxPayload, a.entry.size) && ses.adopted[a.token] != a:
 			return fmt.Errorf("was given %s with %d bytes, and accepts %d", taskID, a.entry.size, ses.MaxPayload)
-		case s.held(ses, a.token) != a:
+		case s.assignments.held(ses, a.token) != a:
 			return fmt.Errorf("token %x does not lead to the assignment of %s", a.token, taskID)
 		case a.entry != nil && a.entry.current != a && !slices.Contains(a.entry.late(), a):
 			return fmt.Errorf("its assignment of %s belongs to a task that does not know it", taskID)
@@ -339,7 +339,7 @@ func (s *State) checkSession(ses *Session) error {
 }
 
 func (s *State) checkTimers() error {
-	heap, empty := s.timers.heap, 0
+	heap, empty := s.tasks.timers.heap, 0
 	for i, t := range heap {
 		if t.entry == nil {
 			empty++
@@ -350,8 +350,8 @@ func (s *State) checkTimers() error {
 			return fmt.Errorf("timer %d is sooner than its parent", i)
 		}
 	}
-	if empty != s.timers.empty || empty > 0 && empty > len(heap)/2 {
-		return fmt.Errorf("%d of %d timers are empty, and %d are said to be", empty, len(heap), s.timers.empty)
+	if empty != s.tasks.timers.empty || empty > 0 && empty > len(heap)/2 {
+		return fmt.Errorf("%d of %d timers are empty, and %d are said to be", empty, len(heap), s.tasks.timers.empty)
 	}
 	return nil
 }

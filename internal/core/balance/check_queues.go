@@ -125,8 +125,8 @@ func (s *State) checkGates() error {
 			return fmt.Errorf("timer %d of the gates is not at its place", i)
 		}
 	}
-	if timers != len(s.gateTimers) || len(s.reopened) > 0 {
-		return fmt.Errorf("%d gates have %d timers; %d functions were reopened and not assigned", timers, len(s.gateTimers), len(s.reopened))
+	if timers != len(s.gateTimers) || len(s.pending.reopened) > 0 {
+		return fmt.Errorf("%d gates have %d timers; %d functions were reopened and not assigned", timers, len(s.gateTimers), len(s.pending.reopened))
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (s *State) countRunning() (map[*keyQueue]int, error) {
 	countsFor := func(e *entry, k *keyQueue) bool {
 		return (k == nil) == e.foreign() && (k == nil || k == e.fn.queue.findKey(e.task.Owner, e.task.Key))
 	}
-	for _, ses := range s.byWorker {
+	for _, ses := range s.sessions.byWorker {
 		for _, list := range [...][]*assignment{ses.held, ses.pendingResults} {
 			for _, a := range list {
 				if running[a.key]++; a.entry != nil && !countsFor(a.entry, a.key) {
@@ -146,7 +146,7 @@ func (s *State) countRunning() (map[*keyQueue]int, error) {
 			}
 		}
 	}
-	for _, e := range s.entries {
+	for _, e := range s.tasks.entries {
 		if e != nil && e.awaitedAttempt > 0 {
 			if running[e.key]++; !countsFor(e, e.key) {
 				return nil, fmt.Errorf("the awaited attempt of task %s does not count for its key", e.task.ID)

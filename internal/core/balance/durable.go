@@ -21,7 +21,7 @@ import (
 type durable struct {
 	attempts []task.Attempt // with wall-clock times
 	stored   task.State     // in the store; None until the task is stored
-	changed  bool           // it is in State.changed
+	changed  bool           // it is in durableChanges.changed
 	absent   bool           // its payload and metadata are only in the store
 	// unsent says, while the task runs, that its assignment is not on its way to the
 	// worker yet: it waits for a write, or for the payload to be read.
@@ -50,35 +50,16 @@ func (r *attemptRange) add(o attemptRange) {
 	r.resumed = r.resumed || o.resumed
 }
 
-// touch marks e as changed if it is durable.
-func (s *State) touch(e *entry) {
-	if e.d != nil && !e.d.changed {
-		e.d.changed = true
-		s.changed = append(s.changed, e)
-	}
-}
-
 // Changed reports whether there are changes to write, other than postponed ones.
-func (s *State) Changed() bool { return len(s.changed) > s.postponed }
+func (s *State) Changed() bool { return s.changes.urgent() }
 
 // Changes appends the changes that must be written to those given. Call Written or
 // Unwritten before the next call, which reuses the records.
 func (s *State) Changes(changes []task.Change) []task.Change {
-	clear(s.writing)
-	s.writing = s.writing[:0]
-	clear(s.records)
-	if s.records = s.records[:0]; cap(s.records) < len(s.changed) {
-		s.records = make([]task.Record, 0, len(s.changed)+len(s.changed)/4)
-	}
-	for _, e := range s.changed {
-		if e.d == nil || !e.d.changed {
-			continue // removed before it was written
-		}
-		e.d.changed = false
-		s.records = append(s.records, task.Record{})
-		r := &s.records[len(s.records)-1]
+	s.changes.beginWrite()
+	for i, e := range s.changes.writing {
+		r := &s.changes.records[i]
 		s.record(e, r)
-		s.writing = append(s.writing, e)
 		e.d.saving, e.d.unsaved = e.d.unsaved, attemptRange{}
 		c := task.Change{Record: r, New: e.d.stored == task.None, Was: e.d.stored, FromAttempt: int(e.d.saving.from), Resumed: e.d.saving.resumed}
 		if c.FromAttempt == 0 {
@@ -86,11 +67,6 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		}
 		c.Callback = s.callbackOf(r)
 		changes = append(changes, c)
-	}
-	clear(s.changed)
-	s.changed, s.postponed = s.changed[:0], 0
-	if cap(s.changed) > maxPooledEntries {
-		s.changed = nil
 	}
 	return changes
 }
@@ -118,8 +94,8 @@ func (s *State) record(e *entry, r *task.Record) {
 // Written reports that the changes of the last call of Changes are on disk. Finished
 // tasks leave the tables.
 func (s *State) Written(now time.Time) {
-	for i, e := range s.writing {
-		r := &s.records[i]
+	for i, e := range s.changes.writing {
+		r := &s.changes.records[i]
 		if !e.matches(r) {
 			continue // for example revoked after a refusal
 		}
@@ -161,7 +137,7 @@ const refusedFrom = -1
 // Call it before Written; it does not affect the other changes. Drop all effects of
 // that task that are still held, except those that stop an attempt that was sent.
 func (s *State) Refused(now time.Time, i int, reason string) Refusal {
-	e, r := s.writing[i], &s.records[i]
+	e, r := s.changes.writing[i], &s.changes.records[i]
 	if !e.matches(r) {
 		return Outdated
 	}
@@ -187,7 +163,7 @@ func (s *State) Refused(now time.Time, i int, reason string) Refusal {
 		e.state = task.Failed
 		if !e.d.refused {
 			s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: o, Durable: true})
-			s.touch(e)
+			s.changes.touch(e)
 		}
 	}
 	if !e.d.refused {
@@ -195,21 +171,20 @@ func (s *State) Refused(now time.Time, i int, reason string) Refusal {
 		return WillFail
 	}
 	s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: o})
-	s.unsettled--
-	s.durables--
-	s.resident -= e.residentBytes()
-	s.free(e)
+	s.counts.unsettled--
+	s.counts.durables--
+	s.counts.resident -= e.residentBytes()
+	s.tasks.free(e)
 	return GivenUp
 }
 
 // Postponed reports that the store has no room for the i-th change of the last call of Changes.
 // Call it before Written. The change will be among the next ones; keep holding the task's Finish.
 func (s *State) Postponed(i int) {
-	if e := s.writing[i]; e.matches(&s.records[i]) {
+	if e := s.changes.writing[i]; e.matches(&s.changes.records[i]) {
 		e.d.unsaved.add(e.d.saving)
 		e.d.saving = attemptRange{from: refusedFrom}
-		s.postponed += btoi(!e.d.changed)
-		s.touch(e)
+		s.changes.postpone(e)
 	}
 }
 
@@ -217,7 +192,7 @@ func (s *State) Postponed(i int) {
 // task that another balancer has revived before. The task is removed as if it had never
 // been revived here. Otherwise Superseded is like Refused.
 func (s *State) Superseded(now time.Time, i int) Refusal {
-	if e := s.writing[i]; e.matches(&s.records[i]) {
+	if e := s.changes.writing[i]; e.matches(&s.changes.records[i]) {
 		s.revoke(now, e)
 		return Revoked
 	}
@@ -227,7 +202,7 @@ func (s *State) Superseded(now time.Time, i int) Refusal {
 // Posted reports that an assignment of a durable task is on its way to the worker. The
 // attempt's time starts now, so that it does not include the time for the disk.
 func (s *State) Posted(now time.Time, ses *Session, token uint64) {
-	a := s.held(ses, token)
+	a := s.assignments.held(ses, token)
 	if a == nil || a.entry == nil || a.entry.d == nil || a.entry.current != a || !a.entry.d.unsent {
 		return
 	}
@@ -260,15 +235,15 @@ func (s *State) completeStored(now time.Time, e *entry) {
 	if s.adoption != nil {
 		s.adoption.completed[e.task.ID] = struct{}{}
 	}
-	s.unsettled--
-	s.durables--
-	if s.resident -= e.residentBytes(); e.task.OwnID && !e.task.FreshID {
+	s.counts.unsettled--
+	s.counts.durables--
+	if s.counts.resident -= e.residentBytes(); e.task.OwnID && !e.task.FreshID {
 		e.task.Payload = nil
 		forgetAt := e.completion.finished.Add(e.task.Durable.Retention)
 		s.keep(now, e, e.completion.outcome, forgetAt)
 		return
 	}
-	s.free(e)
+	s.tasks.free(e)
 }
 
 func (e *entry) residentBytes() int {
@@ -281,15 +256,15 @@ func (e *entry) residentBytes() int {
 // makeAbsent drops the payload of a stored task from memory if the payloads there
 // exceed MaxResident.
 func (s *State) makeAbsent(e *entry) {
-	if s.resident > s.opt.MaxResident && e.state != task.Running && !e.d.absent {
-		s.resident -= e.residentBytes()
+	if s.counts.resident > s.opt.MaxResident && e.state != task.Running && !e.d.absent {
+		s.counts.resident -= e.residentBytes()
 		e.d.absent = true
 		e.task.Payload, e.task.Metadata = nil, nil
 	}
 }
 
 // StoreDown stops assigning durable tasks until StoreUp.
-func (s *State) StoreDown() { s.storeDown = true }
+func (s *State) StoreDown() { s.changes.storeDown = true }
 
 // Unwritten reports that the changes of the last call of Changes could not be written.
 // New tasks are removed as if they had never been submitted: their waiters get a
@@ -297,8 +272,8 @@ func (s *State) StoreDown() { s.storeDown = true }
 // Unwritten returns their IDs, which must be deleted from the store. The changes of all
 // other tasks will be among the next ones.
 func (s *State) Unwritten(now time.Time) (forget []string) {
-	for i, e := range s.writing {
-		r := &s.records[i]
+	for i, e := range s.changes.writing {
+		r := &s.changes.records[i]
 		switch {
 		case !e.matches(r):
 		case e.d.stored == task.None:
@@ -306,7 +281,7 @@ func (s *State) Unwritten(now time.Time) (forget []string) {
 			s.revoke(now, e)
 		default:
 			e.d.unsaved.add(e.d.saving)
-			s.touch(e)
+			s.changes.touch(e)
 		}
 	}
 	return forget
@@ -314,10 +289,10 @@ func (s *State) Unwritten(now time.Time) (forget []string) {
 
 // StoreUp assigns durable tasks again.
 func (s *State) StoreUp(now time.Time) {
-	if !s.storeDown {
+	if !s.changes.storeDown {
 		return
 	}
-	s.storeDown = false
+	s.changes.storeDown = false
 	for _, f := range s.functions {
 		s.assignWaiting(now, f)
 	}
@@ -327,12 +302,12 @@ func (s *State) StoreUp(now time.Time) {
 // worker.
 func (s *State) revoke(now time.Time, e *entry) {
 	f, a, wasQueued := e.fn, e.current, e.state == task.Queued
-	s.missing = s.missing || e.d.hides
+	s.changes.missing = s.changes.missing || e.d.hides
 	if e.state.Terminal() {
-		s.unsettled--
+		s.counts.unsettled--
 	} else {
 		s.leaveState(e)
-		s.removeFromOwner(e)
+		s.owners.remove(e)
 		f.tasks--
 	}
 	if a != nil {
@@ -342,9 +317,9 @@ func (s *State) revoke(now time.Time, e *entry) {
 	for _, l := range e.late() {
 		l.detach()
 	}
-	s.timers.remove(e)
-	s.durables--
-	s.resident -= e.residentBytes()
+	s.tasks.timers.remove(e)
+	s.counts.durables--
+	s.counts.resident -= e.residentBytes()
 	e.state = task.None
 	s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Waiter: e.waiter, Outcome: task.Outcome{
 		State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelStore, Message: "it could not be written to disk"},
@@ -352,7 +327,7 @@ func (s *State) revoke(now time.Time, e *entry) {
 	if wasQueued {
 		s.assignBehind(now, e)
 	}
-	s.free(e)
+	s.tasks.free(e)
 	if a != nil {
 		ses := a.session
 		s.release(a)

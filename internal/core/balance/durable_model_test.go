@@ -179,7 +179,7 @@ func (k *durableSimulation) write(fails, late bool) {
 				continue
 			}
 			old, known := k.disk[r.ID]
-			if c.New == known && !fails && k.s.storeDown == false && c.New {
+			if c.New == known && !fails && k.s.changes.storeDown == false && c.New {
 				k.fail("%s is written as new a second time (%v)", r.ID, old.State)
 			}
 			k.checkUnchangedAttempts(&c, &old)
@@ -210,7 +210,7 @@ func (k *durableSimulation) write(fails, late bool) {
 		}
 		k.unconfirmed = nil
 		k.s.Written(k.now)
-		if k.s.storeDown {
+		if k.s.changes.storeDown {
 			k.s.StoreUp(k.now)
 		}
 		k.checkAndApply()

@@ -53,7 +53,7 @@ func simulateDurable(t *testing.T, seed uint64) {
 		}
 		k.step()
 		k.checkAndApply()
-		if k.rng.IntN(2) == 0 && !k.s.storeDown || k.rng.IntN(6) == 0 {
+		if k.rng.IntN(2) == 0 && !k.s.changes.storeDown || k.rng.IntN(6) == 0 {
 			k.write(k.rng.IntN(12) == 0, k.rng.IntN(2) == 0)
 		}
 	}
@@ -117,7 +117,7 @@ func (k *durableSimulation) enqueue() {
 	if k.rng.IntN(4) == 0 {
 		t.AttemptTimeout = 30 * time.Millisecond
 	}
-	if k.s.storeDown {
+	if k.s.changes.storeDown {
 		return // the caller refuses new tasks
 	}
 	_, err := k.s.Submit(k.now, t)
@@ -214,8 +214,8 @@ func (k *durableSimulation) settleNow() bool {
 
 func (k *durableSimulation) cancel() {
 	ref, ok := k.s.Find(fmt.Sprint("t", 1+k.rng.IntN(k.n+1)))
-	if ok && !k.s.storeDown {
-		k.note("cancel %s", k.s.entry(ref).task.ID)
+	if ok && !k.s.changes.storeDown {
+		k.note("cancel %s", k.s.tasks.get(ref).task.ID)
 		k.s.Cancel(k.now, ref, task.ReasonCancelled)
 	}
 }
@@ -223,7 +223,7 @@ func (k *durableSimulation) cancel() {
 func (k *durableSimulation) retry() {
 	id := fmt.Sprint("t", 1+k.rng.IntN(k.n+1))
 	r, ok := k.disk[id]
-	if _, reported := k.reported[id]; !ok || !reported || k.s.storeDown || r.State == task.Succeeded || !r.State.Terminal() {
+	if _, reported := k.reported[id]; !ok || !reported || k.s.changes.storeDown || r.State == task.Succeeded || !r.State.Terminal() {
 		return
 	}
 	k.s.ForgetKept(id)
@@ -306,7 +306,7 @@ func (k *durableSimulation) windDown() {
 		}
 		k.checkAndApply()
 		k.write(false, false)
-		if k.s.Empty() && len(k.s.changed) == 0 {
+		if k.s.Empty() && len(k.s.changes.changed) == 0 {
 			break
 		}
 		if i == 9_999 {

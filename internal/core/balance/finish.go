@@ -26,12 +26,12 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	if e.history != nil {
 		e.history.late = e.history.late[:0]
 	}
-	s.timers.remove(e)
+	s.tasks.timers.remove(e)
 	e.awaitedAttempt = 0
 	if e.d == nil {
-		s.bytes -= e.bytes
+		s.counts.bytes -= e.bytes
 	}
-	s.removeFromOwner(e)
+	s.owners.remove(e)
 	f := e.fn
 	f.tasks--
 	if !e.foreign() {
@@ -51,14 +51,14 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	s.dropIfUnused(f)
 	if e.d != nil {
 		e.completion = &completion{outcome: o, finished: now}
-		s.unsettled++
-		s.touch(e)
+		s.counts.unsettled++
+		s.changes.touch(e)
 		return // it leaves the tables once its outcome is written
 	}
 	if e.task.OwnID && !e.task.FreshID && !e.foreign() && (o.State == task.Succeeded || o.State == task.Failed) {
 		s.keep(now, e, o, now.Add(s.opt.KeepFor))
 	} else {
-		s.free(e)
+		s.tasks.free(e)
 	}
 }
 
@@ -99,24 +99,8 @@ func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
 	e.completion = &completion{outcome: o, finished: now, keptUntil: until}
 	e.task.Payload, e.task.Metadata, e.fn = nil, nil, nil
 	e.bytes = o.Bytes()
-	s.kept.pushBack(e)
-	for s.kept.bytes > s.opt.MaxKeptBytes {
-		s.dropKept(s.kept.head)
+	s.tasks.kept.pushBack(e)
+	for s.tasks.kept.bytes > s.opt.MaxKeptBytes {
+		s.tasks.dropKept(s.tasks.kept.head)
 	}
-}
-
-// dropIfExpired reports whether e is a durable task that was kept and has expired, and
-// removes it if so. Tick may reach it later, because the kept entries are in order of
-// arrival.
-func (s *State) dropIfExpired(now time.Time, e *entry) bool {
-	if until := e.keptUntil(); e.d == nil || until.IsZero() || until.After(now) {
-		return false
-	}
-	s.dropKept(e)
-	return true
-}
-
-func (s *State) dropKept(e *entry) {
-	s.kept.remove(e)
-	s.free(e)
 }

@@ -20,7 +20,7 @@ func (e *entry) foreign() bool { return e.task.Foreign > 0 }
 // Stop asks the worker of a foreign task to stop. The task ends with the worker's answer,
 // since its owner may still accept a late result; it ends at once if no worker has it.
 func (s *State) Stop(now time.Time, ref Ref, reason string) {
-	e := s.entry(ref)
+	e := s.tasks.get(ref)
 	switch {
 	case e == nil || !e.foreign():
 	case e.current != nil:
@@ -41,14 +41,4 @@ func (s *State) loseForeign(now time.Time, e *entry, p *pastAttempt) {
 		State: task.Failed, Attempt: p.attempt, WorkerID: p.worker, LossCounted: !p.notBlamed && s.countsAsLoss(e, p),
 		Failure: &task.Failure{Reason: task.ReasonWorkerLost, Message: "worker " + p.worker + " was lost while it ran it", Retry: true},
 	}, task.CancelSuperseded)
-}
-
-// named returns the task that a worker names in a claim or in a late answer, or nil.
-// Foreign tasks are found by the token of their attempt, since a task of this balancer
-// may have the same ID.
-func (s *State) named(taskID string, token uint64) *entry {
-	if e := s.foreign[token]; e != nil {
-		return e
-	}
-	return s.byID[taskID]
 }

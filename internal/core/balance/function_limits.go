@@ -1,7 +1,6 @@
 package balance
 
 import (
-	"slices"
 	"time"
 
 	"reparto/internal/core/task"
@@ -115,7 +114,7 @@ func (s *State) uncount(k *keyQueue) {
 	q.gate.running--
 	if wasClosed {
 		q.refresh(k)
-		s.reopen(f)
+		s.pending.reopen(f)
 	}
 	q.dropIfIdle(k)
 }
@@ -134,30 +133,20 @@ func (s *State) refundTokens(now time.Time, e *entry) {
 		q.refresh(k)
 		q.dropIfIdle(k)
 	}
-	s.reopen(e.fn)
-}
-
-// reopen notes that a task of f may have become assignable.
-func (s *State) reopen(f *function) {
-	if !slices.Contains(s.reopened, f) {
-		s.reopened = append(s.reopened, f)
-	}
+	s.pending.reopen(e.fn)
 }
 
 // assignReopened assigns the tasks that waited for the attempts that have ended.
 func (s *State) assignReopened(now time.Time) {
-	for len(s.reopened) > 0 {
-		last := len(s.reopened) - 1
-		f := s.reopened[last]
-		s.reopened[last], s.reopened = nil, s.reopened[:last]
-		s.assignWaiting(now, f)
+	for len(s.pending.reopened) > 0 {
+		s.assignWaiting(now, s.pending.takeReopened())
 	}
 }
 
 // assignReopenedInTurn assigns these tasks if a worker was free all along. Otherwise the
 // worker that has just answered would get every task of a function that is at its limit.
 func (s *State) assignReopenedInTurn(now time.Time) {
-	for _, f := range s.reopened {
+	for _, f := range s.pending.reopened {
 		if f.ring.next() != nil {
 			s.assignWaiting(now, f)
 		}

@@ -110,7 +110,9 @@ func (r *rig) disturb(rng *rand.Rand, worker **Session) {
 	case n < 8:
 		// Only the stream breaks, or the process dies. Cancelled attempts end in either case.
 		survives := rng.IntN(2) == 0
-		r.running = slices.DeleteFunc(r.running, func(a attempt) bool { return a.ses == ses && (!survives || r.s.held(ses, a.Token).cancelSent) })
+		r.running = slices.DeleteFunc(r.running, func(a attempt) bool {
+			return a.ses == ses && (!survives || r.s.assignments.held(ses, a.Token).cancelSent)
+		})
 		r.s.Leave(r.now, Leaving{Session: ses, Heard: r.now, Broken: survives || rng.IntN(2) == 0})
 		r.settle()
 		var claims []Claim

@@ -156,7 +156,7 @@ func BenchmarkGrowth(b *testing.B) {
 		for _, n := range g.sizes {
 			b.Run(fmt.Sprintf("%s=%d", g.name, n), func(b *testing.B) {
 				c := newGrown(b, g.shape(n))
-				for range max(len(c.tasks), len(c.s.sessions)) { // the tables grow to size
+				for range max(len(c.tasks), len(c.s.sessions.all)) { // the tables grow to size
 					c.step(b)
 				}
 				var before, after runtime.MemStats

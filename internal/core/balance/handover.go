@@ -134,7 +134,7 @@ func (s *State) SetSlots(now time.Time, ses *Session, free int) {
 
 // TaskID returns the ID of the task that the session holds under a token, or "".
 func (s *State) TaskID(ses *Session, token uint64) (id string) {
-	if a := s.held(ses, token); a != nil {
+	if a := s.assignments.held(ses, token); a != nil {
 		id, _ = a.names()
 	}
 	return id
@@ -167,7 +167,7 @@ func (s *State) Return(now time.Time, ses *Session, tokens []uint64) {
 	}
 	s.deferAssigning()
 	for i := len(tokens) - 1; i >= 0; i-- { // the owner of the first task gets the next turn
-		a := s.held(ses, tokens[i])
+		a := s.assignments.held(ses, tokens[i])
 		if a == nil {
 			continue
 		}
@@ -193,7 +193,7 @@ func (s *State) Return(now time.Time, ses *Session, tokens []uint64) {
 // Lose reports that the peer has lost the worker that ran an assignment. That counts like
 // the loss of a worker here.
 func (s *State) Lose(now time.Time, ses *Session, l Loss) {
-	a := s.held(ses, l.Token)
+	a := s.assignments.held(ses, l.Token)
 	if a == nil || !ses.remote() {
 		return
 	}
@@ -229,7 +229,7 @@ func (s *State) takeFromSiblings(now time.Time, ses *Session) {
 	for i := range ses.Running {
 		claimed[ses.Running[i].Token] = true
 	}
-	for _, other := range s.sessions {
+	for _, other := range s.sessions.all {
 		if other == nil || other == ses || other.Node != ses.Node {
 			continue
 		}
@@ -254,7 +254,7 @@ func (s *State) loseAtPeer(now time.Time, a *assignment) {
 	switch {
 	case current:
 		s.losePeer(now, e, p, ses.Node)
-		s.reopen(e.fn)
+		s.pending.reopen(e.fn)
 		s.putBack(now, e, 0)
 	case e != nil:
 		e.removeLate(a)

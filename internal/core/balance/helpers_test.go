@@ -12,7 +12,7 @@ func disconnected(now time.Time, ses *Session) Leaving {
 
 // find returns the entry of the task with this ID, or nil.
 func (s *State) find(id string) *entry {
-	for _, e := range s.entries {
+	for _, e := range s.tasks.entries {
 		if e != nil && e.task.ID == id {
 			return e
 		}

@@ -99,7 +99,7 @@ func TestMeasures_FunctionsComeAndGo_CountsNeverDecrease(t *testing.T) {
 				continue
 			}
 			// Answers that are not needed are not measured.
-			if a := s.held(ses, e.Token); a != nil && a.entry != nil && a.entry.current == a && rng.IntN(5) > 0 {
+			if a := s.assignments.held(ses, e.Token); a != nil && a.entry != nil && a.entry.current == a && rng.IntN(5) > 0 {
 				s.Result(now.Add(time.Millisecond), ses, &Result{Token: e.Token})
 				answered++
 			}

@@ -10,7 +10,7 @@ import (
 // Find returns the Ref of a durable task that is in the tables and has no outcome on
 // disk.
 func (s *State) Find(id string) (Ref, bool) {
-	if e := s.byID[id]; e.isUnsettled() {
+	if e := s.tasks.byID[id]; e.isUnsettled() {
 		return e.ref, true
 	}
 	return Ref{}, false
@@ -18,18 +18,18 @@ func (s *State) Find(id string) (Ref, bool) {
 
 // Accepted returns how many tasks were ever accepted, without those that joined an
 // existing one.
-func (s *State) Accepted() uint64 { return s.lastSeq }
+func (s *State) Accepted() uint64 { return s.tasks.lastSeq }
 
 // Live reports whether ref names a task that is in the tables.
-func (s *State) Live(ref Ref) bool { return s.entry(ref) != nil }
+func (s *State) Live(ref Ref) bool { return s.tasks.get(ref) != nil }
 
 // Knows reports whether any task of that id is in the tables.
-func (s *State) Knows(id string) bool { return s.byID[id] != nil }
+func (s *State) Knows(id string) bool { return s.tasks.byID[id] != nil }
 
 // Where returns the state of a task in the tables, and when it may run if it is
 // SCHEDULED.
 func (s *State) Where(ref Ref) (state task.State, due time.Time) {
-	e := s.entry(ref)
+	e := s.tasks.get(ref)
 	switch {
 	case e == nil:
 		return task.None, time.Time{}
@@ -44,7 +44,7 @@ func (s *State) Where(ref Ref) (state task.State, due time.Time) {
 // Record returns the record of a durable task in the tables, or nil. It has the payload
 // only if that is in memory.
 func (s *State) Record(ref Ref) *task.Record {
-	if e := s.entry(ref); e != nil && e.d != nil {
+	if e := s.tasks.get(ref); e != nil && e.d != nil {
 		r := &task.Record{}
 		s.record(e, r)
 		return r
@@ -55,16 +55,16 @@ func (s *State) Record(ref Ref) *task.Record {
 // ForgetKept drops the outcome that is kept for a client that repeats a task, so that
 // the task can be restored from the store.
 func (s *State) ForgetKept(id string) {
-	if e := s.byID[id]; e != nil && !e.keptUntil().IsZero() {
-		s.dropKept(e)
+	if e := s.tasks.byID[id]; e != nil && !e.keptUntil().IsZero() {
+		s.tasks.dropKept(e)
 	}
 }
 
 // ForgetStoredBefore drops the kept outcome of a durable task if it was written before
 // the given time. If a later read does not find the task, it has been deleted.
 func (s *State) ForgetStoredBefore(id string, at time.Time) {
-	if e := s.byID[id]; e != nil && e.d != nil && !e.keptUntil().IsZero() && e.completion.finished.Before(at) {
-		s.dropKept(e)
+	if e := s.tasks.byID[id]; e != nil && e.d != nil && !e.keptUntil().IsZero() && e.completion.finished.Before(at) {
+		s.tasks.dropKept(e)
 	}
 }
 
@@ -72,14 +72,14 @@ func (s *State) ForgetStoredBefore(id string, at time.Time) {
 // while it waits or runs here, or while its outcome is unwritten. If it returns true,
 // it has also dropped any kept outcome of the task.
 func (s *State) MayForget(id string) bool {
-	e := s.byID[id]
+	e := s.tasks.byID[id]
 	if e == nil || e.d == nil {
 		return true
 	}
 	if e.keptUntil().IsZero() {
 		return false
 	}
-	s.dropKept(e)
+	s.tasks.dropKept(e)
 	return true
 }
 
@@ -92,7 +92,7 @@ func (s *State) Pause(now time.Time, name string, paused bool) (was bool) {
 	}
 	f = s.function(name)
 	was, f.paused = f.paused, paused
-	s.offers.changed = s.offers.changed || was != paused
+	s.sessions.offers.changed = s.sessions.offers.changed || was != paused
 	s.assignWaiting(now, f)
 	s.dropIfUnused(f)
 	return was
@@ -109,7 +109,7 @@ func (s *State) Paused() (names []string) {
 }
 
 // FindSession returns the live session of a worker, or nil.
-func (s *State) FindSession(workerID string) *Session { return s.byWorker[workerID] }
+func (s *State) FindSession(workerID string) *Session { return s.sessions.byWorker[workerID] }
 
 // Explanation says why a durable task waits, or where it runs.
 type Explanation struct {
@@ -148,7 +148,7 @@ const maxPosition = 10_000
 // Explain says why a durable task in the tables waits, or where it runs. It returns
 // false if there is no such task.
 func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
-	e := s.entry(ref)
+	e := s.tasks.get(ref)
 	if e == nil || e.d == nil {
 		return x, false
 	}
@@ -190,7 +190,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 
 // Progressing returns the progress of a running task with the worker's ID, or zero.
 func (s *State) Progressing(ref Ref) (p Progress) {
-	e := s.entry(ref)
+	e := s.tasks.get(ref)
 	if e == nil || e.current == nil {
 		return p
 	}

@@ -82,23 +82,13 @@ func (s *State) remove(now time.Time, l Leaving) {
 		}
 	}
 	for _, e := range slices.Backward(back) { // the owner of the first task gets the next turn
-		s.reopen(e.fn) // a peer may have claimed it in a session for other functions
+		s.pending.reopen(e.fn) // a peer may have claimed it in a session for other functions
 		s.putBack(now, e, 0)
-	}
-	if ses.remote() {
-		s.remotes--
-	} else {
-		s.offers.leave(ses)
 	}
 	for _, o := range ses.offers {
 		s.leaveRing(now, o)
 	}
-	s.sessions[ses.index] = nil
-	s.freeIndices = append(s.freeIndices, ses.index)
-	ses.index = -1
-	if s.byWorker[ses.WorkerID] == ses {
-		delete(s.byWorker, ses.WorkerID)
-	}
+	s.sessions.remove(ses)
 }
 
 // awaitWorker makes a task wait for its worker if the stream broke, or else counts it
@@ -115,7 +105,7 @@ func (s *State) awaitWorker(now time.Time, e *entry, p pastAttempt, broken bool)
 		until := now.Add(s.opt.ReconnectWindow)
 		e.awaitedAttempt = e.pastIndex(past)
 		s.schedule(e, until)
-		s.disconnected.add(p.worker, e.ref, until)
+		s.sessions.disconnected.add(p.worker, e.ref, until)
 		return
 	}
 	s.loseAttempt(now, e, past)
@@ -128,7 +118,7 @@ func (s *State) recordPast(e *entry, p pastAttempt) *pastAttempt {
 		*old = p
 		return old
 	}
-	s.addPast(e, p)
+	s.tasks.addPast(e, p)
 	past := e.past()
 	return &past[len(past)-1]
 }
@@ -167,8 +157,8 @@ func (s *State) resume(now time.Time, e *entry, a *assignment, p *pastAttempt) {
 // them. Restored tasks keep waiting for a peer: it claims them only after it has learned
 // that this balancer holds their journal.
 func (s *State) loseUnclaimed(now time.Time, ses *Session) {
-	for _, ref := range s.disconnected.take(ses.WorkerID) {
-		e := s.entry(ref)
+	for _, ref := range s.sessions.disconnected.take(ses.WorkerID) {
+		e := s.tasks.get(ref)
 		if e == nil || e.awaitedAttempt == 0 {
 			continue
 		}
@@ -296,7 +286,7 @@ func (s *State) endTrial(e *entry) {
 	a.trial = false
 	s.setTimer(e)
 	if a.session.trial == a {
-		s.trialsEnded = append(s.trialsEnded, a.session)
+		s.sessions.trialsEnded = append(s.sessions.trialsEnded, a.session)
 	}
 }
 

@@ -253,7 +253,7 @@ func (w *network) settle() {
 				w.fail("%s: a task for %s may go to another node only in %v", n.name, f.name, wait)
 			}
 		}
-		for _, e := range n.s.entries {
+		for _, e := range n.s.tasks.entries {
 			if w.calm && e != nil && (e.failed > 0 || e.lost > 0 || e.suspect() || e.returned > 0) {
 				w.fail("%s: %s counts %d failures and %d losses, and only a link failed", n.name, e.task.ID, e.failed, e.lost)
 			}
@@ -351,8 +351,8 @@ func (w *network) windDown() {
 			}
 		}
 		for _, n := range w.nodes {
-			if left == 0 && len(n.s.foreign) > 0 {
-				w.fail("%s still knows %d tasks of others", n.name, len(n.s.foreign))
+			if left == 0 && len(n.s.tasks.foreign) > 0 {
+				w.fail("%s still knows %d tasks of others", n.name, len(n.s.tasks.foreign))
 			}
 		}
 		if left == 0 {

@@ -17,13 +17,13 @@ type Counts struct {
 
 // Counts returns the present counts.
 func (s *State) Counts() Counts {
-	return Counts{len(s.sessions) - len(s.freeIndices) - s.remotes, s.queued, s.scheduled, s.running, s.bytes}
+	return Counts{s.sessions.workers(), s.counts.queued, s.counts.scheduled, s.counts.running, s.counts.bytes}
 }
 
 // Slots returns how many slots all sessions have that are not draining, and how many of
 // them are free.
 func (s *State) Slots() (all, free int) {
-	for _, ses := range s.byWorker {
+	for _, ses := range s.sessions.byWorker {
 		if !ses.draining && !ses.remote() {
 			all, free = all+ses.Slots, free+ses.free()
 		}
@@ -119,8 +119,8 @@ func (s *State) Sessions(now time.Time, function, after string, limit, running i
 	if only == nil && function != "" {
 		return nil
 	}
-	infos := make([]SessionInfo, 0, min(limit, len(s.byWorker)))
-	for _, ses := range s.workersInOrder.after(after) {
+	infos := make([]SessionInfo, 0, min(limit, len(s.sessions.byWorker)))
+	for _, ses := range s.sessions.inOrder.after(after) {
 		if len(infos) == limit {
 			break
 		}

@@ -65,7 +65,7 @@ func (s *State) measure(f *function) {
 // Measures returns copies of all Measures in order of name, with the common one last.
 func (s *State) Measures(now time.Time) []Measure {
 	others := s.measures.others.copied()
-	others.Queued, others.Scheduled, others.Running, others.Totals = s.queued, s.scheduled, s.running, s.measures.all
+	others.Queued, others.Scheduled, others.Running, others.Totals = s.counts.queued, s.counts.scheduled, s.counts.running, s.measures.all
 	var list []Measure
 	for _, own := range s.measures.own {
 		m := own.copied()

@@ -81,8 +81,8 @@ func (g *offerGroup) setAvailable(free bool) {
 // OffersChanged reports whether the free slots of an Offer have left or reached 0, or
 // other functions are offered, since the last call.
 func (s *State) OffersChanged() bool {
-	was := s.offers.changed
-	s.offers.changed = false
+	was := s.sessions.offers.changed
+	s.sessions.offers.changed = false
 	return was
 }
 
@@ -92,10 +92,10 @@ func (s *State) Offers() []Offer {
 	if s.draining {
 		return nil
 	}
-	for _, g := range s.offers.groups {
+	for _, g := range s.sessions.offers.groups {
 		g.active, g.free = 0, 0
 	}
-	for _, ses := range s.sessions {
+	for _, ses := range s.sessions.all {
 		if ses != nil && ses.group != nil && !ses.draining {
 			ses.group.active++
 			ses.group.free += ses.free()
@@ -103,8 +103,8 @@ func (s *State) Offers() []Offer {
 	}
 	var all []Offer
 	places := map[string]int{} // by offerKey
-	for _, key := range slices.Sorted(maps.Keys(s.offers.groups)) {
-		g := s.offers.groups[key]
+	for _, key := range slices.Sorted(maps.Keys(s.sessions.offers.groups)) {
+		g := s.sessions.offers.groups[key]
 		functions := slices.DeleteFunc(slices.Clone(g.functions), func(name string) bool { return s.functions[name].paused })
 		if g.active == 0 || len(functions) == 0 {
 			continue

@@ -1,6 +1,9 @@
 package balance
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Options configure a State. The zero value of each field means its default.
 type Options struct {
@@ -67,34 +70,49 @@ type Options struct {
 	HandoverAfter time.Duration
 }
 
+// DefaultOptions returns the value that each zero field of Options stands for.
+func DefaultOptions() Options {
+	return Options{
+		MaxQueuedTasks:         1_000_000,
+		MaxFunctionQueuedTasks: 100_000,
+		MaxFunctionQueuedBytes: 256 << 20,
+		MaxBytes:               1 << 30,
+		MaxKeys:                100_000,
+		MaxLost:                3,
+		MaxLostDurable:         10,
+		MaxKeptBytes:           64 << 20,
+		Backoff:                100 * time.Millisecond,
+		MaxBackoff:             10 * time.Second,
+		KeepFor:                time.Minute,
+		Aging:                  time.Minute,
+		FitWait:                5 * time.Second,
+		HandoverAfter:          5 * time.Millisecond,
+		MaxDurableTasks:        2_000_000,
+		MaxResident:            32 << 20,
+		MaxMeasured:            100,
+		SubmitShare:            50,
+	}
+}
+
 func (o Options) withDefaults() Options {
-	def := func(v *int, d int) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	span := func(v *time.Duration, d time.Duration) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	def(&o.MaxQueuedTasks, 1_000_000)
-	def(&o.MaxFunctionQueuedTasks, 100_000)
-	def(&o.MaxFunctionQueuedBytes, 256<<20)
-	def(&o.MaxBytes, 1<<30)
-	def(&o.MaxKeys, 100_000)
-	def(&o.MaxLost, 3)
-	def(&o.MaxLostDurable, 10)
-	def(&o.MaxKeptBytes, 64<<20)
-	span(&o.Backoff, 100*time.Millisecond)
-	span(&o.MaxBackoff, 10*time.Second)
-	span(&o.KeepFor, time.Minute)
-	span(&o.Aging, time.Minute)
-	span(&o.FitWait, 5*time.Second)
-	span(&o.HandoverAfter, 5*time.Millisecond)
-	def(&o.MaxDurableTasks, 2_000_000)
-	def(&o.MaxResident, 32<<20)
-	def(&o.MaxMeasured, 100)
-	def(&o.SubmitShare, 50)
+	d := DefaultOptions()
+	o.MaxQueuedTasks = cmp.Or(o.MaxQueuedTasks, d.MaxQueuedTasks)
+	o.MaxFunctionQueuedTasks = cmp.Or(o.MaxFunctionQueuedTasks, d.MaxFunctionQueuedTasks)
+	o.MaxFunctionQueuedBytes = cmp.Or(o.MaxFunctionQueuedBytes, d.MaxFunctionQueuedBytes)
+	o.MaxBytes = cmp.Or(o.MaxBytes, d.MaxBytes)
+	o.MaxKeys = cmp.Or(o.MaxKeys, d.MaxKeys)
+	o.MaxLost = cmp.Or(o.MaxLost, d.MaxLost)
+	o.MaxLostDurable = cmp.Or(o.MaxLostDurable, d.MaxLostDurable)
+	o.MaxKeptBytes = cmp.Or(o.MaxKeptBytes, d.MaxKeptBytes)
+	o.Backoff = cmp.Or(o.Backoff, d.Backoff)
+	o.MaxBackoff = cmp.Or(o.MaxBackoff, d.MaxBackoff)
+	o.KeepFor = cmp.Or(o.KeepFor, d.KeepFor)
+	o.Aging = cmp.Or(o.Aging, d.Aging)
+	o.FitWait = cmp.Or(o.FitWait, d.FitWait)
+	o.HandoverAfter = cmp.Or(o.HandoverAfter, d.HandoverAfter)
+	o.MaxDurableTasks = cmp.Or(o.MaxDurableTasks, d.MaxDurableTasks)
+	o.MaxResident = cmp.Or(o.MaxResident, d.MaxResident)
+	o.MaxMeasured = cmp.Or(o.MaxMeasured, d.MaxMeasured)
+	o.SubmitShare = cmp.Or(o.SubmitShare, d.SubmitShare)
 	return o
 }

@@ -11,7 +11,7 @@ type OwnerLimits struct {
 // name that ends with a slash is for each owner that begins with it. Existing tasks beyond
 // a limit stay. For tasks without an owner only the limits of the queues apply.
 func (s *State) LimitOwners(defaults OwnerLimits, named map[string]OwnerLimits) {
-	s.defaultOwnerLimits, s.ownerLimits = defaults, named
+	s.owners.defaults, s.owners.named = defaults, named
 }
 
 // ownerFull returns the error for a task that exceeds a limit of its owner.
@@ -23,31 +23,38 @@ func (s *State) ownerFull(limit, owner string, most int) error {
 	return e
 }
 
+// ownerTable holds the limits of the owners and their use of them.
+type ownerTable struct {
+	usage    map[string]*ownerUsage // of those that have tasks without an outcome
+	defaults OwnerLimits
+	named    map[string]OwnerLimits // of owners without the default ones
+}
+
 // ownerUsage counts the tasks of one owner that have no outcome.
 type ownerUsage struct {
 	owner        string
 	tasks, bytes int
 }
 
-func (s *State) limitsOf(owner string) OwnerLimits {
-	if l, named := s.ownerLimits[owner]; named {
+func (t *ownerTable) limitsOf(owner string) OwnerLimits {
+	if l, named := t.named[owner]; named {
 		return l
 	}
 	for i := range len(owner) {
 		if owner[i] == '/' {
-			if l, named := s.ownerLimits[owner[:i+1]]; named {
+			if l, named := t.named[owner[:i+1]]; named {
 				return l
 			}
 		}
 	}
-	return s.defaultOwnerLimits
+	return t.defaults
 }
 
 // checkOwnerLimits returns an error if the task exceeds a limit of its owner.
 func (s *State) checkOwnerLimits(owner string, bytes int) error {
-	l := s.limitsOf(owner)
+	l := s.owners.limitsOf(owner)
 	var has ownerUsage
-	if h := s.owners[owner]; h != nil {
+	if h := s.owners.usage[owner]; h != nil {
 		has = *h
 	}
 	switch {
@@ -59,22 +66,22 @@ func (s *State) checkOwnerLimits(owner string, bytes int) error {
 	return nil
 }
 
-// addToOwner adds e to the counts of its owner, and removeFromOwner removes it.
-func (s *State) addToOwner(e *entry) {
+// add adds e to the counts of its owner, and remove removes it.
+func (t *ownerTable) add(e *entry) {
 	if e.task.Owner == "" {
 		return
 	}
-	h := s.owners[e.task.Owner]
+	h := t.usage[e.task.Owner]
 	if h == nil {
 		h = &ownerUsage{owner: e.task.Owner}
-		s.owners[e.task.Owner] = h
+		t.usage[e.task.Owner] = h
 	}
 	e.ownerUsage = h
 	h.tasks++
 	h.bytes += e.bytes
 }
 
-func (s *State) removeFromOwner(e *entry) {
+func (t *ownerTable) remove(e *entry) {
 	h := e.ownerUsage
 	if h == nil {
 		return
@@ -82,6 +89,6 @@ func (s *State) removeFromOwner(e *entry) {
 	e.ownerUsage = nil
 	h.bytes -= e.bytes
 	if h.tasks--; h.tasks == 0 {
-		delete(s.owners, h.owner)
+		delete(t.usage, h.owner)
 	}
 }

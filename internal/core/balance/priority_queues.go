@@ -169,7 +169,7 @@ func (s *State) next(f *function, of queueSet, limit int) *entry {
 	if limit > 0 && limit <= f.ring.limit {
 		of &^= bigQueues // none of them is accepted: this saves a search through all keys
 	}
-	if s.storeDown {
+	if s.changes.storeDown {
 		of &^= durableQueues
 	}
 	if s.submittedFirst() {
@@ -205,7 +205,7 @@ func (s *State) updateSubmitCredit(e *entry) {
 	switch {
 	case e.d == nil:
 		s.submitCredit = max(0, s.submitCredit-creditPerTask)
-	case 0 < share && share < 100 && s.queuedSubmitted > 0:
+	case 0 < share && share < 100 && s.counts.queuedSubmitted > 0:
 		each := creditPerTask * share / (100 - share)
 		s.submitCredit = min(s.submitCredit+each, creditPerTask+each) // the credit does not accumulate
 	}

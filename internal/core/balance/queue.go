@@ -10,6 +10,9 @@ type queue struct {
 	bytes      int
 }
 
+// links are the neighbours of an entry in its queue.
+type links struct{ prev, next *entry }
+
 func (q *queue) pushBack(e *entry) {
 	e.prev, e.next = q.tail, nil
 	if q.tail != nil {

@@ -17,22 +17,22 @@ type expectedWorkers struct {
 // ExpectWorkers makes Submit accept a FailFast task without a worker until the given
 // time. If its function still has no worker then, or at the task's deadline, the task is
 // CANCELLED with a failure of reason NO_WORKER.
-func (s *State) ExpectWorkers(until time.Time) { s.expected.until = until }
+func (s *State) ExpectWorkers(until time.Time) { s.sessions.expected.until = until }
 
 // WorkersBy returns the time that ExpectWorkers has set.
-func (s *State) WorkersBy() time.Time { return s.expected.until }
+func (s *State) WorkersBy() time.Time { return s.sessions.expected.until }
 
 // endExpecting ends the FailFast tasks for which no worker has joined in time.
 func (s *State) endExpecting(now time.Time) {
-	if len(s.expected.tasks) == 0 || now.Before(s.expected.until) {
+	if len(s.sessions.expected.tasks) == 0 || now.Before(s.sessions.expected.until) {
 		return
 	}
-	for _, ref := range s.expected.tasks {
-		if e := s.entry(ref); e != nil && e.lacksWorker() {
+	for _, ref := range s.sessions.expected.tasks {
+		if e := s.tasks.get(ref); e != nil && e.lacksWorker() {
 			s.finish(now, e, noWorker(), task.CancelNoWorker)
 		}
 	}
-	s.expected.tasks = nil
+	s.sessions.expected.tasks = nil
 }
 
 // lacksWorker reports whether e is a FailFast task that never ran, and whose function has
@@ -48,7 +48,7 @@ func noWorker() task.Outcome {
 // expire ends a task at its deadline.
 func (s *State) expire(now time.Time, e *entry) {
 	o := task.Outcome{State: task.Expired, Attempt: int(e.attempt)}
-	if len(s.expected.tasks) > 0 && e.lacksWorker() {
+	if len(s.sessions.expected.tasks) > 0 && e.lacksWorker() {
 		o = noWorker()
 	}
 	s.finish(now, e, o, task.CancelDeadline)
@@ -61,7 +61,7 @@ func (ses *Session) Reconnects() bool { return !ses.remote() && !ses.InProcess }
 // RestartLosesWork reports whether a task runs that a restart would end, or begin again:
 // one that is not durable, or whose worker can't claim it. It costs a step for each session.
 func (s *State) RestartLosesWork() bool {
-	return s.running > s.runningDurables || slices.ContainsFunc(s.sessions, func(ses *Session) bool {
+	return s.counts.running > s.counts.runningDurables || slices.ContainsFunc(s.sessions.all, func(ses *Session) bool {
 		if ses == nil || ses.Reconnects() {
 			return false
 		}

@@ -12,7 +12,7 @@ import (
 // then Seq, with wall-clock times. A task that was RUNNING waits until claimUntil for
 // its worker to reclaim it. No task is assigned before a worker joins.
 func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref {
-	e, changed := s.newEntry(), len(s.changed)
+	e, changed := s.tasks.add(), len(s.changes.changed)
 	e.task, e.bytes = r.Task, r.Task.Bytes()
 	e.size = max(sizeOf(&r.Task), int32(min(r.PayloadBytes, math.MaxInt32)))
 	if e.task.Priority == 0 {
@@ -21,15 +21,15 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	e.fn = s.function(r.Function)
 	e.task.Function = e.fn.name // one string for all
 	e.fn.tasks++
-	s.addToOwner(e)
+	s.owners.add(e)
 	e.accepted, e.seq = s.wall.factTime(now, r.Enqueued), r.Seq
 	e.task.Deadline = r.Deadline.Add(-s.wall.ahead())
-	s.lastSeq = max(s.lastSeq, r.Seq)
+	s.tasks.lastSeq = max(s.tasks.lastSeq, r.Seq)
 	e.due = r.Due.Add(-s.wall.ahead())
 	e.rank = s.rankOf(&e.task, e.due)
 	e.failed, e.lost, e.totalLost = int32(r.FailedAttempts), int32(r.CountedLost), int32(r.LostAttempts)
 	e.d = &durable{attempts: r.Attempts, stored: r.State, absent: r.Payload == nil, journal: r.Journal}
-	s.resident += e.residentBytes()
+	s.counts.resident += e.residentBytes()
 	for i := range r.Attempts {
 		a := &r.Attempts[i]
 		if a.Failure != nil && a.Failure.Message != "" && e.d.unsaved.from == 0 {
@@ -38,10 +38,10 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 			e.d.unsaved.from = int32(r.Attempts[0].Number)
 		}
 		e.attempt = max(e.attempt, int32(a.Number))
-		s.addPast(e, pastAttempt{token: a.Token, attempt: a.Number, worker: a.WorkerID, principal: a.Principal})
+		s.tasks.addPast(e, pastAttempt{token: a.Token, attempt: a.Number, worker: a.WorkerID, principal: a.Principal})
 	}
-	s.index(e)
-	s.durables++
+	s.tasks.index(e)
+	s.counts.durables++
 	switch r.State {
 	case task.Scheduled:
 		s.schedule(e, e.due)
@@ -55,14 +55,13 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 		last := &past[len(past)-1]
 		last.lost = true
 		e.awaitedAttempt = int32(len(past))
-		s.disconnected.add(last.worker, e.ref, claimUntil)
+		s.sessions.disconnected.add(last.worker, e.ref, claimUntil)
 		s.schedule(e, claimUntil)
 	default:
 		s.enqueue(e)
 	}
 	e.d.changed = false // it is as stored
-	clear(s.changed[changed:])
-	s.changed = s.changed[:changed]
+	s.changes.truncate(changed)
 	return e.ref
 }
 
@@ -85,11 +84,11 @@ func (s *State) Revive(now time.Time, r *task.Record) Ref {
 	c.Outcome, c.Journal = task.Outcome{}, task.Journal{} // this balancer owns the task from now on
 	c.Deadline = c.Due.Add(r.Durable.TTL)
 	ref := s.Restore(now, &c, now)
-	e := s.entry(ref)
+	e := s.tasks.get(ref)
 	e.d.stored = was
 	e.rank = s.rankOf(&e.task, now)
 	s.countSubmitted(now, e.fn)
-	s.touch(e)
+	s.changes.touch(e)
 	s.assignWaiting(now, e.fn)
 	return ref
 }

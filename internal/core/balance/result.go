@@ -32,16 +32,16 @@ type Result struct {
 // Result reports whether the answer concerns a durable task that is still in the
 // tables: then acknowledge it only after writing the changes up to now.
 func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
-	a := s.held(ses, r.Token)
+	a := s.assignments.held(ses, r.Token)
 	if a == nil {
-		e := s.named(r.TaskID, r.Token)
+		e := s.tasks.named(r.TaskID, r.Token)
 		durable = e.isUnsettled()
 		s.answerLate(now, &ses.Registration, e, r)
 		s.assignReopened(now)
 		return durable
 	}
 	e := a.entry
-	durable = a.durable() && (e != nil || s.byID[r.TaskID].isUnsettled())
+	durable = a.durable() && (e != nil || s.tasks.byID[r.TaskID].isUnsettled())
 	current, attempt, took := e != nil && e.current == a, int(a.attempt), now.Sub(ses.joined)-a.began
 	worker := ses.WorkerID
 	if ses.remote() {
@@ -69,7 +69,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 		e.removeLate(a)
 		s.answerLate(now, &ses.Registration, e, r)
 	default: // reclaimed while another session had the task, which may have ended since
-		s.answerLate(now, &ses.Registration, s.byID[r.TaskID], r)
+		s.answerLate(now, &ses.Registration, s.tasks.byID[r.TaskID], r)
 	}
 	s.fillFreeSlots(now, ses)
 	return durable
@@ -78,21 +78,11 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 // Unknown reports whether the session claimed the assignment under this token, and its
 // task is not in the tables. Then another balancer may hold the task.
 func (s *State) Unknown(ses *Session, r *Result) bool {
-	return ses.adopted[r.Token] != nil && s.named(r.TaskID, r.Token) == nil
+	return ses.adopted[r.Token] != nil && s.tasks.named(r.TaskID, r.Token) == nil
 }
 
 // isUnsettled reports whether e is a durable task without an outcome on disk.
 func (e *entry) isUnsettled() bool { return e != nil && e.d != nil && e.keptUntil().IsZero() }
-
-// held returns the assignment that the session holds under a token, or nil.
-func (s *State) held(ses *Session, token uint64) *assignment {
-	if i := int(uint32(s.tokens.open(token))); i < len(s.assignments) {
-		if a := s.assignments[i]; a.token == token && a.session == ses {
-			return a
-		}
-	}
-	return ses.adopted[token]
-}
 
 func (e *entry) removeLate(a *assignment) {
 	if e.history != nil {
@@ -111,7 +101,7 @@ func (r *Registration) mayHaveRun(e *entry, p *pastAttempt) bool {
 // like a late answer of the worker's own session here, and the result means the same as
 // that of Result.
 func (s *State) LateResult(now time.Time, worker *Registration, r *Result) (durable bool) {
-	e := s.byID[r.TaskID]
+	e := s.tasks.byID[r.TaskID]
 	durable = e.isUnsettled()
 	s.answerLate(now, worker, e, r)
 	s.assignReopened(now)
@@ -324,7 +314,7 @@ func (s *State) timeOut(now time.Time, e *entry) {
 
 // Progress records the progress that a worker reports. It ignores an unknown token.
 func (s *State) Progress(ses *Session, token uint64, p Progress) {
-	if a := s.held(ses, token); a != nil {
+	if a := s.assignments.held(ses, token); a != nil {
 		a.ensureExtra().progress = p
 	}
 }

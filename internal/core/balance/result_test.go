@@ -138,14 +138,14 @@ func TestBackoff_RepeatedFailures_Doubles(t *testing.T) {
 	for n, want := range map[int]time.Duration{
 		1: 100 * time.Millisecond, 2: 200 * time.Millisecond, 4: 800 * time.Millisecond, 5: time.Second, 100: time.Second,
 	} {
-		if got := s.backoff(&entry{failed: int32(n)}, 0); got != want {
+		if got := s.backoff(&entry{attemptCounts: attemptCounts{failed: int32(n)}}, 0); got != want {
 			t.Errorf("after %d failures the wait is %v, want %v", n, got, want)
 		}
 	}
-	if got := s.backoff(&entry{failed: 50}, 3*time.Minute); got != 3*time.Minute {
+	if got := s.backoff(&entry{attemptCounts: attemptCounts{failed: 50}}, 3*time.Minute); got != 3*time.Minute {
 		t.Errorf("a worker that asks for 3m gets %v", got)
 	}
-	if got := New(Options{Backoff: 5 * time.Second, MaxBackoff: time.Second}).backoff(&entry{failed: 1}, 0); got != time.Second {
+	if got := New(Options{Backoff: 5 * time.Second, MaxBackoff: time.Second}).backoff(&entry{attemptCounts: attemptCounts{failed: 1}}, 0); got != time.Second {
 		t.Errorf("the first wait is %v, over the bound", got)
 	}
 }

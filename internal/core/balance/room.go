@@ -31,26 +31,26 @@ func NewRoom(size RoomSize) *Room {
 // Needs returns the size of the Room that is needed before n tasks are added. It is zero if
 // they fit into the present one.
 func (s *State) Needs(n int) (size RoomSize) {
-	has := max(len(s.timers.heap), len(s.entries))
-	if n <= 0 || has+n <= min(cap(s.timers.heap), cap(s.entries)) {
+	has := max(len(s.tasks.timers.heap), len(s.tasks.entries))
+	if n <= 0 || has+n <= min(cap(s.tasks.timers.heap), cap(s.tasks.entries)) {
 		return size
 	}
-	if size.Tasks = 2*has + n + n/8; len(s.byID) <= maxMovedIDs {
-		size.IDs = len(s.byID) + n
+	if size.Tasks = 2*has + n + n/8; len(s.tasks.byID) <= maxMovedIDs {
+		size.IDs = len(s.tasks.byID) + n
 	}
 	return size
 }
 
 // Use moves the tables into r, unless they have outgrown it since.
 func (s *State) Use(r *Room) {
-	if t := &s.timers; len(t.heap) < len(r.timers) {
+	if t := &s.tasks.timers; len(t.heap) < len(r.timers) {
 		t.heap = r.timers[:copy(r.timers, t.heap)]
 	}
-	if len(s.entries) < len(r.entries) {
-		s.entries = r.entries[:copy(r.entries, s.entries)]
+	if len(s.tasks.entries) < len(r.entries) {
+		s.tasks.entries = r.entries[:copy(r.entries, s.tasks.entries)]
 	}
-	if r.byID != nil && len(s.byID) <= maxMovedIDs {
-		maps.Copy(r.byID, s.byID)
-		s.byID = r.byID
+	if r.byID != nil && len(s.tasks.byID) <= maxMovedIDs {
+		maps.Copy(r.byID, s.tasks.byID)
+		s.tasks.byID = r.byID
 	}
 }

@@ -56,7 +56,7 @@ type Session struct {
 	// Owner is for the caller; State only returns it in SessionInfo.
 	Owner any
 
-	index          int // in State.sessions; -1 once it has left
+	index          int // in sessionTable.all; -1 once it has left
 	joined         time.Time
 	offers         []offer
 	held           []*assignment
@@ -171,15 +171,8 @@ func (s *State) Join(now time.Time, r Registration) *Session { return s.Replace(
 func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
 	s.deferAssigning()
 	ses := &Session{Registration: r, joined: now}
-	if n := len(s.freeIndices); n > 0 {
-		ses.index = s.freeIndices[n-1]
-		s.freeIndices = s.freeIndices[:n-1]
-		s.sessions[ses.index] = ses
-	} else {
-		ses.index = len(s.sessions)
-		s.sessions = append(s.sessions, ses)
-	}
-	old := s.byWorker[r.WorkerID]
+	s.sessions.add(ses)
+	old := s.sessions.byWorker[r.WorkerID]
 	if old != nil {
 		if was.Session != old {
 			was = Leaving{Session: old, Heard: now}
@@ -188,17 +181,11 @@ func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
 		s.remove(now, was)
 		s.effects = append(s.effects, Effect{Kind: Replaced, Session: old})
 	}
-	s.byWorker[r.WorkerID] = ses
-	s.workersInOrder.add(r.WorkerID)
 	for _, name := range r.Functions {
 		f := s.function(name)
 		ses.offers = append(ses.offers, offer{f, s.joinRing(now, f, ses)})
 	}
-	if ses.remote() {
-		s.remotes++
-	} else {
-		s.offers.join(ses)
-	}
+	s.sessions.register(ses)
 	ses.setAvailable(ses.Slots > 0)
 	s.claim(now, ses)
 	ses.Running = nil
@@ -280,10 +267,10 @@ func (s *State) claim(now time.Time, ses *Session) {
 		if ses.remote() && !c.Finished {
 			ses.Slots++ // beside those that are free
 		}
-		a := s.newAssignment(ses, c.Attempt, now, c.Finished)
+		a := s.assignments.add(ses, c.Attempt, now, c.Finished)
 		a.token, a.ensureExtra().taskID = c.Token, c.TaskID
 		ses.adopted[c.Token] = a
-		e := s.named(c.TaskID, c.Token)
+		e := s.tasks.named(c.TaskID, c.Token)
 		past := e.findPast(c.Token, c.Attempt)
 		switch {
 		case past == nil || e.state.Terminal() || !ses.mayHaveRun(e, past):
@@ -325,5 +312,5 @@ func (s *State) Drain(ses *Session) {
 			s.handovers.add(f, ses.joined) // its tasks need not wait any more
 		}
 	}
-	s.offers.changed = s.offers.changed || ses.group != nil
+	s.sessions.offers.changed = s.sessions.offers.changed || ses.group != nil
 }

@@ -30,7 +30,6 @@ package balance
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"reparto/internal/core/task"
@@ -69,69 +68,26 @@ type Waiter struct {
 }
 
 // State holds all tasks and sessions.
-//
-// Large because one fact may change any of it, and all of it is one value.
 type State struct {
 	opt      Options
 	wall     wall
 	draining bool
 
-	entries   []*entry          // by Ref.Index
-	unused    []uint32          // free indices of entries
-	pool      []*entry          // empty entries for reuse
-	byID      map[string]*entry // entries that can be found by task ID; see index
-	timers    timers
-	foreign   map[uint64]*entry // tasks of other balancers that lost their worker's session, by token
-	functions map[string]*function
-	handovers handovers
-	// For listings:
-	functionsInOrder ordered[*function]
-	workersInOrder   ordered[*Session]
+	tasks       taskTable
+	counts      taskCounts
+	owners      ownerTable
+	sessions    sessionTable
+	assignments assignmentTable
+	changes     durableChanges
+	adoption    *Adoption // the present one, or nil
+
+	functions        map[string]*function
+	functionsInOrder ordered[*function] // for listings
 	measures         measures
-	lastSeq          uint64
-
-	sessions     []*Session // by Session.index
-	freeIndices  []int
-	remotes      int // remote sessions
-	byWorker     map[string]*Session
-	disconnected disconnectedWorkers
-	expected     expectedWorkers
-	offers       offers
-	trialsEnded  []*Session    // sessions that may take another suspect; used by Tick
-	assignments  []*assignment // by the low half of their decrypted token
-	unusedSlots  []uint32
-	generation   uint32 // the last one given to a task or an assignment
-	tokens       tokens // encrypt the numbers of assignments
-	submitCredit int    // credit of submitted tasks, in hundredths of a task; see updateSubmitCredit
-
-	owners             map[string]*ownerUsage // those that have tasks without an outcome
-	defaultOwnerLimits OwnerLimits
-	ownerLimits        map[string]OwnerLimits // of owners without the default ones
-
-	gateTimers gateTimers
-	reopened   []*function // functions for assignReopened
-
-	kept queue // finished entries that a client may repeat, oldest first
-
-	queued, scheduled, running int
-	queuedSubmitted            int // the queued tasks that are not durable
-	bytes                      int // of all tasks without an outcome that are not durable
-
-	changed   []*entry      // durable tasks to be written
-	postponed int           // how many of them are there only because of Postponed
-	records   []task.Record // returned by the last call of Changes
-	writing   []*entry      // the entries of records, in the same order
-	storeDown bool          // no durable task is assigned
-	durables  int           // durable tasks in the tables that have no outcome on disk
-	unsettled int           // those of them that have an outcome
-	// runningDurables counts the durable tasks that run.
-	runningDurables int
-	adoption        *Adoption // the present one, or nil
-	missing         bool      // see TakeMissing
-	resident        int       // bytes of durable payloads in memory
-
-	deferring bool        // assignWaiting only adds the function to deferred
-	deferred  []*function // functions for assignDeferred
+	handovers        handovers
+	gateTimers       gateTimers
+	pending          pendingFunctions
+	submitCredit     int // credit of submitted tasks, in hundredths of a task; see updateSubmitCredit
 
 	effects       []Effect
 	lastFull      *QueueFullError // the last one that Submit returned; see queueFull
@@ -141,147 +97,19 @@ type State struct {
 // New returns a State with no tasks and no sessions.
 func New(o Options) *State {
 	s := &State{
-		opt:          o.withDefaults(),
-		tokens:       newTokens(o.TokenKey),
-		byID:         map[string]*entry{},
-		functions:    map[string]*function{},
-		foreign:      map[uint64]*entry{},
-		byWorker:     map[string]*Session{},
-		disconnected: disconnectedWorkers{byWorker: map[string]*disconnectedWorker{}},
-		owners:       map[string]*ownerUsage{},
+		opt:         o.withDefaults(),
+		tasks:       newTaskTable(),
+		owners:      ownerTable{usage: map[string]*ownerUsage{}},
+		sessions:    newSessionTable(),
+		assignments: assignmentTable{tokens: newTokens(o.TokenKey)},
+		functions:   map[string]*function{},
 	}
-	s.functionsInOrder.entries, s.workersInOrder.entries = s.functions, s.byWorker
+	s.functionsInOrder.entries = s.functions
 	return s
 }
 
 // Options returns the options in force, with defaults filled in.
 func (s *State) Options() Options { return s.opt }
-
-// entry is a task in the tables. Fields that are used on completion are grouped so that
-// they share cache lines.
-//
-// Large because a task should cost at most one allocation from its arrival to its end. Fields
-// that few tasks need belong in attemptHistory: a long queue consists mostly of entries.
-type entry struct {
-	ref            Ref
-	state          task.State
-	indexed        bool  // it is in State.byID
-	keepsPlace     bool  // after its wait it goes back to its old place in the queue, not to the end
-	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
-	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
-	timer          int32 // its place in State.timers, from 1; 0: none
-	size           int32 // bytes of the payload, even if that is not in memory
-	bytes          int
-	fn             *function
-	current        *assignment     // while RUNNING
-	d              *durable        // nil for a submitted task
-	history        *attemptHistory // past attempts; nil if there are none
-	ownerUsage     *ownerUsage     // nil without an owner, or once it has its outcome
-	waiter         Waiter
-	task           task.Task
-
-	accepted              time.Time
-	due                   time.Time // when it may run, while SCHEDULED; else since when it waits
-	rank                  int64
-	seq                   uint64 // the order of acceptance
-	attempt, failed, lost int32  // assigned; failed or timed out; lost, see countsAsLoss
-	returned              int32  // returned unfinished by a worker
-	totalLost             int32  // lost with a worker, counted in lost or not
-	lossesSinceFailure    int32  // lost since a worker last reported a failure; see suspect
-
-	prev, next *entry      // in a queue, or in State.kept
-	key        *keyQueue   // while QUEUED, or while an attempt is awaited
-	completion *completion // nil until the task is finished and stays in the tables
-}
-
-// attemptHistory holds a task's past attempts. Most tasks have none.
-type attemptHistory struct {
-	late []*assignment // they still occupy a slot
-	past []pastAttempt // their late answers are still accepted
-
-	lossSeen  time.Time     // when the last loss was noticed that counted, or the first
-	trialTime time.Duration // how long a suspect runs apart from others
-}
-
-// late returns the past attempts that still occupy a slot.
-func (e *entry) late() []*assignment {
-	if e.history == nil {
-		return nil
-	}
-	return e.history.late
-}
-
-// past returns the past attempts from which a late answer is still accepted.
-func (e *entry) past() []pastAttempt {
-	if e == nil || e.history == nil {
-		return nil
-	}
-	return e.history.past
-}
-
-// addLate and addPast record a past attempt.
-func (e *entry) addLate(a *assignment) {
-	if e.history == nil {
-		e.history = &attemptHistory{}
-	}
-	e.history.late = append(e.history.late, a)
-}
-
-func (s *State) addPast(e *entry, p pastAttempt) {
-	if e.foreign() {
-		s.foreign[p.token] = e
-	} else {
-		s.index(e)
-	}
-	if e.history == nil {
-		e.history = &attemptHistory{}
-	}
-	if past := e.history.past; len(past) >= task.MaxAttemptsKept {
-		e.history.past = slices.Delete(past, 0, 1)
-	}
-	e.history.past = append(e.history.past, p)
-}
-
-// index adds e to byID. Most tasks are never in it: only those with an ID that the
-// client chose, durable ones, and those that a worker may report under a token that it
-// no longer holds. If another task already has the same ID, that one stays.
-func (s *State) index(e *entry) {
-	if !e.indexed && s.byID[e.task.ID] == nil {
-		s.byID[e.task.ID], e.indexed = e, true
-	}
-}
-
-type pastAttempt struct {
-	token   uint64
-	attempt int
-	worker  string
-	// principal is that of the worker.
-	principal   string
-	lost        bool      // with its worker, which may reclaim it
-	counted     bool      // counted in entry.lost
-	blamed      bool      // counted in entry.lossesSinceFailure
-	notBlamed   bool      // not blamed for the loss: its worker was draining, or had a suspect on trial
-	began       time.Time // when it was assigned
-	lastHeard   time.Time // when its worker was last heard; zero if unknown
-	lossNoticed time.Time // when its loss was noticed
-}
-
-// completion holds the outcome of a finished task. It is separate from the entry
-// because hardly one entry in a million has it.
-type completion struct {
-	outcome   task.Outcome
-	finished  time.Time
-	keptUntil time.Time // zero until a durable outcome is on disk
-}
-
-// keptUntil returns until when a finished task is kept for a client that repeats it, or
-// zero if it is not kept.
-func (e *entry) keptUntil() time.Time {
-	if e.completion == nil {
-		return time.Time{}
-	}
-	return e.completion.keptUntil
-}
 
 // function holds the waiting tasks of one function and the sessions that offer it.
 type function struct {
@@ -341,8 +169,8 @@ func (s *State) dropIfUnused(f *function) {
 // NextDeadline returns when to call Tick next, or false if nothing is pending. Tick may
 // then find nothing to do.
 func (s *State) NextDeadline() (time.Time, bool) {
-	wake, _ := s.timers.next()
-	if k := s.kept.head; k != nil && (wake.IsZero() || k.keptUntil().Before(wake)) {
+	wake, _ := s.tasks.timers.next()
+	if k := s.tasks.kept.head; k != nil && (wake.IsZero() || k.keptUntil().Before(wake)) {
 		wake = k.keptUntil()
 	}
 	if h := &s.handovers; len(h.functions) > 0 && (wake.IsZero() || h.next.Before(wake)) {
@@ -351,7 +179,7 @@ func (s *State) NextDeadline() (time.Time, bool) {
 	if g := s.gateTimers; len(g) > 0 && (wake.IsZero() || g[0].wake.Before(wake)) {
 		wake = g[0].wake
 	}
-	if x := &s.expected; len(x.tasks) > 0 && (wake.IsZero() || x.until.Before(wake)) {
+	if x := &s.sessions.expected; len(x.tasks) > 0 && (wake.IsZero() || x.until.Before(wake)) {
 		wake = x.until
 	}
 	return wake, !wake.IsZero()
@@ -361,7 +189,7 @@ func (s *State) NextDeadline() (time.Time, bool) {
 // queued, and kept outcomes are dropped.
 func (s *State) Tick(now time.Time) {
 	s.deferAssigning()
-	for e := s.timers.due(now); e != nil; e = s.timers.due(now) {
+	for e := s.tasks.timers.due(now); e != nil; e = s.tasks.timers.due(now) {
 		switch {
 		case !e.task.Deadline.After(now):
 			s.expire(now, e)
@@ -379,18 +207,16 @@ func (s *State) Tick(now time.Time) {
 	s.wakeGates(now)
 	s.handOverDue(now)
 	s.assignDeferred(now)
-	for _, ses := range s.trialsEnded {
+	for _, ses := range s.sessions.trialsEnded {
 		if ses.trial != nil && !ses.trial.trial {
 			ses.setTrial(ses.otherSuspect())
 			s.fillFreeSlots(now, ses)
 		}
 	}
-	clear(s.trialsEnded)
-	s.trialsEnded = s.trialsEnded[:0]
-	for k := s.kept.head; k != nil && !k.keptUntil().After(now); k = s.kept.head {
-		s.dropKept(k)
-	}
-	s.disconnected.expire(now)
+	clear(s.sessions.trialsEnded)
+	s.sessions.trialsEnded = s.sessions.trialsEnded[:0]
+	s.tasks.expireKept(now)
+	s.sessions.disconnected.expire(now)
 }
 
 // attemptEnds reports whether the running attempt has timed out.
@@ -417,5 +243,5 @@ func (s *State) setTimer(e *entry) {
 	case e.tooLarge() && e.failsAt().Before(wake):
 		wake = e.failsAt()
 	}
-	s.timers.set(e, wake)
+	s.tasks.timers.set(e, wake)
 }

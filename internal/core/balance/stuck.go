@@ -27,11 +27,11 @@ func (ses *Session) stuckSlots(now time.Time) (n int) {
 // the tables any more.
 func (s *State) StuckAt(now time.Time, r *task.Record) (workers []string) {
 	for _, attempt := range r.Attempts {
-		ses := s.byWorker[attempt.WorkerID]
+		ses := s.sessions.byWorker[attempt.WorkerID]
 		if ses == nil || slices.Contains(workers, ses.WorkerID) {
 			continue
 		}
-		if a := s.held(ses, attempt.Token); a != nil && a.stuck(now) {
+		if a := s.assignments.held(ses, attempt.Token); a != nil && a.stuck(now) {
 			workers = append(workers, ses.WorkerID)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 	named := t.Foreign == 0 && (t.OwnID || t.Durable != nil)
 	if named {
-		if e := s.byID[t.ID]; e != nil && !s.dropIfExpired(now, e) {
+		if e := s.tasks.byID[t.ID]; e != nil && !s.tasks.dropIfExpired(now, e) {
 			return s.joinExisting(e, t)
 		}
 	}
@@ -24,7 +24,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 	}
 	f := s.functions[t.Function]
 	awaitsWorker := t.FailFast && !s.Offered(t.Function)
-	if awaitsWorker && !now.Before(s.expected.until) {
+	if awaitsWorker && !now.Before(s.sessions.expected.until) {
 		return Ref{}, ErrNoWorker
 	}
 	bytes, size := t.Bytes(), sizeOf(t)
@@ -38,7 +38,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 	if f == nil {
 		f = s.function(t.Function)
 	}
-	e := s.newEntry()
+	e := s.tasks.add()
 	e.task = *t
 	e.fn, e.bytes, e.size, e.accepted = f, bytes, size, now
 	e.task.Function = f.name // one string for all
@@ -46,12 +46,11 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		e.task.Priority = task.DefaultPriority
 	}
 	e.rank = s.rankOf(&e.task, now)
-	s.lastSeq++
-	e.seq = s.lastSeq
+	e.seq = s.tasks.nextSeq()
 	if named {
-		s.byID[t.ID], e.indexed = e, true
+		s.tasks.byID[t.ID], e.indexed = e, true
 	}
-	s.addToOwner(e)
+	s.owners.add(e)
 	f.tasks++
 	if t.Foreign > 0 {
 		e.attempt = t.Foreign - 1
@@ -65,7 +64,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		s.assignWaiting(now, f)
 		return e.ref, nil
 	}
-	s.bytes += bytes
+	s.counts.bytes += bytes
 	e.due = now
 	if free != nil {
 		s.assignUnqueued(now, e, free)
@@ -73,7 +72,7 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		return e.ref, nil
 	}
 	if awaitsWorker {
-		s.expected.tasks = append(s.expected.tasks, e.ref)
+		s.sessions.expected.tasks = append(s.sessions.expected.tasks, e.ref)
 	}
 	s.enqueue(e)
 	s.supersede(now, e)
@@ -105,8 +104,8 @@ func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 // acceptDurable schedules a durable task, or queues it if its RunAt has passed.
 func (s *State) acceptDurable(now time.Time, e *entry) {
 	e.d = &durable{}
-	s.durables++
-	s.resident += len(e.task.Payload)
+	s.counts.durables++
+	s.counts.resident += len(e.task.Payload)
 	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
 		s.schedule(e, at)
 		return
@@ -147,12 +146,12 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		}
 	}
 	if t.Durable != nil {
-		if s.durables >= s.opt.MaxDurableTasks {
+		if s.counts.durables >= s.opt.MaxDurableTasks {
 			return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
 		}
 		return nil
 	}
-	if s.bytes+bytes > s.opt.MaxBytes {
+	if s.counts.bytes+bytes > s.opt.MaxBytes {
 		return s.queueFull("bytes in all tasks that wait or run", "", s.opt.MaxBytes)
 	}
 	if free != nil {
@@ -171,7 +170,7 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 			}
 		}
 	}
-	if s.queued+s.scheduled-s.waitingDurables() >= s.opt.MaxQueuedTasks {
+	if s.counts.queued+s.counts.scheduled-s.counts.waitingDurables() >= s.opt.MaxQueuedTasks {
 		return s.queueFull("tasks waiting", "", s.opt.MaxQueuedTasks)
 	}
 	tasks, size := s.opt.MaxFunctionQueuedTasks, s.opt.MaxFunctionQueuedBytes
@@ -203,13 +202,10 @@ func (s *State) queueFull(limit, name string, most int) *QueueFullError {
 	return e
 }
 
-// waitingDurables counts the durable tasks that are queued or scheduled.
-func (s *State) waitingDurables() int { return s.durables - s.unsettled - s.runningDurables }
-
 // Waiter returns a pointer through which the caller sets a task's waiter, or nil if the
 // task is not in the tables. The pointer is valid until the next fact.
 func (s *State) Waiter(ref Ref) *Waiter {
-	if e := s.entry(ref); e != nil {
+	if e := s.tasks.get(ref); e != nil {
 		return &e.waiter
 	}
 	return nil
@@ -218,7 +214,7 @@ func (s *State) Waiter(ref Ref) *Waiter {
 // Abandon reports that no client waits for a task any more. It cancels the task unless
 // that is durable.
 func (s *State) Abandon(now time.Time, ref Ref, reason string) {
-	if e := s.entry(ref); e != nil && e.d == nil {
+	if e := s.tasks.get(ref); e != nil && e.d == nil {
 		s.Cancel(now, ref, reason)
 	}
 }
@@ -226,7 +222,7 @@ func (s *State) Abandon(now time.Time, ref Ref, reason string) {
 // Cancel ends a task with the outcome CANCELLED. It does nothing if the task has
 // already finished.
 func (s *State) Cancel(now time.Time, ref Ref, reason string) {
-	if e := s.entry(ref); e != nil && !e.state.Terminal() {
+	if e := s.tasks.get(ref); e != nil && !e.state.Terminal() {
 		s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt)}, reason)
 		s.assignReopened(now)
 	}
@@ -234,17 +230,19 @@ func (s *State) Cancel(now time.Time, ref Ref, reason string) {
 
 // Empty reports whether every task has its outcome, and every durable task has it on
 // disk.
-func (s *State) Empty() bool { return s.queued+s.scheduled+s.running+s.unsettled == 0 }
+func (s *State) Empty() bool {
+	return s.counts.queued+s.counts.scheduled+s.counts.running+s.counts.unsettled == 0
+}
 
 // Running returns the number of tasks that run.
-func (s *State) Running() int { return s.running }
+func (s *State) Running() int { return s.counts.running }
 
 // Shutdown refuses new tasks from now on and ends those that wait and are not durable:
 // they are CANCELLED with a failure of reason SHUTDOWN, and the number of their
 // attempts shows whether a worker ever had them. Running tasks continue.
 func (s *State) Shutdown(now time.Time) {
-	s.draining, s.offers.changed = true, true
-	for _, e := range s.entries {
+	s.draining, s.sessions.offers.changed = true, true
+	for _, e := range s.tasks.entries {
 		if e != nil && e.d == nil && (e.state == task.Queued || e.state == task.Scheduled) {
 			s.cancelForShutdown(now, e)
 		}
@@ -258,70 +256,4 @@ func (s *State) cancelForShutdown(now time.Time, e *entry) {
 		Attempt: int(e.attempt),
 		Failure: &task.Failure{Reason: task.CancelShutdown, Message: ErrDraining.Error()},
 	}, task.CancelShutdown)
-}
-
-// entry returns the entry of ref, or nil if that is no longer valid.
-func (s *State) entry(ref Ref) *entry {
-	if int(ref.Index) >= len(s.entries) {
-		return nil
-	}
-	if e := s.entries[ref.Index]; e != nil && e.ref == ref {
-		return e
-	}
-	return nil
-}
-
-func (s *State) newEntry() *entry {
-	var e *entry
-	if n := len(s.pool); n > 0 {
-		e = s.pool[n-1]
-		s.pool = s.pool[:n-1]
-	} else {
-		e = &entry{}
-	}
-	if n := len(s.unused); n > 0 {
-		e.ref.Index = s.unused[n-1]
-		s.unused = s.unused[:n-1]
-	} else {
-		e.ref.Index = uint32(len(s.entries))
-		s.entries = append(s.entries, nil)
-	}
-	s.generation++
-	e.ref.Generation = s.generation
-	s.entries[e.ref.Index] = e
-	return e
-}
-
-// maxPooledEntries is how many empty entries are kept for reuse. The rest is left to
-// the garbage collector, so that memory shrinks again after a long queue.
-const maxPooledEntries = 4096
-
-// free removes a finished entry from the tables.
-func (s *State) free(e *entry) {
-	if e.indexed {
-		delete(s.byID, e.task.ID)
-	}
-	if e.foreign() {
-		for _, p := range e.past() {
-			delete(s.foreign, p.token)
-		}
-	}
-	if len(s.entries) > maxPooledEntries && len(s.unused) == len(s.entries)-1 {
-		// This was the last entry: release the tables, which never shrink otherwise. Old
-		// Refs stay invalid because generations continue.
-		s.byID = map[string]*entry{}
-		s.entries, s.unused, s.timers = nil, nil, timers{}
-	} else {
-		s.entries[e.ref.Index] = nil
-		s.unused = append(s.unused, e.ref.Index)
-	}
-	if len(s.pool) < maxPooledEntries {
-		h := e.history
-		if h != nil {
-			clear(h.late[:cap(h.late)])
-			*h = attemptHistory{late: h.late[:0], past: h.past[:0]}
-		}
-		*e = entry{history: h}
-		s.pool = append(s.pool, e)
-	}
 }

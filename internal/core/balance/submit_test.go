@@ -142,7 +142,7 @@ func TestKeptOutcome_AfterKeepFor_IsDropped(t *testing.T) {
 		t.Errorf("it wants to be woken at %v (%v)", wake, ok)
 	}
 	s.Tick(start.Add(time.Minute))
-	if _, ok := s.NextDeadline(); ok || len(s.byID) > 0 {
+	if _, ok := s.NextDeadline(); ok || len(s.tasks.byID) > 0 {
 		t.Error("it is still kept after a minute")
 	}
 	if again, err = s.Submit(start.Add(time.Minute), own); err != nil || again == ref {
@@ -169,7 +169,7 @@ func TestKeptOutcome_FreshID_IsNotKept(t *testing.T) {
 	if e := s.Take(); len(e) != 1 || e[0].Kind != Finish || string(e[0].Outcome.Result) != "out" {
 		t.Errorf("got %+v", e)
 	}
-	if s.find("fresh") != nil || s.kept.len != 0 {
+	if s.find("fresh") != nil || s.tasks.kept.len != 0 {
 		t.Error("its outcome is kept")
 	}
 }
@@ -187,8 +187,8 @@ func TestKeptOutcome_TooLarge_IsDropped(t *testing.T) {
 		s.Result(start, ses, &Result{TaskID: own.ID, Attempt: 1, Token: s.Take()[0].Token, Output: make([]byte, size)})
 		s.Take()
 	}
-	if s.kept.len != 1 || s.kept.bytes > 2000 || s.find("2") == nil {
-		t.Errorf("%d outcomes with %d bytes are kept, want the last alone", s.kept.len, s.kept.bytes)
+	if s.tasks.kept.len != 1 || s.tasks.kept.bytes > 2000 || s.find("2") == nil {
+		t.Errorf("%d outcomes with %d bytes are kept, want the last alone", s.tasks.kept.len, s.tasks.kept.bytes)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestSubmit_IDOfAnotherTask_ReturnsConflict(t *testing.T) {
 		}
 	}
 	second := s.Take()[1].Token
-	s.Leave(start, disconnected(start, s.byWorker["w1"])) // the first task now has a past attempt
+	s.Leave(start, disconnected(start, s.sessions.byWorker["w1"])) // the first task now has a past attempt
 	if err := s.Check(); err != nil {
 		t.Error(err)
 	}

@@ -36,7 +36,7 @@ func (s *State) cancelOlder(now time.Time, e *entry) {
 	if k == nil || e.foreign() || e.state != task.Queued && e.state != task.Running {
 		return
 	}
-	if !s.deferring { // else the end of one task could start the next that should end
+	if !s.pending.deferring { // else the end of one task could start the next that should end
 		s.deferAssigning()
 		defer s.assignDeferred(now)
 	}

@@ -323,8 +323,8 @@ func (p *transcript) printState() {
 		}
 		fmt.Fprintln(&p.out)
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.s.byWorker)) {
-		ses := p.s.byWorker[name]
+	for _, name := range slices.Sorted(maps.Keys(p.s.sessions.byWorker)) {
+		ses := p.s.sessions.byWorker[name]
 		var held []string
 		for _, a := range ses.held {
 			id, _ := a.names()
@@ -341,8 +341,8 @@ func (p *transcript) printState() {
 		}
 		fmt.Fprintf(&p.out, "%s: %d of %d slots%s\n", name, len(held), ses.Slots, drains+strings.Join(append([]string{""}, held...), " "))
 	}
-	if p.s.scheduled > 0 {
-		fmt.Fprintf(&p.out, "scheduled: %d\n", p.s.scheduled)
+	if p.s.counts.scheduled > 0 {
+		fmt.Fprintf(&p.out, "scheduled: %d\n", p.s.counts.scheduled)
 	}
 	if wake, ok := p.s.NextDeadline(); ok {
 		fmt.Fprintf(&p.out, "wake in %v\n", wake.Sub(p.now))

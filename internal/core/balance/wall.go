@@ -94,7 +94,7 @@ func (w *wall) span() (least, most time.Duration) {
 func (s *State) Stepped(now time.Time, by time.Duration) {
 	before := s.wall.ahead()
 	s.wall.step(now, by)
-	for _, e := range s.entries {
+	for _, e := range s.tasks.entries {
 		if e == nil || !e.waitsForWall(before) {
 			continue
 		}

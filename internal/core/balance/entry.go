@@ -1,0 +1,114 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// entry is a task in the tables. Fields that are used on completion are grouped so that
+// they share cache lines.
+//
+// A task should cost at most one allocation from its arrival to its end. Fields that few tasks
+// need belong in attemptHistory: a long queue consists mostly of entries.
+type entry struct {
+	ref            Ref
+	state          task.State
+	indexed        bool  // it is in taskTable.byID
+	keepsPlace     bool  // after its wait it goes back to its old place in the queue, not to the end
+	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
+	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
+	timer          int32 // its place in taskTable.timers, from 1; 0: none
+	size           int32 // bytes of the payload, even if that is not in memory
+	bytes          int
+	fn             *function
+	current        *assignment     // while RUNNING
+	d              *durable        // nil for a submitted task
+	history        *attemptHistory // past attempts; nil if there are none
+	ownerUsage     *ownerUsage     // nil without an owner, or once it has its outcome
+	waiter         Waiter
+	task           task.Task
+
+	accepted time.Time
+	due      time.Time // when it may run, while SCHEDULED; else since when it waits
+	rank     int64
+	seq      uint64 // the order of acceptance
+	attemptCounts
+
+	links                  // in a queue, or in taskTable.kept
+	key        *keyQueue   // while QUEUED, or while an attempt is awaited
+	completion *completion // nil until the task is finished and stays in the tables
+}
+
+// attemptCounts counts the attempts of a task by how they ended.
+type attemptCounts struct {
+	attempt, failed, lost int32 // assigned; failed or timed out; lost, see countsAsLoss
+	returned              int32 // returned unfinished by a worker
+	totalLost             int32 // lost with a worker, counted in lost or not
+	lossesSinceFailure    int32 // lost since a worker last reported a failure; see suspect
+}
+
+// attemptHistory holds a task's past attempts. Most tasks have none.
+type attemptHistory struct {
+	late []*assignment // they still occupy a slot
+	past []pastAttempt // their late answers are still accepted
+
+	lossSeen  time.Time     // when the last loss was noticed that counted, or the first
+	trialTime time.Duration // how long a suspect runs apart from others
+}
+
+// late returns the past attempts that still occupy a slot.
+func (e *entry) late() []*assignment {
+	if e.history == nil {
+		return nil
+	}
+	return e.history.late
+}
+
+// past returns the past attempts from which a late answer is still accepted.
+func (e *entry) past() []pastAttempt {
+	if e == nil || e.history == nil {
+		return nil
+	}
+	return e.history.past
+}
+
+// addLate records a past attempt that still occupies a slot.
+func (e *entry) addLate(a *assignment) {
+	if e.history == nil {
+		e.history = &attemptHistory{}
+	}
+	e.history.late = append(e.history.late, a)
+}
+
+type pastAttempt struct {
+	token   uint64
+	attempt int
+	worker  string
+	// principal is that of the worker.
+	principal   string
+	lost        bool      // with its worker, which may reclaim it
+	counted     bool      // counted in entry.lost
+	blamed      bool      // counted in entry.lossesSinceFailure
+	notBlamed   bool      // not blamed for the loss: its worker was draining, or had a suspect on trial
+	began       time.Time // when it was assigned
+	lastHeard   time.Time // when its worker was last heard; zero if unknown
+	lossNoticed time.Time // when its loss was noticed
+}
+
+// completion holds the outcome of a finished task. It is separate from the entry
+// because hardly one entry in a million has it.
+type completion struct {
+	outcome   task.Outcome
+	finished  time.Time
+	keptUntil time.Time // zero until a durable outcome is on disk
+}
+
+// keptUntil returns until when a finished task is kept for a client that repeats it, or
+// zero if it is not kept.
+func (e *entry) keptUntil() time.Time {
+	if e.completion == nil {
+		return time.Time{}
+	}
+	return e.completion.keptUntil
+}

@@ -1,0 +1,117 @@
+package balance
+
+import "time"
+
+// sessionTable holds the sessions, and the workers that are expected to reconnect.
+type sessionTable struct {
+	all          []*Session // by Session.index
+	freeIndices  []int
+	remotes      int // remote sessions
+	byWorker     map[string]*Session
+	inOrder      ordered[*Session] // for listings
+	offers       offers
+	disconnected disconnectedWorkers
+	expected     expectedWorkers
+	trialsEnded  []*Session // sessions that may take another suspect; used by Tick
+}
+
+func newSessionTable() sessionTable {
+	t := sessionTable{
+		byWorker:     map[string]*Session{},
+		disconnected: disconnectedWorkers{byWorker: map[string]*disconnectedWorker{}},
+	}
+	t.inOrder.entries = t.byWorker
+	return t
+}
+
+// add gives a session its index.
+func (t *sessionTable) add(ses *Session) {
+	if n := len(t.freeIndices); n > 0 {
+		ses.index = t.freeIndices[n-1]
+		t.freeIndices = t.freeIndices[:n-1]
+		t.all[ses.index] = ses
+	} else {
+		ses.index = len(t.all)
+		t.all = append(t.all, ses)
+	}
+}
+
+// register makes an added session that of its worker. Remove the worker's earlier one first.
+func (t *sessionTable) register(ses *Session) {
+	t.byWorker[ses.WorkerID] = ses
+	t.inOrder.add(ses.WorkerID)
+	if ses.remote() {
+		t.remotes++
+	} else {
+		t.offers.join(ses)
+	}
+}
+
+// remove undoes add and register.
+func (t *sessionTable) remove(ses *Session) {
+	if ses.remote() {
+		t.remotes--
+	} else {
+		t.offers.leave(ses)
+	}
+	t.all[ses.index] = nil
+	t.freeIndices = append(t.freeIndices, ses.index)
+	ses.index = -1
+	if t.byWorker[ses.WorkerID] == ses {
+		delete(t.byWorker, ses.WorkerID)
+	}
+}
+
+// workers counts the sessions that are not remote.
+func (t *sessionTable) workers() int { return len(t.all) - len(t.freeIndices) - t.remotes }
+
+// assignmentTable owns the assignments, and finds them by token.
+type assignmentTable struct {
+	all    []*assignment // by the low half of their decrypted token
+	unused []uint32      // free indices of all
+	tokens tokens        // encrypt the numbers of assignments
+}
+
+// add returns a new assignment of the session, without a token.
+func (t *assignmentTable) add(ses *Session, attempt int, now time.Time, resultPending bool) *assignment {
+	var a *assignment
+	if n := len(t.unused); n > 0 {
+		a = t.all[t.unused[n-1]]
+		t.unused = t.unused[:n-1]
+	} else {
+		a = &assignment{index: uint32(len(t.all))}
+		t.all = append(t.all, a)
+	}
+	a.session, a.attempt, a.began, a.resultPending = ses, int32(attempt), now.Sub(ses.joined), resultPending
+	list := ses.listOf(a)
+	a.pos = uint32(len(*list))
+	*list = append(*list, a)
+	if !resultPending && ses.free() == 0 {
+		ses.setAvailable(false)
+	}
+	return a
+}
+
+// held returns the assignment that the session holds under a token, or nil.
+func (t *assignmentTable) held(ses *Session, token uint64) *assignment {
+	if i := int(uint32(t.tokens.open(token))); i < len(t.all) {
+		if a := t.all[i]; a.token == token && a.session == ses {
+			return a
+		}
+	}
+	return ses.adopted[token]
+}
+
+// giveToken gives a its token. The generation distinguishes the uses of one index.
+func (t *assignmentTable) giveToken(a *assignment, generation uint32) {
+	a.token = t.tokens.seal(uint64(generation)<<32 | uint64(a.index))
+}
+
+// free keeps an assignment for reuse.
+func (t *assignmentTable) free(a *assignment) {
+	if a.extra != nil {
+		*a.extra = assignmentExtra{}
+	}
+	*a = assignment{index: a.index, extra: a.extra}
+	t.unused = append(t.unused, a.index)
+}

@@ -9,3 +9,5 @@ plugins:
   - local: ["go", "tool", "-modfile=internal/tools/pinned/go.mod", "protoc-gen-go-grpc"]
     out: gen
     opt: paths=source_relative
+  - local: ["go", "run", "./internal/tools/reasongen"]
+    out: gen

@@ -45,7 +45,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 		d.MakeRoom(len(page))
 		for part := range slices.Chunk(page, adoptStep) {
 			d.mu.Lock()
-			if d.closed {
+			if d.phase.closed {
 				d.mu.Unlock()
 				return tasks, ErrClosed
 			}

@@ -187,7 +187,7 @@ func TestDeliverOutcomes_LongList_ReleasesMemory(t *testing.T) {
 	c := &counter{}
 	d.Submit(c, batch)
 	d.Close() // ends all tasks in one step
-	if c.n != len(batch) || cap(d.finished) > maxReusedOutcomes {
-		t.Errorf("%d outcomes of %d; room is kept for %d", c.n, len(batch), cap(d.finished))
+	if c.n != len(batch) || cap(d.delivery.finished) > maxReusedOutcomes {
+		t.Errorf("%d outcomes of %d; room is kept for %d", c.n, len(batch), cap(d.delivery.finished))
 	}
 }

@@ -52,8 +52,10 @@ const (
 
 // blobReads are reads from the blob store, guarded by Dispatcher.mu.
 type blobReads struct {
-	queue   []*fetch
-	running int
+	most     int  // how many may run
+	contents bool // they read contents, not URLs
+	queue    []*fetch
+	running  int
 }
 
 // largestPayload returns the largest payload that a worker accepts, in a message or from the
@@ -81,14 +83,14 @@ func (d *Dispatcher) fetchBlob(ses *session, a Assignment) {
 	}
 	ses.fetching[a.Token] = f
 	if d.opt.Blobs == nil {
-		if !d.closed {
-			d.readers.Go(func() { d.completeBlob(f, errNoBlobs) }) // not now: settle may be running
+		if !d.phase.closed {
+			d.reader.goroutines.Go(func() { d.completeBlob(f, errNoBlobs) }) // not now: settle may be running
 		}
 		return
 	}
-	reads := &d.copies
+	reads := &d.reader.copies
 	if ses.core.Blobs {
-		reads = &d.links
+		reads = &d.reader.links
 	}
 	reads.queue = append(reads.queue, f)
 	d.startBlobReads(reads)
@@ -96,29 +98,30 @@ func (d *Dispatcher) fetchBlob(ses *session, a Assignment) {
 
 // startBlobReads starts as many reads as are allowed. The caller holds d.mu.
 func (d *Dispatcher) startBlobReads(r *blobReads) {
-	most := maxLinks
-	if r == &d.copies {
-		most = maxCopies
-	}
-	for r.running < most {
+	for r.running < r.most {
 		f := d.nextBlobRead(r)
 		if f == nil {
 			return
 		}
 		r.running++
-		d.readers.Go(func() { d.readBlobs(r, f) })
+		d.reader.goroutines.Go(func() { d.readBlobs(r, f) })
 	}
 }
 
-// nextBlobRead returns the next payload to read, or nil. It skips sessions that have enough
-// unsent ones. The caller holds d.mu.
+// nextBlobRead returns the next payload to read, or nil. The caller holds d.mu.
 func (d *Dispatcher) nextBlobRead(r *blobReads) *fetch {
-	if d.closed {
+	if d.phase.closed {
 		return nil
 	}
+	return r.next()
+}
+
+// next removes the next payload to read from the queue, or returns nil. It skips sessions that
+// have enough unsent ones.
+func (r *blobReads) next() *fetch {
 	for i := 0; i < len(r.queue); i++ {
 		f := r.queue[i]
-		if f.ses.needs(f) && r == &d.copies && f.ses.isFull() {
+		if f.ses.needs(f) && r.contents && f.ses.isFull() {
 			continue
 		}
 		copy(r.queue[i:], r.queue[i+1:])
@@ -135,9 +138,9 @@ func (d *Dispatcher) nextBlobRead(r *blobReads) *fetch {
 // readBlobs reads one payload after another until none is left.
 func (d *Dispatcher) readBlobs(r *blobReads, f *fetch) {
 	for f != nil {
-		ctx, cancel := context.WithTimeoutCause(d.readCtx, d.opt.ReadLimit, errReadLimit)
+		ctx, cancel := context.WithTimeoutCause(d.reader.ctx, d.opt.ReadLimit, errReadLimit)
 		var err error
-		if r == &d.links {
+		if !r.contents {
 			f.a.Download, err = d.opt.Blobs.Download(ctx, f.a.Blob, time.Until(f.a.Deadline))
 		} else {
 			f.a.Payload, err = d.opt.Blobs.Read(ctx, f.a.Blob)
@@ -212,7 +215,7 @@ func (d *Dispatcher) Exist(ctx context.Context, ids []string) (map[string]bool, 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range ids {
-		if d.state.Knows(id) || d.unrecorded[id] != nil {
+		if d.state.Knows(id) || d.committer.unrecorded[id] != nil {
 			exist[id] = true
 		}
 	}

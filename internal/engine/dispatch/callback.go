@@ -16,7 +16,7 @@ func (d *Dispatcher) addCallbacks(changes []task.Change) {
 }
 
 func (d *Dispatcher) addCallback(r *task.Record) {
-	delete(d.unsureCallbacks, r.ID)
+	delete(d.committer.unsure, r.ID)
 	if d.state.AddCallback(d.now(), r) && d.trails != nil {
 		d.trails.follow(&r.Task, time.Now())
 	}
@@ -43,17 +43,17 @@ func (u *unsureCallbacks) add(failed []task.Change) {
 // has retried it meanwhile. The committer calls it after each successful write, so no callback
 // can finish between the read and its use.
 func (d *Dispatcher) findCallbacks() {
-	for id, taskID := range d.unsureCallbacks {
+	for id, taskID := range d.committer.unsure {
 		if d.Holds(taskID) { // its outcome may still be replaced
 			continue
 		}
-		r, err := d.get(d.readCtx, id)
+		r, err := d.get(d.reader.ctx, id)
 		if err != nil {
 			return // the next write comes within StoreCheck
 		}
-		delete(d.unsureCallbacks, id)
+		delete(d.committer.unsure, id)
 		d.mu.Lock()
-		if r != nil && r.State == task.Queued && !d.closed {
+		if r != nil && r.State == task.Queued && !d.phase.closed {
 			d.addCallback(r)
 		}
 		d.mu.Unlock()

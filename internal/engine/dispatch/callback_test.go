@@ -46,8 +46,8 @@ func TestCallback_EachWayToEnd_ReportsTheOutcome(t *testing.T) {
 		end                    ending
 	}{
 		"result":    {"y", "SUCCEEDED", "", func(_ *Dispatcher, _ *storetest.Faulty, ses *session, a Assignment) { answer(ses, a, "y") }},
-		"cancelled": {"", "CANCELLED", "TASK_CANCELLED", func(d *Dispatcher, _ *storetest.Faulty, _ *session, _ Assignment) { d.CancelTask(d.readCtx, id) }},
-		"expired":   {"", "EXPIRED", "TASK_EXPIRED", func(d *Dispatcher, _ *storetest.Faulty, _ *session, _ Assignment) { d.WaitTask(d.readCtx, id) }},
+		"cancelled": {"", "CANCELLED", "TASK_CANCELLED", func(d *Dispatcher, _ *storetest.Faulty, _ *session, _ Assignment) { d.CancelTask(d.reader.ctx, id) }},
+		"expired":   {"", "EXPIRED", "TASK_EXPIRED", func(d *Dispatcher, _ *storetest.Faulty, _ *session, _ Assignment) { d.WaitTask(d.reader.ctx, id) }},
 		"failure": {"", "FAILED", "BAD", func(_ *Dispatcher, _ *storetest.Faulty, ses *session, a Assignment) {
 			ses.Results([]Result{{TaskID: id, Token: a.Token, Failure: &task.Failure{Reason: "BAD", Message: strings.Repeat("€", 9000)}}})
 		}},

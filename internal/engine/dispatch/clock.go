@@ -7,7 +7,7 @@ import (
 	"reparto/internal/core/task"
 )
 
-// stopwatch is the clock of a Dispatcher and its State. It starts at the wall-clock time
+// stopwatch is the time of a Dispatcher and its State. It starts at the wall-clock time
 // and then follows the monotonic clock: it does not jump when the system clock is set,
 // and stands still while the machine is suspended. Its times have no monotonic reading,
 // so that all comparisons between them agree.
@@ -22,9 +22,91 @@ func (w stopwatch) at(t time.Time) time.Time { return w.started.Round(0).Add(t.S
 // real is the reverse of at.
 func (w stopwatch) real(t time.Time) time.Time { return w.started.Add(t.Sub(w.started.Round(0))) }
 
+// clock decides when the Dispatcher must do what is due, with one timer for all tasks and
+// sessions. Its stopwatch never changes; Dispatcher.mu guards the times.
+type clock struct {
+	stopwatch
+	rearm     chan struct{} // wakes run to set its timer earlier
+	armed     time.Time     // when the timer fires next
+	awake     time.Time     // when the clock last ran
+	resumed   time.Time     // when the process last resumed after a standstill
+	nextSweep time.Time     // when the sessions are checked next
+}
+
+func newClock() clock {
+	return clock{stopwatch: stopwatch{time.Now()}, rearm: make(chan struct{}, 1)}
+}
+
+// run calls tick at the time that tick returned last, or earlier after wakeBy, until stop is
+// closed.
+func (c *clock) run(stop <-chan struct{}, tick func() time.Time) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-stop:
+			return
+		case <-c.rearm:
+		case <-timer.C:
+		}
+		timer.Reset(tick().Sub(c.now()))
+	}
+}
+
+// wakeBy makes the clock run at the given time, or earlier.
+func (c *clock) wakeBy(wake time.Time) {
+	if wake.Before(c.armed) {
+		c.armed = wake
+		select {
+		case c.rearm <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// arm sets the next run to the next sweep or check of the wall clock.
+func (c *clock) arm(now time.Time) {
+	c.armed = c.nextSweep
+	c.armBy(now.Add(wallCheckInterval))
+}
+
+// armBy is wakeBy for the clock's own goroutine, which is about to set the timer.
+func (c *clock) armBy(wake time.Time) {
+	if wake.Before(c.armed) {
+		c.armed = wake
+	}
+}
+
+// ran records a run of the clock. If the one before is more than longest ago, the process
+// stood still, and ran returns for how long; otherwise 0.
+func (c *clock) ran(now time.Time, longest time.Duration) (standstill time.Duration) {
+	if since := now.Sub(c.awake); since > longest {
+		c.resumed, standstill = now, since
+	}
+	c.awake = now
+	return standstill
+}
+
+// sinceStandstill returns the part of a span up to now that follows the last standstill.
+func (c *clock) sinceStandstill(now time.Time, span time.Duration) time.Duration {
+	if !c.resumed.IsZero() {
+		span = min(span, now.Sub(c.resumed))
+	}
+	return span
+}
+
+// sweepDue reports whether the sessions must be checked, which is once per interval.
+func (c *clock) sweepDue(now time.Time, interval time.Duration) bool {
+	if now.Before(c.nextSweep) {
+		return false
+	}
+	c.nextSweep = now.Add(interval)
+	return true
+}
+
 // now returns the time for the State. Call it only with d.mu held: otherwise the State
 // could see times out of order, and a task could begin before its time.
-func (d *Dispatcher) now() time.Time { return d.watch.now() }
+func (d *Dispatcher) now() time.Time { return d.clock.now() }
 
 // minClockStep is how far the wall clock must move against the stopwatch to count as set.
 const minClockStep = 100 * time.Millisecond
@@ -51,7 +133,7 @@ func (d *Dispatcher) checkWallClock() time.Time {
 // monotonic reading if t has one, and otherwise the wall clock. The caller holds d.mu.
 func (d *Dispatcher) deadline(t time.Time) time.Time {
 	if t != t.Round(0) {
-		return d.watch.at(t)
+		return d.clock.at(t)
 	}
 	return t.Add(-d.state.Ahead())
 }

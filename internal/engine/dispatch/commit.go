@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"slices"
 	"time"
@@ -39,26 +38,9 @@ const (
 	lastRetry  = 2 * time.Second
 )
 
-// join returns the group of the next write, and wakes the committer if the group is new.
-// The caller holds d.mu.
-func (d *Dispatcher) join() *group {
-	if d.nextGroup == nil {
-		d.nextGroup = &group{done: make(chan struct{})}
-		if d.stopped { // the committer has stopped
-			d.nextGroup.err = ErrClosed
-			close(d.nextGroup.done)
-		}
-		select {
-		case d.dirty <- struct{}{}:
-		default:
-		}
-	}
-	return d.nextGroup
-}
-
 // await waits until the group is written. It returns a *StoreError if the write failed,
 // or ctx's error if ctx ends first.
-func (d *Dispatcher) await(ctx context.Context, g *group) error {
+func (g *group) await(ctx context.Context) error {
 	select {
 	case <-g.done:
 		if g.err != nil {
@@ -83,11 +65,11 @@ func (d *Dispatcher) runCommitter() {
 	for stopping := false; ; {
 		checks := false
 		select {
-		case <-d.dirty:
+		case <-d.committer.dirty:
 		case <-check.C:
 			checks = true
 		case <-retry.C:
-		case <-d.stopCommit:
+		case <-d.committer.stop:
 			stopping = true
 		}
 		runtime.Gosched() // lets goroutines that are about to join share the write
@@ -114,16 +96,7 @@ func (d *Dispatcher) runCommitter() {
 func (d *Dispatcher) stopCommitting() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped {
-		return
-	}
-	d.stopped = true
-	for _, g := range [...]*group{d.writing, d.nextGroup} {
-		if g != nil {
-			g.err = ErrClosed
-			close(g.done)
-		}
-	}
+	d.committer.halt()
 }
 
 // commit writes the open group and carries out its effects. Without changes, it writes
@@ -131,17 +104,17 @@ func (d *Dispatcher) stopCommitting() {
 // and the time before which there are no others.
 func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change, at time.Time, _ error) {
 	d.mu.Lock()
-	if d.stopped {
+	if d.committer.stopped {
 		d.mu.Unlock()
 		return changes, at, nil
 	}
 	now := d.state.Wall(d.now())
-	g := d.nextGroup
-	d.nextGroup = nil
-	extra := len(d.extraChanges)
-	changes = append(changes, d.extraChanges...)
+	g := d.committer.next
+	d.committer.next = nil
+	extra := len(d.committer.extra)
+	changes = append(changes, d.committer.extra...)
 	changes = d.state.Changes(changes)
-	checks = checks || d.storeErr != nil
+	checks = checks || d.health.err != nil
 	if g == nil && len(changes) == 0 && !checks {
 		d.mu.Unlock()
 		return changes, now, nil
@@ -150,25 +123,25 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 		g = &group{done: make(chan struct{})}
 	}
 	g.swaps.attach(changes)
-	d.writing = g
+	d.committer.writing = g
 	d.mu.Unlock()
 	var verdicts []task.Verdict
 	var err error
 	if len(changes) > 0 || checks {
-		verdicts, err = d.write(changes)
+		verdicts, err = d.committer.write(changes)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.writing = nil; d.stopped { // Close no longer waits
+	if d.committer.writing = nil; d.committer.stopped { // Close no longer waits
 		return changes[:0], at, nil
 	}
-	d.postponed.rejoin(g)
+	d.health.postponed.rejoin(g)
 	if err != nil {
-		d.unsureCallbacks.add(changes)
+		d.committer.unsure.add(changes)
 		d.writeFailed(g, err)
 		return changes, at, err
 	}
-	d.extraChanges = slices.Delete(d.extraChanges, 0, extra)
+	d.committer.extra = slices.Delete(d.committer.extra, 0, extra)
 	for i, v := range verdicts {
 		if v.Code == task.Postponed {
 			d.postpone(&changes[i], i-extra, v)
@@ -176,58 +149,15 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 		} else if v.Code != task.Stored {
 			d.changeRefused(g, &changes[i], i-extra, v)
 			changes[i].Callback = nil
-			if d.unrecorded[changes[i].Key()] == nil { // else the task has its outcome all the same
+			if d.committer.unrecorded[changes[i].Key()] == nil { // else the task has its outcome all the same
 				changes[i] = task.Change{}
 			}
 		}
 	}
-	d.postponed.withhold(g)
+	d.health.postponed.withhold(g)
 	d.writeSucceeded(g)
 	d.addCallbacks(changes)
 	return changes, now, nil
-}
-
-// writeBytes limits the payloads and results of one call of Store.Write, so that a slow
-// store can write them within the time limit. Without it, a store that is slower than its
-// tasks come in, or that was away for long, would fail each time that a large group is
-// tried again.
-const writeBytes = 16 << 20
-
-// write writes the changes to the store, in parts if they are large.
-func (d *Dispatcher) write(changes []task.Change) (verdicts []task.Verdict, err error) {
-	for from := 0; ; {
-		to, bytes := from, 0
-		for ; to < len(changes) && (to == from || bytes < writeBytes); to++ {
-			if r := changes[to].Record; r != nil {
-				bytes += len(r.Payload) + len(r.Outcome.Result)
-			}
-			if r := changes[to].Callback; r != nil {
-				bytes += len(r.Payload)
-			}
-		}
-		some, err := d.writePart(changes[from:to])
-		if err != nil {
-			return nil, err
-		}
-		if some != nil && verdicts == nil {
-			verdicts = make([]task.Verdict, len(changes))
-		}
-		copy(verdicts[min(from, len(verdicts)):], some)
-		if from = to; from == len(changes) {
-			return verdicts, nil
-		}
-	}
-}
-
-// writePart writes changes to the store, within the time limit.
-func (d *Dispatcher) writePart(changes []task.Change) ([]task.Verdict, error) {
-	ctx, cancel := context.WithTimeout(d.writeCtx, d.opt.StoreLimit)
-	defer cancel()
-	verdicts, err := d.opt.Store.Write(ctx, changes)
-	if err == nil && verdicts != nil && len(verdicts) != len(changes) {
-		err = fmt.Errorf("the store has %d verdicts on %d changes", len(verdicts), len(changes))
-	}
-	return verdicts, err
 }
 
 // writeSucceeded carries out the effects of a written group. The caller holds d.mu.
@@ -245,13 +175,13 @@ func (d *Dispatcher) writeSucceeded(g *group) {
 	}
 	d.state.Written(now)
 	close(g.done)
-	if d.storeErr != nil {
+	if d.health.err != nil {
 		d.log.Info("the store works again", "store", d.opt.StoreName)
-		d.storeErr = nil
+		d.health.err = nil
 		d.opt.OnStore(nil)
 	}
-	if (d.state.TakeMissing() || d.reload) && d.opt.Reload != nil {
-		d.reload = false
+	if (d.state.TakeMissing() || d.health.reload) && d.opt.Reload != nil {
+		d.health.reload = false
 		d.opt.Reload()
 	}
 	d.checkFull()
@@ -260,21 +190,21 @@ func (d *Dispatcher) writeSucceeded(g *group) {
 
 // checkFull checks whether the store accepts new tasks, and results. The caller holds d.mu.
 func (d *Dispatcher) checkFull() {
-	was := d.storeFull
-	d.storeFull = cmp.Or(d.opt.StoreFull(), d.postponed.why)
-	if d.notAssigning() != nil {
+	was := d.health.full
+	d.health.full = cmp.Or(d.opt.StoreFull(), d.health.postponed.why)
+	if d.health.notAssigning() != nil {
 		d.state.StoreDown()
 	} else {
 		d.state.StoreUp(d.now())
 	}
 	switch {
-	case d.storeFull != nil:
-		if errors.Is(d.storeFull, task.ErrDiskFull) && !errors.Is(was, task.ErrDiskFull) {
-			d.log.Error("the store has no room for results; durable tasks are refused and not given out until it has", "store", d.opt.StoreName, "error", d.storeFull)
+	case d.health.full != nil:
+		if errors.Is(d.health.full, task.ErrDiskFull) && !errors.Is(was, task.ErrDiskFull) {
+			d.log.Error("the store has no room for results; durable tasks are refused and not given out until it has", "store", d.opt.StoreName, "error", d.health.full)
 		} else if was == nil {
-			d.log.Error("the store takes no new task; those that it has go on", "store", d.opt.StoreName, "error", d.storeFull)
+			d.log.Error("the store takes no new task; those that it has go on", "store", d.opt.StoreName, "error", d.health.full)
 		}
-		d.opt.OnStore(d.storeFull)
+		d.opt.OnStore(d.health.full)
 	case was != nil:
 		d.log.Info("the store takes new tasks again", "store", d.opt.StoreName)
 		d.opt.OnStore(nil)
@@ -285,20 +215,20 @@ func (d *Dispatcher) checkFull() {
 // or worker has seen yet, and keeps the rest for the next write: results are neither lost
 // nor acknowledged. The caller holds d.mu.
 func (d *Dispatcher) writeFailed(g *group, err error) {
-	if d.storeErr == nil {
+	if d.health.err == nil {
 		if !errors.Is(err, task.ErrFenced) { // else the balancer ends, and its owner logs why
 			d.log.Error("the store fails; durable tasks are refused and not given out until it works again", "store", d.opt.StoreName, "error", err)
 		}
 		d.opt.OnStore(err)
 	}
-	d.storeErr = err
+	d.health.err = err
 	now := d.now()
 	d.state.StoreDown()
 	failed := []*group{g}
-	if d.nextGroup != nil { // changes that arrived during the write fail too
-		failed = append(failed, d.nextGroup)
+	if d.committer.next != nil { // changes that arrived during the write fail too
+		failed = append(failed, d.committer.next)
 	}
-	d.nextGroup = nil
+	d.committer.next = nil
 	next := &group{done: make(chan struct{})}
 	for _, f := range slices.Backward(failed) {
 		d.undo(now, f)
@@ -313,10 +243,10 @@ func (d *Dispatcher) writeFailed(g *group, err error) {
 	}
 	refused := d.state.Unwritten(now)
 	if d.opt.Reload != nil {
-		d.reload = d.reload || len(refused) > 0
+		d.health.reload = d.health.reload || len(refused) > 0
 	} else {
 		for _, id := range refused {
-			d.extraChanges = append(d.extraChanges, task.Change{Forget: id, Unfinished: true, Swap: g.swaps.reverse(id)})
+			d.committer.add(task.Change{Forget: id, Unfinished: true, Swap: g.swaps.reverse(id)})
 		}
 	}
 	if len(failed) > 1 {
@@ -331,7 +261,7 @@ func (d *Dispatcher) writeFailed(g *group, err error) {
 		close(f.done)
 	}
 	if len(next.effects)+len(next.acks) > 0 {
-		d.nextGroup = next // the retry writes it
+		d.committer.next = next // the retry writes it
 	}
 	d.settle()
 }

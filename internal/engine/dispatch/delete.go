@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"slices"
 
 	"reparto/internal/core/task"
 )
@@ -25,7 +24,7 @@ func (d *Dispatcher) DeleteTask(ctx context.Context, listed *task.Record) error 
 	if err != nil {
 		return err
 	}
-	if err := d.await(ctx, g); err != nil {
+	if err := g.await(ctx); err != nil {
 		return err
 	}
 	if _, refused := g.undeletable[r.ID]; refused {
@@ -42,14 +41,14 @@ func (d *Dispatcher) DeleteTask(ctx context.Context, listed *task.Record) error 
 func (d *Dispatcher) queueDeletion(r *task.Record) (*group, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.storeErr != nil {
-		return nil, &StoreError{d.storeErr}
+	if d.health.err != nil {
+		return nil, &StoreError{d.health.err}
 	}
-	if d.retrying[r.ID] > 0 || !d.state.MayForget(r.ID) {
+	if d.committer.retrying[r.ID] > 0 || !d.state.MayForget(r.ID) {
 		return nil, ErrNotFinished
 	}
-	d.extraChanges = append(d.extraChanges, task.Change{Forget: r.ID, Was: r.State})
-	return d.join(), nil
+	d.committer.add(task.Change{Forget: r.ID, Was: r.State})
+	return d.committer.join(), nil
 }
 
 // beginRetry protects a task from DeleteTask until endRetry. It returns false if the task is
@@ -58,20 +57,20 @@ func (d *Dispatcher) queueDeletion(r *task.Record) (*group, error) {
 func (d *Dispatcher) beginRetry(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if slices.ContainsFunc(d.extraChanges, func(c task.Change) bool { return c.Forget == id && c.Was.Terminal() }) {
+	if d.committer.deletes(id) {
 		return false
 	}
-	if d.retrying == nil {
-		d.retrying = map[string]int{}
+	if d.committer.retrying == nil {
+		d.committer.retrying = map[string]int{}
 	}
-	d.retrying[id]++
+	d.committer.retrying[id]++
 	return true
 }
 
 func (d *Dispatcher) endRetry(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.retrying[id]--; d.retrying[id] == 0 {
-		delete(d.retrying, id)
+	if d.committer.retrying[id]--; d.committer.retrying[id] == 0 {
+		delete(d.committer.retrying, id)
 	}
 }

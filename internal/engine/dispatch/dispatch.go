@@ -28,7 +28,6 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
-	"reparto/internal/core/task"
 )
 
 // Errors of the core, for the API layers, which do not import it.
@@ -43,72 +42,31 @@ type QueueFullError = balance.QueueFullError
 
 // Dispatcher owns the balancer's state. All methods may be called concurrently. Those
 // that take a context may block, and so does Close; no other does.
-//
-// Large because one mutex guards all of it.
 type Dispatcher struct {
 	opt      Options
 	log      *slog.Logger
 	logTasks bool // whether lines about single tasks are logged
 	id       string
-	watch    stopwatch
 	ids      idGenerator
 	methods  methodTable // has its own lock
-
-	mu       sync.Mutex
-	state    *balance.State
-	sessions map[*session]struct{}
-	ended    map[EndReason]int64 // counts sessions since the start
-	oversize oversize            // nil until a worker has sent a message that was too large
-	trails   *trails             // nil without a Tracer
-	draining bool
-	idle     chan struct{} // closed when d is draining and no task runs
-	closed   bool
-	armed    time.Time // when the clock's timer fires next
-	awake    time.Time // when the clock last ran
-	resumed  time.Time // when the process last resumed after a standstill
-
-	nextSweep time.Time
-	// Collected while effects are carried out, and delivered by flush: the outcomes of
-	// one waiter, and the sessions with new assignments.
-	waiter   Waiter
-	finished []Finished
-	toSignal []*session
-	joined   joinedHeap // waiters with a time limit other than their task's
-
-	nextGroup      *group        // the group for the next write; nil if there is none
-	extraChanges   []task.Change // changes to write in addition to those of the state
-	settingChanges int           // how many settings were changed here
-	limits         limitSources
-	foreign        foreignResults
-	follows        follows
-	storeErr       error // why the store can't be written to
-	storeFull      error // why it rejects new tasks, though it accepts all other changes
-	postponed      postponed
-	reload         bool                    // the store may have tasks that were refused; see Options.Reload
-	writing        *group                  // the group that is being written
-	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
-	retrying       map[string]int          // calls of RetryTask in progress, by task ID
-
-	unsureCallbacks unsureCallbacks
-
-	droppedTokens map[uint64]bool // tokens of dropped assignments; set only during changeRefused
-	reads         reads
-	links, copies blobReads // URLs and contents of payloads in the blob store
-	readers       sync.WaitGroup
-	stopped       bool          // no more writes
-	dirty         chan struct{} // wakes the committer when a group is open
-	stopCommit    chan struct{}
-	committer     sync.WaitGroup
-	readCtx       context.Context // for reads from the store
-	cancelReads   context.CancelFunc
-	writeCtx      context.Context // for writes to the store
-	cancelWrites  context.CancelFunc
+	follows  follows     // has its own lock
 
 	offersChanged chan struct{} // see OffersChanged
 
-	rearm chan struct{} // wakes the clock to set its timer earlier
-	stop  chan struct{}
-	clock sync.WaitGroup
+	// mu guards the fields below, except where their types say otherwise.
+	mu        sync.Mutex
+	state     *balance.State
+	phase     phase
+	clock     clock
+	sessions  sessionTable
+	delivery  delivery
+	joined    joinedHeap // waiters with a time limit other than their task's
+	committer committer
+	health    storeHealth
+	reader    reader
+	limits    limitSources
+	foreign   foreignResults
+	trails    *trails // nil without a Tracer
 }
 
 // Open starts a Dispatcher and loads all unfinished tasks from its store. Call Close to
@@ -122,37 +80,34 @@ func Open(o Options) (*Dispatcher, error) {
 		rand.Read(o.Balance.TokenKey[:])
 	}
 	d := &Dispatcher{
-		opt:      o,
-		log:      o.Log,
-		logTasks: o.Log.Enabled(context.Background(), slog.LevelDebug),
-		watch:    stopwatch{time.Now()},
-		state:    balance.New(o.Balance),
-		sessions: map[*session]struct{}{},
-		ended:    map[EndReason]int64{},
-		trails:   newTrails(o.Tracer),
-		idle:     make(chan struct{}),
-		rearm:    make(chan struct{}, 1), offersChanged: make(chan struct{}, 1),
-		foreign: foreignResults{ready: make(chan struct{}, 1)},
-		stop:    make(chan struct{}),
-		dirty:   make(chan struct{}, 1), stopCommit: make(chan struct{}),
+		opt:       o,
+		log:       o.Log,
+		logTasks:  o.Log.Enabled(context.Background(), slog.LevelDebug),
+		id:        newID(),
+		state:     balance.New(o.Balance),
+		phase:     newPhase(),
+		clock:     newClock(),
+		sessions:  newSessionTable(),
+		committer: newCommitter(&o),
+		reader:    newReader(),
+		foreign:   foreignResults{ready: make(chan struct{}, 1)},
+		trails:    newTrails(o.Tracer),
+
+		offersChanged: make(chan struct{}, 1),
 	}
 	d.opt.Balance = d.state.Options()
-	d.id = newID()
-	// Background reads last as long as the Dispatcher.
-	d.readCtx, d.cancelReads = context.WithCancel(context.Background())
-	d.writeCtx, d.cancelWrites = context.WithCancel(context.Background())
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
-		d.cancelReads()
-		d.cancelWrites()
+		d.reader.cancel()
+		d.committer.cancel()
 		return nil, err
 	}
-	d.awake = d.now()
-	d.state.ExpectWorkers(d.awake.Add(o.WorkerWait))
+	d.clock.awake = d.now()
+	d.state.ExpectWorkers(d.clock.awake.Add(o.WorkerWait))
 	d.follows.written(nil, d.opt.wallClock())
-	d.clock.Go(d.runClock)
+	d.phase.loops.Go(func() { d.clock.run(d.phase.stop, d.tick) })
 	if d.opt.Forward != nil {
-		d.clock.Go(d.runForwarder)
+		d.phase.loops.Go(d.runForwarder)
 	}
 	return d, nil
 }
@@ -192,16 +147,16 @@ func (d *Dispatcher) settle() {
 		case balance.Assign:
 			e.Session.Owner.(*session).reserve()
 		case balance.CancelAssignment:
-			if d.droppedTokens[e.Token] {
+			if d.committer.droppedTokens[e.Token] {
 				continue
 			}
 		}
-		g := d.join()
+		g := d.committer.join()
 		g.effects = append(g.effects, *e)
 	}
-	d.flush()
+	d.delivery.flush()
 	if d.state.Changed() {
-		d.join()
+		d.committer.join()
 	}
 	if d.state.OffersChanged() {
 		select {
@@ -209,22 +164,11 @@ func (d *Dispatcher) settle() {
 		default:
 		}
 	}
-	if d.draining && d.state.Running() == 0 {
-		d.becomeIdle()
+	if d.phase.draining && d.state.Running() == 0 {
+		d.phase.becomeIdle()
 	}
 	if wake, ok := d.state.NextDeadline(); ok {
-		d.wakeBy(wake)
-	}
-}
-
-// wakeBy makes the clock run at the given time, or earlier. The caller holds d.mu.
-func (d *Dispatcher) wakeBy(wake time.Time) {
-	if wake.Before(d.armed) {
-		d.armed = wake
-		select {
-		case d.rearm <- struct{}{}:
-		default:
-		}
+		d.clock.wakeBy(wake)
 	}
 }
 
@@ -251,58 +195,28 @@ func (d *Dispatcher) applyEffect(e *balance.Effect) {
 	}
 }
 
-func (d *Dispatcher) becomeIdle() {
-	select {
-	case <-d.idle:
-	default:
-		close(d.idle)
-	}
-}
-
-// runClock advances the state's time and checks the heartbeats, with one timer for all
-// tasks and sessions.
-func (d *Dispatcher) runClock() {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-d.stop:
-			return
-		case <-d.rearm:
-		case <-timer.C:
-		}
-		timer.Reset(d.tick().Sub(d.now()))
-	}
-}
-
 // tick does all that is due, and returns when it must be called next.
 func (d *Dispatcher) tick() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.checkWallClock()
-	if standstill := now.Sub(d.awake); standstill > d.opt.Heartbeat/2 { // the clock never sleeps that long
-		d.resumed = now
+	if standstill := d.clock.ran(now, d.opt.Heartbeat/2); standstill > 0 { // the clock never sleeps that long
 		d.log.Warn("the balancer stood still; what its workers said meanwhile waits to be read", "for", standstill)
 	}
-	d.awake = now
 	d.state.Tick(now)
 	d.settle()
 	d.expireJoined(now) // after the tasks' own deadlines
-	if !now.Before(d.nextSweep) {
+	if d.clock.sweepDue(now, d.opt.Heartbeat/sweeps) {
 		d.sweep(now)
-		d.nextSweep = now.Add(d.opt.Heartbeat / sweeps)
 	}
-	d.armed = d.nextSweep
-	if nextCheck := now.Add(wallCheckInterval); nextCheck.Before(d.armed) {
-		d.armed = nextCheck
+	d.clock.arm(now)
+	if wake, ok := d.state.NextDeadline(); ok {
+		d.clock.armBy(wake)
 	}
-	if wake, ok := d.state.NextDeadline(); ok && wake.Before(d.armed) {
-		d.armed = wake
+	if len(d.joined) > 0 {
+		d.clock.armBy(d.joined[0].deadline)
 	}
-	if len(d.joined) > 0 && d.joined[0].deadline.Before(d.armed) {
-		d.armed = d.joined[0].deadline
-	}
-	return d.armed
+	return d.clock.armed
 }
 
 // sweep ends sessions that are silent or blocked, and sends heartbeats to the others.
@@ -312,20 +226,20 @@ func (d *Dispatcher) tick() time.Time {
 // other.
 func (d *Dispatcher) sweep(now time.Time) {
 	limit := missedHeartbeats * d.opt.Heartbeat
-	for ses := range d.sessions {
+	for ses := range d.sessions.live {
 		if ses.core.Node == "" && d.silence(ses, now) >= limit {
 			limit -= d.opt.Heartbeat
 			break
 		}
 	}
 	var silent, blocked []*session
-	for ses := range d.sessions {
+	for ses := range d.sessions.live {
 		switch {
 		case ses.core.Node != "": // the link judges its peer
 			ses.beat(now, d.opt.Heartbeat)
 		case d.silence(ses, now) >= limit:
 			silent = append(silent, ses)
-		case d.sinceStandstill(now, ses.blocked(now)) >= d.opt.SendLimit:
+		case d.clock.sinceStandstill(now, ses.blocked(now)) >= d.opt.SendLimit:
 			blocked = append(blocked, ses)
 		default:
 			ses.beat(now, d.opt.Heartbeat)
@@ -340,15 +254,7 @@ func (d *Dispatcher) sweep(now time.Time) {
 // Time before a standstill does not count: messages that arrived during it may still be
 // unread.
 func (d *Dispatcher) silence(s *session, now time.Time) time.Duration {
-	return d.sinceStandstill(now, now.Sub(s.heard()))
-}
-
-// sinceStandstill returns the part of a span up to now that follows the last standstill.
-func (d *Dispatcher) sinceStandstill(now time.Time, span time.Duration) time.Duration {
-	if !d.resumed.IsZero() {
-		span = min(span, now.Sub(d.resumed))
-	}
-	return span
+	return d.clock.sinceStandstill(now, now.Sub(s.heard()))
 }
 
 // Close ends all sessions with ErrClosed, and all remaining tasks that are not durable
@@ -357,23 +263,22 @@ func (d *Dispatcher) sinceStandstill(now time.Time, span time.Duration) time.Dur
 // called twice.
 func (d *Dispatcher) Close() {
 	d.mu.Lock()
-	if !d.closed {
-		d.closed = true
-		d.draining = true
+	if !d.phase.closed {
+		d.phase.closed, d.phase.draining = true, true
 		d.state.Shutdown(d.now())
-		d.endLocked(ErrClosed, slices.Collect(maps.Keys(d.sessions))...)
+		d.endLocked(ErrClosed, slices.Collect(maps.Keys(d.sessions.live))...)
 		d.settle()
-		close(d.stop)
-		close(d.stopCommit)
-		d.cancelReads()
+		close(d.phase.stop)
+		close(d.committer.stop)
+		d.reader.cancel()
 	}
 	d.mu.Unlock()
-	d.clock.Wait()
-	defer d.cancelWrites()
+	d.phase.loops.Wait()
+	defer d.committer.cancel()
 	done := make(chan struct{})
 	go func() {
-		d.committer.Wait()
-		d.readers.Wait()
+		d.committer.running.Wait()
+		d.reader.goroutines.Wait()
 		close(done)
 	}()
 	limit := d.opt.StoreLimit
@@ -384,7 +289,7 @@ func (d *Dispatcher) Close() {
 			timer.Stop()
 			return
 		case <-timer.C:
-			d.cancelWrites()
+			d.committer.cancel()
 		}
 	}
 	d.log.Error("the store is given up", "store", d.opt.StoreName, "error", errStillWriting, "waited", limit)

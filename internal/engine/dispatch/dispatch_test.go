@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -183,5 +184,13 @@ func TestID_TwoRuns_Differ(t *testing.T) {
 	a, b := open(t, Options{}), open(t, Options{})
 	if a.ID() == b.ID() || len(a.ID()) != 36 {
 		t.Fatalf("runs are called %q and %q", a.ID(), b.ID())
+	}
+}
+
+func TestDefaultOptions_AreThoseInForceWithoutAny(t *testing.T) {
+	got, want := open(t, Options{}).Options(), DefaultOptions()
+	got.Log, got.OnStore, got.StoreFull, got.wallClock, got.Balance.TokenKey = nil, nil, nil, nil, want.Balance.TokenKey
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("in force: %+v\ndefaults: %+v", got, want)
 	}
 }

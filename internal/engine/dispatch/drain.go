@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"reparto/internal/core/task"
@@ -15,6 +16,25 @@ const (
 	// drainCheck is the interval at which Drain checks the sessions.
 	drainCheck = leaveWait / 10
 )
+
+// phase is how far a Dispatcher has come on its way to stop. Dispatcher.mu guards draining and
+// closed.
+type phase struct {
+	draining, closed bool
+	idle             chan struct{}  // closed when the Dispatcher is draining and no task runs
+	stop             chan struct{}  // closed by Close
+	loops            sync.WaitGroup // the goroutines that end with stop
+}
+
+func newPhase() phase { return phase{idle: make(chan struct{}), stop: make(chan struct{})} }
+
+func (p *phase) becomeIdle() {
+	select {
+	case <-p.idle:
+	default:
+		close(p.idle)
+	}
+}
 
 // Drain rejects new tasks, cancels waiting tasks that are not durable, and asks workers
 // to finish their tasks and reconnect. It returns when no task runs that a restart would
@@ -44,9 +64,9 @@ func (d *Dispatcher) Drain(ctx context.Context) error {
 func (d *Dispatcher) beginDrain() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.draining = true
+	d.phase.draining = true
 	d.state.Shutdown(d.now())
-	for ses := range d.sessions {
+	for ses := range d.sessions.live {
 		d.state.Drain(ses.core)
 		ses.putDrain(d.opt.ReconnectAfter)
 	}
@@ -59,7 +79,7 @@ func (d *Dispatcher) awaitTasks(ctx context.Context) error {
 	defer check.Stop()
 	for !d.restartIsHarmless() {
 		select {
-		case <-d.idle:
+		case <-d.phase.idle:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -87,8 +107,8 @@ func (d *Dispatcher) anyOccupied() bool {
 // occupied returns the sessions whose workers would reconnect, and that hold assignments or may
 // have results that the store can't take. The caller holds d.mu.
 func (d *Dispatcher) occupied() (all []*session) {
-	unstored := d.storeErr != nil || d.postponed.why != nil
-	for ses := range d.sessions {
+	unstored := d.health.losesResults()
+	for ses := range d.sessions.live {
 		if ses.core.Reconnects() && (unstored || ses.core.Occupied() > 0) {
 			all = append(all, ses)
 		}

@@ -40,6 +40,32 @@ const (
 // EndReasons lists all reasons.
 var EndReasons = []EndReason{EndLeft, EndDrained, EndBroken, EndSilent, EndNotReading, EndReplaced, EndRefused, EndStopping}
 
+// sessionTable holds the live sessions, and what is remembered of those that have ended.
+type sessionTable struct {
+	live     map[*session]struct{}
+	ended    map[EndReason]int64 // counts sessions since the start
+	oversize oversize            // nil until a worker has sent a message that was too large
+}
+
+func newSessionTable() sessionTable {
+	return sessionTable{live: map[*session]struct{}{}, ended: map[EndReason]int64{}}
+}
+
+// has reports whether the session has not ended.
+func (t *sessionTable) has(s *session) bool {
+	_, live := t.live[s]
+	return live
+}
+
+// endings counts the ended sessions, with an entry for each of EndReasons.
+func (t *sessionTable) endings() map[EndReason]int64 {
+	counts := map[EndReason]int64{}
+	for _, reason := range EndReasons {
+		counts[reason] = t.ended[reason]
+	}
+	return counts
+}
+
 // endReason returns the reason for a session's end by its cause. The caller holds d.mu.
 func (d *Dispatcher) endReason(s *session, cause error) EndReason {
 	switch {
@@ -53,7 +79,7 @@ func (d *Dispatcher) endReason(s *session, cause error) EndReason {
 		return EndNotReading
 	case errors.Is(cause, ErrRefused):
 		return EndRefused
-	case d.draining: // the balancer asked the worker to leave, and closes the remaining sessions
+	case d.phase.draining: // the balancer asked the worker to leave, and closes the remaining sessions
 		return EndStopping
 	case !errors.Is(cause, ErrLeft):
 		return EndBroken
@@ -71,7 +97,7 @@ func (d *Dispatcher) recordEnd(s *session, cause error, held int) {
 		return
 	}
 	reason := d.endReason(s, cause)
-	d.ended[reason]++
+	d.sessions.ended[reason]++
 	log := d.log.With("worker_id", s.workerID, "session_id", s.id, "reason", string(reason), "held", held)
 	if reason == EndSilent || reason == EndNotReading || reason == EndRefused || reason == EndBroken && held > 0 {
 		log.Warn("worker left", "error", cause)

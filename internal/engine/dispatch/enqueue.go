@@ -39,7 +39,7 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	if len(pending) == 0 {
 		return
 	}
-	err := d.await(ctx, g)
+	err := g.await(ctx)
 	for _, i := range pending {
 		b := &batch[i]
 		if b.Err = err; err == nil {
@@ -140,7 +140,7 @@ func (d *Dispatcher) compare(b *Enqueuing, r *task.Record) {
 	case d.lapsed(r):
 		d.mu.Lock()
 		if d.state.MayForget(b.Task.ID) {
-			d.extraChanges = append(d.extraChanges, task.Change{Forget: b.Task.ID})
+			d.committer.add(task.Change{Forget: b.Task.ID})
 		}
 		d.mu.Unlock()
 	case !sameTask(r, &b.Task):
@@ -185,13 +185,13 @@ func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
 			d.trails.follow(&b.Task, time.Now())
 		}
 		if b.Swap != nil && !b.Existed {
-			d.join().swaps.add(b.Task.ID, b.Swap)
+			d.committer.join().swaps.add(b.Task.ID, b.Swap)
 		}
 		pending = append(pending, i)
 	}
 	d.settle()
 	if len(pending) > 0 {
-		g = d.join()
+		g = d.committer.join()
 	}
 	return g, pending
 }
@@ -234,7 +234,7 @@ func (d *Dispatcher) stored(ctx context.Context, id string) (*task.Record, error
 // none. The error is a *StoreError.
 func (d *Dispatcher) loadRecord(ctx context.Context, id string) (*task.Record, error) {
 	d.mu.Lock()
-	r := d.unrecorded[id]
+	r := d.committer.unrecorded[id]
 	d.mu.Unlock()
 	if r != nil {
 		return r.Clone(), nil
@@ -271,7 +271,7 @@ func (d *Dispatcher) loadRecords(ctx context.Context, batch []*Enqueuing) (map[s
 		byID[stored[i].ID] = &stored[i]
 	}
 	for _, id := range ids {
-		if r := d.unrecorded[id]; r != nil {
+		if r := d.committer.unrecorded[id]; r != nil {
 			byID[id] = r
 		} else if byID[id] == nil { // another balancer may have deleted it
 			d.state.ForgetStoredBefore(id, began)

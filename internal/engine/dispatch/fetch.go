@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,63 +48,46 @@ type fetch struct {
 type fetches struct {
 	fetching map[uint64]*fetch // by token
 	unread   []*fetch          // not being read yet, in order
-	queued   bool              // the session is in reads.queue
+	queued   bool              // the session is in reader.queue
 	unsent   atomic.Int64      // bytes of fetched payloads in the outbox
 	full     atomic.Bool       // reading pauses until the outbox has room
 }
 
-// reads are the reads of all sessions, guarded by Dispatcher.mu.
-type reads struct {
-	queue   []*session // sessions with unread payloads and room for them
-	running int
-	overdue int // how many of the running reads hang
+// reader schedules the reads of all sessions, from the store and from the blob store.
+// Dispatcher.mu guards the fields from queue on.
+type reader struct {
+	ctx        context.Context // for all reads in the background
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup
+
+	queue         []*session // sessions with unread payloads and room for them
+	running       int
+	overdue       int       // how many of the running reads hang
+	links, copies blobReads // URLs and contents of payloads in the blob store
 
 	logged     time.Time // when a failure was last logged
 	suppressed int       // failures since then that were not logged
 }
 
-// fetch starts to read the payload of an assignment. The caller holds d.mu.
-func (d *Dispatcher) fetch(ses *session, a Assignment, carry map[string]string) {
-	f := &fetch{ses: ses, a: a, carry: carry}
-	if ses.fetching == nil {
-		ses.fetching = map[uint64]*fetch{}
-	}
-	ses.fetching[a.Token] = f
-	ses.unread = append(ses.unread, f)
-	d.queueReads(ses)
-	d.startReads()
+func newReader() reader {
+	ctx, cancel := context.WithCancel(context.Background()) // reads last as long as the Dispatcher
+	return reader{ctx: ctx, cancel: cancel, links: blobReads{most: maxLinks}, copies: blobReads{most: maxCopies, contents: true}}
 }
 
-// queueReads adds a session to the queue if it has unread payloads and room for them. The
-// caller holds d.mu.
-func (d *Dispatcher) queueReads(ses *session) {
+// enqueue adds a session to the queue if it has unread payloads and room for them.
+func (r *reader) enqueue(ses *session) {
 	if !ses.queued && len(ses.unread) > 0 && !ses.full.Load() {
 		ses.queued = true
-		d.reads.queue = append(d.reads.queue, ses)
+		r.queue = append(r.queue, ses)
 	}
 }
 
-// startReads starts as many reads as MaxReads allows. The caller holds d.mu.
-func (d *Dispatcher) startReads() {
-	for d.reads.running < d.opt.MaxReads {
-		f := d.nextFetch()
-		if f == nil {
-			return
-		}
-		d.reads.running++
-		d.readers.Go(func() { d.read(f) })
-	}
-}
-
-// nextFetch returns the next payload to read, or nil. The caller holds d.mu.
-func (d *Dispatcher) nextFetch() *fetch {
-	if d.closed {
-		return nil
-	}
-	for len(d.reads.queue) > 0 {
-		ses := d.reads.queue[0]
-		d.reads.queue[0] = nil
-		d.reads.queue = d.reads.queue[1:]
+// next returns the next payload to read from the store, or nil. The sessions take turns.
+func (r *reader) next() *fetch {
+	for len(r.queue) > 0 {
+		ses := r.queue[0]
+		r.queue[0] = nil
+		r.queue = r.queue[1:]
 		ses.queued = false
 		for len(ses.unread) > 0 && !ses.needs(ses.unread[0]) {
 			ses.unread = ses.unread[1:]
@@ -118,11 +102,57 @@ func (d *Dispatcher) nextFetch() *fetch {
 		f := ses.unread[0]
 		ses.unread[0] = nil
 		ses.unread = ses.unread[1:]
-		d.queueReads(ses)
-		f.deadline = d.now().Add(d.opt.ReadLimit)
+		r.enqueue(ses)
 		return f
 	}
 	return nil
+}
+
+// failed counts a failed read. It reports whether to log it, and how many were not logged
+// before it.
+func (r *reader) failed(now time.Time) (others int, log bool) {
+	if now.Sub(r.logged) < readRetryPause {
+		r.suppressed++
+		return 0, false
+	}
+	others, r.logged, r.suppressed = r.suppressed, now, 0
+	return others, true
+}
+
+// fetch starts to read the payload of an assignment. The caller holds d.mu.
+func (d *Dispatcher) fetch(ses *session, a Assignment, carry map[string]string) {
+	f := &fetch{ses: ses, a: a, carry: carry}
+	if ses.fetching == nil {
+		ses.fetching = map[uint64]*fetch{}
+	}
+	ses.fetching[a.Token] = f
+	ses.unread = append(ses.unread, f)
+	d.reader.enqueue(ses)
+	d.startReads()
+}
+
+// startReads starts as many reads as MaxReads allows. The caller holds d.mu.
+func (d *Dispatcher) startReads() {
+	for d.reader.running < d.opt.MaxReads {
+		f := d.nextFetch()
+		if f == nil {
+			return
+		}
+		d.reader.running++
+		d.reader.goroutines.Go(func() { d.read(f) })
+	}
+}
+
+// nextFetch returns the next payload to read, or nil. The caller holds d.mu.
+func (d *Dispatcher) nextFetch() *fetch {
+	if d.phase.closed {
+		return nil
+	}
+	f := d.reader.next()
+	if f != nil {
+		f.deadline = d.now().Add(d.opt.ReadLimit)
+	}
+	return f
 }
 
 // needs reports whether the payload must still be read. The caller holds Dispatcher.mu.
@@ -160,15 +190,15 @@ func (d *Dispatcher) releaseFetched(s *session, f *Frame) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s.full.Store(false)
-	d.queueReads(s)
+	d.reader.enqueue(s)
 	d.startReads()
-	d.startBlobReads(&d.copies)
+	d.startBlobReads(&d.reader.copies)
 }
 
 // read reads one payload after another until none is left.
 func (d *Dispatcher) read(f *fetch) {
 	for f != nil {
-		ctx, cancel := context.WithTimeoutCause(d.readCtx, f.deadline.Sub(d.now()), errReadLimit)
+		ctx, cancel := context.WithTimeoutCause(d.reader.ctx, f.deadline.Sub(d.now()), errReadLimit)
 		r, err := d.opt.Store.Get(ctx, f.a.TaskID)
 		cancel()
 		if err == nil && r == nil {
@@ -176,11 +206,11 @@ func (d *Dispatcher) read(f *fetch) {
 		}
 		d.mu.Lock()
 		if f.overdue {
-			d.reads.overdue--
+			d.reader.overdue--
 		}
 		d.completeFetch(f, r, err)
 		if f = d.nextFetch(); f == nil {
-			d.reads.running--
+			d.reader.running--
 		}
 		d.mu.Unlock()
 	}
@@ -216,11 +246,8 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 // The caller holds d.mu.
 func (d *Dispatcher) failFetch(f *fetch, err error) {
 	now := d.now()
-	if now.Sub(d.reads.logged) >= readRetryPause {
-		d.log.Error("the payload of a task can't be read; the task waits", "task_id", f.a.TaskID, "error", err, "for", readRetryPause, "others", d.reads.suppressed)
-		d.reads.logged, d.reads.suppressed = now, 0
-	} else {
-		d.reads.suppressed++
+	if others, log := d.reader.failed(now); log {
+		d.log.Error("the payload of a task can't be read; the task waits", "task_id", f.a.TaskID, "error", err, "for", readRetryPause, "others", others)
 	}
 	d.undoFetch(now, f, err, readRetryPause)
 	d.settle()
@@ -263,18 +290,18 @@ func (d *Dispatcher) dropFetches(ses *session, cause error) {
 // sweepReads handles a store that ignores time limits: if a read hangs, its task is given
 // back. If all reads hang, so are the tasks that wait for a read. The caller holds d.mu.
 func (d *Dispatcher) sweepReads(now time.Time) {
-	if d.reads.running == 0 {
+	if d.reader.running == 0 {
 		return
 	}
-	for ses := range d.sessions {
+	for ses := range d.sessions.live {
 		for _, f := range ses.fetching {
 			switch {
 			case f.fromBlob:
-			case f.deadline.IsZero() && d.reads.overdue >= d.opt.MaxReads:
+			case f.deadline.IsZero() && d.reader.overdue >= d.opt.MaxReads:
 				d.failFetch(f, errReadsHang)
 			case !f.deadline.IsZero() && now.Sub(f.deadline) > d.opt.Heartbeat/sweeps: // the time limit did not end it
 				f.overdue = true
-				d.reads.overdue++
+				d.reader.overdue++
 				d.failFetch(f, errReadLimit)
 			}
 		}

@@ -36,12 +36,12 @@ func (d *Dispatcher) runForwarder() {
 	pause := firstRetry
 	for {
 		select {
-		case <-d.stop:
+		case <-d.phase.stop:
 			return
 		case <-d.foreign.ready:
 		case <-retry.C:
 		}
-		if d.forwardWaiting(d.readCtx) {
+		if d.forwardWaiting(d.reader.ctx) {
 			pause = firstRetry
 			continue
 		}
@@ -66,7 +66,7 @@ func (d *Dispatcher) forwardWaiting(ctx context.Context) (done bool) {
 	defer d.mu.Unlock()
 	done = true
 	for i, f := range all {
-		if _, live := d.sessions[f.ses]; !live {
+		if !d.sessions.has(f.ses) {
 			continue
 		}
 		if results[i].Err != nil {

@@ -96,7 +96,7 @@ func (d *Dispatcher) SetFunctionLimits(ctx context.Context, name string, l task.
 	if g == nil {
 		return err
 	}
-	if err := d.await(ctx, g); err != nil {
+	if err := g.await(ctx); err != nil {
 		return err
 	}
 	if err = g.refusal(c.Key()); err != nil {
@@ -118,16 +118,14 @@ func (d *Dispatcher) changeLimits(c task.Change, l task.FunctionLimits) (was tas
 	if _, inFile := d.limits.file[name]; inFile {
 		return was, nil, ErrLimitsInFile
 	}
-	if d.storeErr != nil {
-		return was, nil, &StoreError{d.storeErr}
+	if d.health.err != nil {
+		return was, nil, &StoreError{d.health.err}
 	}
 	was = d.limits.stored[name]
 	if d.putLimits(name, l); d.opt.Store == nil {
 		return was, nil, nil
 	}
-	d.extraChanges = append(d.extraChanges, c)
-	d.settingChanges++
-	return was, d.join(), nil
+	return was, d.committer.addSetting(c), nil
 }
 
 // putLimits replaces the stored limits of a function in memory. The caller holds d.mu.

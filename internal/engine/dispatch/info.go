@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"time"
 
 	"reparto/internal/core/balance"
@@ -36,7 +35,7 @@ type Info struct {
 func (d *Dispatcher) Info() Info {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.watch.started.Round(0)), Draining: d.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: cmp.Or(d.storeErr, d.storeFull)}
+	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: d.health.notAccepting()}
 }
 
 // Functions returns at most limit functions in the order of their names, starting after
@@ -83,10 +82,7 @@ func (d *Dispatcher) Measures() (m Measures) {
 	defer d.mu.Unlock()
 	m.Functions = d.state.Measures(d.now())
 	m.Slots, m.FreeSlots = d.state.Slots()
-	m.SessionsEnded = map[EndReason]int64{}
-	for _, reason := range EndReasons {
-		m.SessionsEnded[reason] = d.ended[reason]
-	}
+	m.SessionsEnded = d.sessions.endings()
 	return m
 }
 

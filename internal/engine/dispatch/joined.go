@@ -69,7 +69,7 @@ func (d *Dispatcher) waitUntil(w Waiter, t Ticket, taskID string, deadline time.
 	j := &joinedWaiter{d: d, waiter: w, number: t.Number, ref: t.ref(), taskID: taskID, deadline: deadline}
 	heap.Push(&d.joined, j)
 	d.wait(j, t)
-	d.wakeBy(deadline)
+	d.clock.wakeBy(deadline)
 }
 
 // expireJoined reports EXPIRED to waiters that have reached their own deadlines. Their

@@ -47,14 +47,14 @@ func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 	d.settle()
 	var g *group
 	if len(durable) > 0 {
-		g = d.join()
+		g = d.committer.join()
 	}
 	d.mu.Unlock()
 	d.forward(ctx, foreign)
 	if g == nil {
 		return
 	}
-	err := d.await(ctx, g)
+	err := g.await(ctx)
 	for _, r := range durable {
 		if r.Err = err; err == nil {
 			r.Err = g.refusal(r.TaskID)

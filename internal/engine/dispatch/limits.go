@@ -31,7 +31,7 @@ func (d *Dispatcher) Limits() Limits {
 		DefaultTimeout: o.DefaultTimeout, MaxTimeout: o.MaxTimeout, DefaultTTL: o.DefaultTTL, MaxTTL: o.MaxTTL,
 		DefaultRetention: o.DefaultRetention, MaxRetention: o.MaxRetention, Heartbeat: o.Heartbeat, SendLimit: o.SendLimit,
 		ReconnectWindow: o.Balance.ReconnectWindow, ClaimWindow: o.ClaimWindow,
-		KeepFor: o.Balance.KeepFor, WorkersBy: d.watch.real(d.state.WorkersBy()),
+		KeepFor: o.Balance.KeepFor, WorkersBy: d.clock.real(d.state.WorkersBy()),
 		MaxQueuedTasks: o.Balance.MaxQueuedTasks, MaxBytes: o.Balance.MaxBytes,
 		MaxFunctionQueuedTasks: o.Balance.MaxFunctionQueuedTasks, MaxFunctionQueuedBytes: o.Balance.MaxFunctionQueuedBytes,
 	}

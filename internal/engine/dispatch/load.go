@@ -19,7 +19,7 @@ func (d *Dispatcher) load() error {
 	}
 	l := loading{began: d.now()}
 	for p := (task.Page{Limit: loadPage}); ; {
-		page, next, err := d.opt.Store.Load(d.readCtx, p)
+		page, next, err := d.opt.Store.Load(d.reader.ctx, p)
 		if err != nil {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
@@ -28,7 +28,7 @@ func (d *Dispatcher) load() error {
 			break
 		}
 	}
-	settings, err := d.opt.Store.Settings(d.readCtx)
+	settings, err := d.opt.Store.Settings(d.reader.ctx)
 	if err != nil {
 		return fmt.Errorf("load: %w", &StoreError{err})
 	}
@@ -55,8 +55,8 @@ func (d *Dispatcher) load() error {
 		d.log.Warn("stored tasks have function names that begin with _, which are reserved now: no worker can offer them; cancel these tasks and enqueue them under other names",
 			"store", d.opt.StoreName, "count", l.reserved)
 	}
-	d.committer.Go(d.runCommitter)
-	d.committer.Go(func() { d.runRetention(d.readCtx) })
+	d.committer.running.Go(d.runCommitter)
+	d.committer.running.Go(func() { d.runRetention(d.reader.ctx) })
 	return nil
 }
 

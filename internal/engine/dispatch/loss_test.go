@@ -141,8 +141,8 @@ func (c *client) total() int {
 func (p *simulation) standStill(d time.Duration) {
 	p.d.mu.Lock()
 	defer p.d.mu.Unlock()
-	p.d.awake = p.d.awake.Add(-d)
-	for ses := range p.d.sessions {
+	p.d.clock.awake = p.d.clock.awake.Add(-d)
+	for ses := range p.d.sessions.live {
 		ses.lastHeard.Add(-int64(d))
 	}
 }

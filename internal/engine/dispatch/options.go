@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,31 +125,40 @@ const maxHeartbeat = 24 * time.Hour
 // minStoreLimit is the shortest time limit for the store.
 const minStoreLimit = 10 * time.Millisecond
 
-func (o Options) validate() (Options, error) {
-	span := func(v *time.Duration, d time.Duration) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	span(&o.DefaultTimeout, 5*time.Minute)
-	span(&o.MaxTimeout, 24*time.Hour)
-	span(&o.DefaultTTL, 7*24*time.Hour)
-	span(&o.MaxTTL, 366*24*time.Hour)
-	span(&o.DefaultRetention, 24*time.Hour)
-	span(&o.MaxRetention, 366*24*time.Hour)
-	span(&o.Heartbeat, 10*time.Second)
-	span(&o.SendLimit, 10*time.Second)
-	span(&o.ReconnectAfter, 500*time.Millisecond)
-	span(&o.ReconnectWindow, time.Second)
+// DefaultOptions returns the default of each number and duration, also of those in Balance.
+func DefaultOptions() Options {
+	o := Options{}.withDefaults()
+	o.Balance = balance.New(o.Balance).Options()
+	return o
+}
+
+// withDefaults replaces the numbers and durations that are zero.
+func (o Options) withDefaults() Options {
+	const day = 24 * time.Hour
+	o.DefaultTimeout = cmp.Or(o.DefaultTimeout, 5*time.Minute)
+	o.MaxTimeout = cmp.Or(o.MaxTimeout, day)
+	o.DefaultMaxAttempts = cmp.Or(o.DefaultMaxAttempts, 3)
+	o.DefaultTTL = cmp.Or(o.DefaultTTL, 7*day)
+	o.MaxTTL = cmp.Or(o.MaxTTL, 366*day)
+	o.DefaultRetention = cmp.Or(o.DefaultRetention, day)
+	o.MaxRetention = cmp.Or(o.MaxRetention, 366*day)
+	o.MaxPayload = cmp.Or(o.MaxPayload, task.DefaultMaxPayload)
+	o.Heartbeat = cmp.Or(o.Heartbeat, 10*time.Second)
+	o.SendLimit = cmp.Or(o.SendLimit, 10*time.Second)
+	o.ClaimWindow = cmp.Or(o.ClaimWindow, 20*time.Second)
+	o.ExpiryGrace = cmp.Or(o.ExpiryGrace, time.Minute)
+	o.StoreLimit = cmp.Or(o.StoreLimit, 5*time.Second)
+	o.StoreCheck = cmp.Or(o.StoreCheck, 2*time.Second)
+	o.ReadLimit = cmp.Or(o.ReadLimit, 10*time.Second)
+	o.MaxReads = cmp.Or(o.MaxReads, 32)
+	o.ReconnectWindow = cmp.Or(o.ReconnectWindow, time.Second)
+	o.ReconnectAfter = cmp.Or(o.ReconnectAfter, 500*time.Millisecond)
 	o.Balance.ReconnectWindow = max(o.ReconnectWindow, 0)
-	span(&o.ClaimWindow, 20*time.Second)
-	span(&o.StoreLimit, 5*time.Second)
-	span(&o.StoreCheck, 2*time.Second)
-	span(&o.ReadLimit, 10*time.Second)
-	if o.MaxReads == 0 {
-		o.MaxReads = 32
-	}
-	span(&o.ExpiryGrace, time.Minute)
+	return o
+}
+
+func (o Options) validate() (Options, error) {
+	o = o.withDefaults()
 	if o.wallClock == nil {
 		o.wallClock = func() time.Time { return time.Now().Round(0) }
 	}
@@ -157,12 +167,6 @@ func (o Options) validate() (Options, error) {
 	}
 	if o.OnStore == nil {
 		o.OnStore = func(error) {}
-	}
-	if o.DefaultMaxAttempts == 0 {
-		o.DefaultMaxAttempts = 3
-	}
-	if o.MaxPayload == 0 {
-		o.MaxPayload = task.DefaultMaxPayload
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

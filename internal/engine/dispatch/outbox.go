@@ -34,9 +34,6 @@ type Frame struct {
 
 // outbox holds what must be sent to one worker. Adding to it never blocks; the worker's
 // slots limit its size.
-//
-// Large because small and large assignments, cancels, acknowledgements and notices wait
-// each for their own reason.
 type outbox struct {
 	clock        stopwatch
 	remote       bool          // the worker is another balancer
@@ -63,9 +60,7 @@ type outbox struct {
 	reserved                 int // assignments that will be added once they are on disk
 	leave                    bool
 	leaving                  bool // a drain or leave notice was added: the worker leaves once it has its acks
-	acks                     []uint64
-	ackedBytes               int       // the size of the results that acks are about
-	acksDue                  bool      // acks are worth a frame of their own
+	acks                     ackQueue
 	sending                  bool      // a frame was taken and has not been sent yet
 	since                    time.Time // when that frame was taken, or the last one was sent
 }
@@ -156,6 +151,30 @@ const (
 	ackBatchBytes = MaxFrameBytes / 4 // bytes of results, which the worker keeps in memory until then
 )
 
+// ackQueue holds the acknowledgements of an outbox.
+type ackQueue struct {
+	tokens []uint64
+	bytes  int  // the size of the results that they are about
+	due    bool // they are worth a frame of their own
+}
+
+func (q *ackQueue) add(tokens []uint64, bytes int) {
+	q.tokens = append(q.tokens, tokens...)
+	q.bytes += bytes
+	q.due = q.due || len(q.tokens) >= ackBatch || q.bytes >= ackBatchBytes
+}
+
+// take moves as many acknowledgements as fit into a frame. The rest is due.
+func (q *ackQueue) take(f *Frame) {
+	q.bytes, q.due = 0, len(q.tokens) > MaxFrameAcks
+	if !q.due {
+		f.Acked, q.tokens = q.tokens, f.Acked
+		return
+	}
+	f.Acked = append(f.Acked, q.tokens[:MaxFrameAcks]...)
+	q.tokens = append(q.tokens[:0], q.tokens[MaxFrameAcks:]...)
+}
+
 // putAcks acknowledges results with the given total size in bytes: the worker need not
 // keep them any more.
 func (o *outbox) putAcks(tokens []uint64, bytes int) {
@@ -163,10 +182,9 @@ func (o *outbox) putAcks(tokens []uint64, bytes int) {
 		return
 	}
 	o.mu.Lock()
-	o.acks = append(o.acks, tokens...)
-	o.ackedBytes += bytes
-	o.acksDue = o.acksDue || o.leaving || len(o.acks) >= ackBatch || o.ackedBytes >= ackBatchBytes
-	due := o.acksDue
+	o.acks.add(tokens, bytes)
+	o.acks.due = o.acks.due || o.leaving
+	due := o.acks.due
 	o.mu.Unlock()
 	if due {
 		o.signal()
@@ -177,7 +195,7 @@ func (o *outbox) putAcks(tokens []uint64, bytes int) {
 func (o *outbox) putLeave() {
 	o.mu.Lock()
 	o.drain, o.leave = true, true
-	o.leaving, o.acksDue = true, true
+	o.leaving, o.acks.due = true, true
 	o.mu.Unlock()
 	o.signal()
 }
@@ -192,7 +210,7 @@ func (o *outbox) putCancel(c Cancel) {
 func (o *outbox) putDrain(reconnectAfter time.Duration) {
 	o.mu.Lock()
 	o.drain, o.reconnectAfter = true, reconnectAfter
-	o.leaving, o.acksDue = true, true
+	o.leaving, o.acks.due = true, true
 	o.mu.Unlock()
 	o.signal()
 }
@@ -203,8 +221,8 @@ func (o *outbox) beat(now time.Time, interval time.Duration) {
 	o.mu.Lock()
 	due := !o.sending && now.Sub(o.since) >= interval-interval/sweeps
 	o.heartbeat = o.heartbeat || due
-	o.acksDue = o.acksDue || len(o.acks) > 0
-	due = due || o.acksDue
+	o.acks.due = o.acks.due || len(o.acks.tokens) > 0
+	due = due || o.acks.due
 	o.mu.Unlock()
 	if due {
 		o.signal()
@@ -263,25 +281,15 @@ func (o *outbox) takeLocked(f *Frame) bool {
 	if o.drain && o.sent == o.assigned && o.sentLarge == o.assignedLarge && o.reserved == 0 {
 		f.Drain, f.ReconnectAfter, f.Leave, o.drain = true, o.reconnectAfter, o.leave, false
 	}
-	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acksDue && len(o.acks) > 0) && !f.Drain && !o.heartbeat {
+	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat {
 		return false
 	}
-	o.takeAcks(f)
+	if o.acks.take(f); o.acks.due {
+		o.signal()
+	}
 	f.Heartbeat, o.heartbeat = o.heartbeat, false
 	o.sending, o.since = true, o.clock.now()
 	return true
-}
-
-// takeAcks moves as many acknowledgements as fit into a frame.
-func (o *outbox) takeAcks(f *Frame) {
-	o.ackedBytes, o.acksDue = 0, len(o.acks) > MaxFrameAcks
-	if !o.acksDue {
-		f.Acked, o.acks = o.acks, f.Acked
-		return
-	}
-	f.Acked = append(f.Acked, o.acks[:MaxFrameAcks]...)
-	o.acks = append(o.acks[:0], o.acks[MaxFrameAcks:]...)
-	o.signal()
 }
 
 // takeAssignments moves as many assignments as fit into a frame: either small ones, or

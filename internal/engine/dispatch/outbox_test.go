@@ -236,7 +236,7 @@ func TestAcks_FewPending_AreSentWithNextFrame(t *testing.T) {
 		if got := o.take(&f); got != c.want || got != (len(f.Acked) > 0) {
 			t.Errorf("%s: a frame %v, with %d acknowledgements; want one: %v", c.what, got, len(f.Acked), c.want)
 		}
-		if c.want && (o.acksDue || o.ackedBytes != 0 || len(o.acks) != 0) {
+		if c.want && (o.acks.due || o.acks.bytes != 0 || len(o.acks.tokens) != 0) {
 			t.Errorf("%s: what was sent is still there", c.what)
 		}
 	}

@@ -42,13 +42,13 @@ func keyOf(r *balance.Registration) workerKey { return workerKey{r.Principal, r.
 func (s *session) MessageTooLarge(limit int) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
-	if _, live := s.d.sessions[s]; !live {
+	if !s.d.sessions.has(s) {
 		return
 	}
-	if s.d.oversize == nil {
-		s.d.oversize = oversize{}
+	if s.d.sessions.oversize == nil {
+		s.d.sessions.oversize = oversize{}
 	}
-	s.d.oversize.record(s.d.now(), keyOf(&s.core.Registration), s.core.Tokens(), limit)
+	s.d.sessions.oversize.record(s.d.now(), keyOf(&s.core.Registration), s.core.Tokens(), limit)
 	s.d.endLocked(ErrMessageTooLarge, s)
 }
 

@@ -172,7 +172,7 @@ func TestMessageTooLarge_IsForgotten(t *testing.T) {
 			b := newOversizeCase(t, d, c, 1)
 			b.ses.MessageTooLarge(1000)
 			time.Sleep(oversizeSpan)
-			if culprit, _ := d.oversize.findCulprit(time.Now(), &Registration{WorkerID: "w1", Running: []Claim{{Token: b.tasks[0].Token, Finished: true}}}); culprit != nil || len(d.oversize) != 0 {
+			if culprit, _ := d.sessions.oversize.findCulprit(time.Now(), &Registration{WorkerID: "w1", Running: []Claim{{Token: b.tasks[0].Token, Finished: true}}}); culprit != nil || len(d.sessions.oversize) != 0 {
 				t.Errorf("%+v is still known", culprit)
 			}
 		})

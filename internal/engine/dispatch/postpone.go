@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
@@ -22,7 +21,7 @@ type postponed struct {
 // postpone handles a change with the verdict Postponed. i is its index among the state's own
 // changes. The caller holds d.mu.
 func (d *Dispatcher) postpone(c *task.Change, i int, v task.Verdict) {
-	p := &d.postponed
+	p := &d.health.postponed
 	if p.why == nil {
 		p.why, p.ids = errors.New(v.Reason), map[string]struct{}{}
 	}
@@ -65,12 +64,4 @@ func (p *postponed) of(id string) error {
 		return p.why
 	}
 	return nil
-}
-
-// notAssigning returns why no durable task is assigned, or nil. The caller holds d.mu.
-func (d *Dispatcher) notAssigning() error {
-	if errors.Is(d.storeFull, task.ErrDiskFull) {
-		return cmp.Or(d.storeErr, d.storeFull)
-	}
-	return cmp.Or(d.storeErr, d.postponed.why)
 }

@@ -60,8 +60,8 @@ func (d *Dispatcher) changeRefused(g *group, c *task.Change, i int, v task.Verdi
 		return
 	}
 	groups := []*group{g}
-	if d.nextGroup != nil { // it may have effects of the same task
-		groups = append(groups, d.nextGroup)
+	if d.committer.next != nil { // it may have effects of the same task
+		groups = append(groups, d.committer.next)
 	}
 	unsent := map[uint64]bool{}
 	for _, o := range groups {
@@ -72,11 +72,12 @@ func (d *Dispatcher) changeRefused(g *group, c *task.Change, i int, v task.Verdi
 		d.postponeAcks(g, id)
 	}
 	if kind == balance.GivenUp {
-		d.keepUnrecorded(c.Record)
+		d.committer.keepUnrecorded(c.Record)
+		d.log.Error("a task has failed and the store does not take that either; it is left alone until the next start", "task_id", id, "store", d.opt.StoreName)
 	}
-	d.droppedTokens = unsent
+	d.committer.droppedTokens = unsent
 	d.settle()
-	d.droppedTokens = nil
+	d.committer.droppedTokens = nil
 }
 
 func (g *group) refuse(key string, cause error) {
@@ -118,28 +119,26 @@ func (d *Dispatcher) postponeAcks(g *group, id string) {
 		return a.taskID == id
 	})
 	if len(later) > 0 {
-		next := d.join()
+		next := d.committer.join()
 		next.acks = append(next.acks, later...)
 	}
 }
 
 // keepUnrecorded keeps a failed task in memory if the store can't record its failure, so
-// that clients can ask for it. After a restart the task runs again. The caller holds
-// d.mu.
-func (d *Dispatcher) keepUnrecorded(r *task.Record) {
-	if d.unrecorded == nil {
-		d.unrecorded = map[string]*task.Record{}
+// that clients can ask for it. After a restart the task runs again.
+func (c *committer) keepUnrecorded(r *task.Record) {
+	if c.unrecorded == nil {
+		c.unrecorded = map[string]*task.Record{}
 	}
-	for id := range d.unrecorded {
-		if len(d.unrecorded) < maxUnrecorded {
+	for id := range c.unrecorded {
+		if len(c.unrecorded) < maxUnrecorded {
 			break
 		}
-		delete(d.unrecorded, id)
+		delete(c.unrecorded, id)
 	}
-	c := r.Clone()
-	c.Payload, c.Metadata = nil, nil
-	d.unrecorded[r.ID] = c
-	d.log.Error("a task has failed and the store does not take that either; it is left alone until the next start", "task_id", r.ID, "store", d.opt.StoreName)
+	kept := r.Clone()
+	kept.Payload, kept.Metadata = nil, nil
+	c.unrecorded[r.ID] = kept
 }
 
 // refusal returns why the group's write refused a change, or nil.

@@ -61,7 +61,7 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	r.early = early > 0
 	g := d.forgetAll(page, r.undeletable)
 	if g != nil {
-		if d.await(ctx, g) != nil {
+		if g.await(ctx) != nil {
 			return
 		}
 		if len(r.undeletable) > maxUndeletable {
@@ -79,15 +79,15 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 func (d *Dispatcher) forgetAll(page []task.Record, left map[string]struct{}) *group {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n := len(d.extraChanges)
+	n := len(d.committer.extra)
 	for i := range page {
 		id := page[i].ID
 		if _, skip := left[id]; !skip && d.state.MayForget(id) {
-			d.extraChanges = append(d.extraChanges, task.Change{Forget: id})
+			d.committer.add(task.Change{Forget: id})
 		}
 	}
-	if len(d.extraChanges) == n {
+	if len(d.committer.extra) == n {
 		return nil
 	}
-	return d.join()
+	return d.committer.join()
 }

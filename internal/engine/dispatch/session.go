@@ -131,13 +131,13 @@ type session struct {
 	core      *balance.Session
 	workerID  string
 	id        string
-	lastHeard atomic.Int64 // nanoseconds since d.watch.started
+	lastHeard atomic.Int64 // nanoseconds since d.clock.started
 
 	outbox
 	fetches                       // from the store, and from the blob store
 	pendingAcks     []uint64      // collected for putAllAcked; guarded by d.mu
 	pendingAckBytes int           // the size of the results in pendingAcks
-	inToSignal      bool          // it is in d.toSignal; guarded by d.mu
+	inToSignal      bool          // it is in delivery.toSignal; guarded by d.mu
 	drainRequested  bool          // DrainWorker asked the worker to leave; guarded by d.mu
 	settled         []uint64      // see Settled; set before Attach returns
 	ended           chan struct{} // closed after err is set
@@ -165,7 +165,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 	}
 	ses := &session{d: d, workerID: r.WorkerID, id: r.SessionID, ended: make(chan struct{})}
 	ses.outbox.ready = make(chan struct{}, 1)
-	ses.outbox.clock, ses.outbox.remote = d.watch, r.Node != ""
+	ses.outbox.clock, ses.outbox.remote = d.clock.stopwatch, r.Node != ""
 	ses.Heard()
 	claims := r.Running
 	if d.opt.Blobs != nil {
@@ -175,7 +175,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 	defer d.mu.Unlock()
 	now := d.now()
 	ses.outbox.since = now
-	if d.draining {
+	if d.phase.draining {
 		return nil, ErrDraining
 	}
 	var replaced balance.Leaving
@@ -185,10 +185,10 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 		}
 		replaced = d.leaving(other.Owner.(*session))
 	}
-	culprit, limit := d.oversize.findCulprit(now, &r)
+	culprit, limit := d.sessions.oversize.findCulprit(now, &r)
 	ses.core = d.state.Replace(now, r, replaced)
 	ses.core.Owner = ses
-	d.sessions[ses] = struct{}{}
+	d.sessions.live[ses] = struct{}{}
 	d.methods.count(&r, 1)
 	if d.trails != nil {
 		d.trails.resumed(ses, claims)
@@ -214,10 +214,10 @@ func (s *session) Ended() <-chan struct{} { return s.ended }
 
 func (s *session) Err() error { return s.err }
 
-func (s *session) Heard() { s.lastHeard.Store(int64(time.Since(s.d.watch.started))) }
+func (s *session) Heard() { s.lastHeard.Store(int64(time.Since(s.d.clock.started))) }
 
 func (s *session) heard() time.Time {
-	return s.d.watch.started.Round(0).Add(time.Duration(s.lastHeard.Load()))
+	return s.d.clock.started.Round(0).Add(time.Duration(s.lastHeard.Load()))
 }
 
 func (s *session) Results(results []Result) {
@@ -249,7 +249,7 @@ func (s *session) Results(results []Result) {
 		}
 		foreign := s.d.opt.Forward != nil && s.d.state.Unknown(s.core, r)
 		if s.d.state.Result(now, s.core, r) {
-			g := s.d.join()
+			g := s.d.committer.join()
 			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})
 		} else if foreign && r.Failure == nil {
 			s.d.foreign.add(s, r)
@@ -333,10 +333,10 @@ func (s *session) Detach(cause error) {
 func (d *Dispatcher) endLocked(cause error, all ...*session) {
 	var leaving []balance.Leaving
 	for _, s := range all {
-		if _, live := d.sessions[s]; !live {
+		if !d.sessions.has(s) {
 			continue
 		}
-		delete(d.sessions, s)
+		delete(d.sessions.live, s)
 		d.methods.count(&s.core.Registration, -1)
 		l := d.leaving(s)
 		l.Broken = errors.Is(cause, ErrBroken) || errors.Is(cause, ErrMessageTooLarge)
@@ -371,7 +371,7 @@ func (d *Dispatcher) leaving(s *session) balance.Leaving {
 // store. The caller holds d.mu.
 func (d *Dispatcher) assign(e *balance.Effect) {
 	ses := e.Session.Owner.(*session)
-	if _, live := d.sessions[ses]; !live && e.Durable {
+	if !d.sessions.has(ses) && e.Durable {
 		return // the worker left during the write, and the task waits again
 	}
 	if d.logTasks {
@@ -383,7 +383,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	}
 	a := Assignment{
 		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token,
-		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.watch.real(e.Task.Deadline),
+		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob,
 	}
@@ -398,7 +398,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	case e.Durable:
 		d.putDurable(ses, a)
 	default:
-		d.put(ses, a)
+		d.delivery.addAssignment(ses, a)
 	}
 }
 
@@ -407,16 +407,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 func (d *Dispatcher) putDurable(ses *session, a Assignment) {
 	d.state.Posted(d.now(), ses.core, a.Token)
 	ses.stagedReserved++
-	d.put(ses, a)
-}
-
-// put adds an assignment to its session; flush must follow. The caller holds d.mu.
-func (d *Dispatcher) put(ses *session, a Assignment) {
-	ses.stage(a)
-	if !ses.inToSignal {
-		ses.inToSignal = true
-		d.toSignal = append(d.toSignal, ses)
-	}
+	d.delivery.addAssignment(ses, a)
 }
 
 // tooLarge returns the failure for a result over the payload limit.

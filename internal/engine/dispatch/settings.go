@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"slices"
 
 	"reparto/internal/core/task"
 )
@@ -11,9 +10,9 @@ import (
 // whether the function was paused before, once the change is on disk.
 func (d *Dispatcher) PauseFunction(ctx context.Context, name string, paused bool) (was bool, err error) {
 	d.mu.Lock()
-	if d.storeErr != nil {
+	if d.health.err != nil {
 		defer d.mu.Unlock()
-		return false, &StoreError{d.storeErr}
+		return false, &StoreError{d.health.err}
 	}
 	was = d.state.Pause(d.now(), name, paused)
 	d.settle()
@@ -24,11 +23,9 @@ func (d *Dispatcher) PauseFunction(ctx context.Context, name string, paused bool
 		return was, nil
 	}
 	c := task.Change{Setting: &task.Setting{Kind: task.PausedFunction, Name: name}, Unset: !paused}
-	d.extraChanges = append(d.extraChanges, c)
-	d.settingChanges++
-	g := d.join()
+	g := d.committer.addSetting(c)
 	d.mu.Unlock()
-	if err := d.await(ctx, g); err != nil {
+	if err := g.await(ctx); err != nil {
 		return was, err
 	}
 	if err := g.refusal(c.Key()); err != nil {
@@ -62,14 +59,14 @@ func (d *Dispatcher) RefreshSettings(ctx context.Context) error {
 // returns how many changes there have been.
 func (d *Dispatcher) writeSettings(ctx context.Context) (changes int, err error) {
 	d.mu.Lock()
-	changes = d.settingChanges
-	if !slices.ContainsFunc(d.extraChanges, func(c task.Change) bool { return c.Setting != nil }) {
+	changes = d.committer.settingChanges
+	if !d.committer.hasSetting() {
 		d.mu.Unlock()
 		return changes, nil
 	}
-	g := d.join()
+	g := d.committer.join()
 	d.mu.Unlock()
-	return changes, d.await(ctx, g)
+	return changes, g.await(ctx)
 }
 
 // applySettings applies all settings of the store. It returns false if one was changed
@@ -83,7 +80,7 @@ func (d *Dispatcher) applySettings(settings []task.Setting, before int) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.settingChanges != before {
+	if d.committer.settingChanges != before {
 		return false
 	}
 	d.applyStoredLimits(settings)

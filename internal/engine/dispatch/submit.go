@@ -180,39 +180,5 @@ func (d *Dispatcher) finish(e *balance.Effect) {
 		}
 		w, *at = *at, balance.Waiter{}
 	}
-	if waiter := w.Receiver.(Waiter); waiter != d.waiter {
-		d.deliverOutcomes()
-		d.waiter = waiter
-	}
-	d.finished = append(d.finished, Finished{w.Number, e.TaskID, e.Outcome})
+	d.delivery.addOutcome(w.Receiver.(Waiter), Finished{w.Number, e.TaskID, e.Outcome})
 }
-
-// flush delivers the collected outcomes and assignments, each waiter's and each
-// session's together. So each of their locks is taken once, and a writer is not woken
-// before its whole batch is ready. The caller holds d.mu.
-func (d *Dispatcher) flush() {
-	d.deliverOutcomes()
-	for _, s := range d.toSignal {
-		s.inToSignal = false
-		s.putAssignments()
-		s.signal()
-	}
-	clear(d.toSignal)
-	d.toSignal = d.toSignal[:0]
-}
-
-// deliverOutcomes passes the collected outcomes to their waiter. The caller holds d.mu.
-func (d *Dispatcher) deliverOutcomes() {
-	waiter, finished := d.waiter, d.finished
-	d.waiter, d.finished = nil, nil // before the call: if Done panics, it must not be called again
-	if len(finished) > 0 {
-		waiter.Done(finished)
-	}
-	if cap(finished) <= maxReusedOutcomes { // do not keep the memory of one long list
-		clear(finished)
-		d.finished = finished[:0]
-	}
-}
-
-// maxReusedOutcomes limits the memory that is reused for lists of outcomes, in entries.
-const maxReusedOutcomes = 4096

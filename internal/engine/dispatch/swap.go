@@ -20,10 +20,10 @@ func (d *Dispatcher) SwapSetting(ctx context.Context, s *task.Swap) error {
 		return err
 	}
 	c := task.Change{Swap: s}
-	d.extraChanges = append(d.extraChanges, c)
-	g := d.join()
+	d.committer.add(c)
+	g := d.committer.join()
 	d.mu.Unlock()
-	if err := d.await(ctx, g); err != nil {
+	if err := g.await(ctx); err != nil {
 		return err
 	}
 	if err := g.refusal(c.Key()); err != ErrIDConflict {
@@ -55,8 +55,8 @@ func (d *Dispatcher) storeProblem() error {
 	switch {
 	case d.opt.Store == nil:
 		return &StoreError{errNoStore}
-	case d.storeErr != nil:
-		return &StoreError{d.storeErr}
+	case d.health.err != nil:
+		return &StoreError{d.health.err}
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (d *Dispatcher) StoredStates(ctx context.Context, ids []string) (map[string
 	defer d.mu.Unlock()
 	for i := range stored {
 		r := &stored[i]
-		if failed := d.unrecorded[r.ID]; failed != nil {
+		if failed := d.committer.unrecorded[r.ID]; failed != nil {
 			r = failed
 		}
 		states[r.ID] = r.State

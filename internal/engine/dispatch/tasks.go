@@ -16,7 +16,7 @@ func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) 
 	if ref, ok := d.state.Find(id); ok {
 		live = d.state.Record(ref)
 	}
-	storeErr := cmp.Or(d.storeErr, d.postponed.of(id))
+	storeErr := cmp.Or(d.health.err, d.health.postponed.of(id))
 	d.mu.Unlock()
 	switch {
 	case live == nil:
@@ -89,22 +89,22 @@ func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, e
 		d.mu.Unlock()
 		return d.stored(ctx, id)
 	}
-	if d.storeErr != nil {
+	if d.health.err != nil {
 		defer d.mu.Unlock()
-		return nil, &StoreError{d.storeErr}
+		return nil, &StoreError{d.health.err}
 	}
 	d.state.Cancel(d.now(), ref, task.ReasonCancelled)
 	d.settle()
-	g := d.join()
+	g := d.committer.join()
 	d.mu.Unlock()
-	if err := d.await(ctx, g); err != nil {
+	if err := g.await(ctx); err != nil {
 		return nil, err
 	}
 	if g.refusal(id) != nil { // the task gets another outcome
 		return d.WaitTask(ctx, id)
 	}
 	d.mu.Lock()
-	later := d.postponed.of(id)
+	later := d.health.postponed.of(id)
 	d.mu.Unlock()
 	if later != nil {
 		return nil, &StoreError{later}
@@ -134,9 +134,9 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 		return nil, ErrNotFinished
 	}
 	d.mu.Lock()
-	if d.storeErr != nil {
+	if d.health.err != nil {
 		defer d.mu.Unlock()
-		return nil, &StoreError{d.storeErr}
+		return nil, &StoreError{d.health.err}
 	}
 	if d.lapsedLocked(r) { // it may be deleted at any moment
 		d.mu.Unlock()
@@ -147,7 +147,7 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 		return nil, err
 	}
 	d.state.ForgetKept(id)
-	delete(d.unrecorded, id)
+	delete(d.committer.unrecorded, id)
 	if !d.state.Knows(id) { // otherwise another call was faster
 		now := d.now()
 		d.state.Revive(now, r)
@@ -156,9 +156,9 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 		}
 		d.settle()
 	}
-	g := d.join()
+	g := d.committer.join()
 	d.mu.Unlock()
-	if err := d.await(ctx, g); err != nil {
+	if err := g.await(ctx); err != nil {
 		return nil, err
 	}
 	return d.Task(ctx, id) // perhaps another balancer has revived it first
@@ -180,7 +180,7 @@ func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, 
 	if ok {
 		core, ok = d.state.Explain(now, ref)
 	}
-	storeErr, wall := d.notAssigning(), d.state.Wall(now)
+	storeErr, wall := d.health.notAssigning(), d.state.Wall(now)
 	d.mu.Unlock()
 	if !ok || core.Record.State.Terminal() {
 		r, err := d.Task(ctx, id)

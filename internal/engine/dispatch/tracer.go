@@ -226,7 +226,7 @@ func (d *Dispatcher) traceFetched(ses *session, a *Assignment, carry map[string]
 // runs reports whether the session still has the durable task of the assignment. The
 // caller holds d.mu.
 func (d *Dispatcher) runs(ses *session, a *Assignment) bool {
-	if _, live := d.sessions[ses]; !live {
+	if !d.sessions.has(ses) {
 		return false
 	}
 	ref, ok := d.state.Find(a.TaskID)

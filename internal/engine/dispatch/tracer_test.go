@@ -69,7 +69,7 @@ func (n *traceLog) want(t *testing.T, d *Dispatcher, lines ...string) {
 		t.Errorf("tasks are followed that are over: %v", slices.Collect(maps.Keys(d.trails.byTask)))
 	}
 	for ses, held := range d.trails.running {
-		if _, live := d.sessions[ses]; !live || len(held) > 0 {
+		if live := d.sessions.has(ses); !live || len(held) > 0 {
 			t.Errorf("worker %s is remembered with %d attempts (live: %v)", ses.workerID, len(held), live)
 		}
 	}

@@ -1,0 +1,30 @@
+package dispatch
+
+import (
+	"cmp"
+	"errors"
+
+	"reparto/internal/core/task"
+)
+
+// storeHealth is what the latest writes have shown about the store. Dispatcher.mu guards it.
+type storeHealth struct {
+	err       error // why the store can't be written to
+	full      error // why it rejects new tasks, though it accepts all other changes
+	postponed postponed
+	reload    bool // the store may have tasks that were refused; see Options.Reload
+}
+
+// notAccepting returns why the store takes no new task, or nil.
+func (h *storeHealth) notAccepting() error { return cmp.Or(h.err, h.full) }
+
+// notAssigning returns why no durable task is assigned, or nil.
+func (h *storeHealth) notAssigning() error {
+	if errors.Is(h.full, task.ErrDiskFull) {
+		return h.notAccepting()
+	}
+	return cmp.Or(h.err, h.postponed.why)
+}
+
+// losesResults reports whether the store may be unable to take a result.
+func (h *storeHealth) losesResults() bool { return h.err != nil || h.postponed.why != nil }

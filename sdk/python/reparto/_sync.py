@@ -9,7 +9,7 @@ import weakref
 from typing import TYPE_CHECKING, Any, Callable, Coroutine, TypeVar, overload
 
 from . import _green, _keywords, _status
-from ._client import Client
+from ._calls import _Calls
 from ._codecs import Codec
 from ._endpoint import refuse_fork
 from ._info import TaskInfo
@@ -31,7 +31,7 @@ class SyncClient:
     """
 
     def __init__(self, address: str = "localhost:9090", **options: Unpack[ClientOptions]) -> None:
-        self._client = Client(address, **options)
+        self._client = _Calls(address, **options)
         self._lock = threading.Lock()
         self._background: tuple[asyncio.AbstractEventLoop, threading.Thread] | None = None
         self._closed = False
@@ -161,14 +161,14 @@ class SyncClient:
             future.cancel()
 
 
-def _serve(loop: asyncio.AbstractEventLoop, client: Client) -> None:
+def _serve(loop: asyncio.AbstractEventLoop, client: _Calls) -> None:
     """Run the loop until the blocking client is closed or garbage-collected."""
     with contextlib.closing(loop):
         loop.run_forever()
         loop.run_until_complete(_finish(client))
 
 
-async def _finish(client: Client) -> None:
+async def _finish(client: _Calls) -> None:
     await client.close()
     if calls := asyncio.all_tasks() - {asyncio.current_task()}:
         await asyncio.wait(calls)  # their threads must get an answer before the loop stops

@@ -20,13 +20,31 @@ import { Table } from "../table.js";
 import { after } from "../time.js";
 import { sizeOf } from "./convert.js";
 import { featuresOfStream, missingFeature } from "./features.js";
-import type { Call } from "./submitter.js";
+import type { Result } from "./info.js";
 
 const FRAME_BYTES = 1 << 20;
 const FRAME_CANCELS = 256;
 const TICKS_PER_HEARTBEAT = 2;
 /** The least assumed speed of the network: a balancer sends no heartbeats before it has a task. */
 const BYTES_PER_MS = 16;
+
+/** A submitted task and its promise. Times are on the clock of `performance.now`. */
+export interface Call {
+  readonly task: StreamTask;
+  readonly idempotent: boolean;
+  readonly deadline: number;
+  /** Set while the task is in flight. */
+  stream: SubmitStream | undefined;
+  /** An earlier stream has carried it. */
+  mayHaveRun: boolean;
+  settled: boolean;
+  offlineSince?: number;
+  lateSweeps?: number;
+  unsubscribe?: () => void;
+  parse: ((value: unknown) => unknown) | undefined;
+  resolve(result: Result): void;
+  reject(error: unknown): void;
+}
 
 export interface StreamOwner {
   /** Calls that wait for a stream. Some of them may be settled. */

@@ -18,29 +18,11 @@ import type { Caller } from "./caller.js";
 import { Result } from "./info.js";
 import type { SubmitOptions } from "./options.js";
 import { unrouted } from "./routes.js";
-import { expired, SubmitStream, type StreamOwner } from "./submit-stream.js";
+import { expired, SubmitStream, type Call, type StreamOwner } from "./submit-stream.js";
 
 const SWEEP_MS = 250;
 /** How many sweeps the balancer gets to report that a task has expired. */
 const GRACE_SWEEPS = 4;
-
-/** A submitted task and its promise. Times are on the clock of `performance.now`. */
-export interface Call {
-  readonly task: StreamTask;
-  readonly idempotent: boolean;
-  readonly deadline: number;
-  /** Set while the task is in flight. */
-  stream: SubmitStream | undefined;
-  /** An earlier stream has carried it. */
-  mayHaveRun: boolean;
-  settled: boolean;
-  offlineSince?: number;
-  lateSweeps?: number;
-  unsubscribe?: () => void;
-  parse: ((value: unknown) => unknown) | undefined;
-  resolve(result: Result): void;
-  reject(error: unknown): void;
-}
 
 /** Keeps a stream open while there are tasks, and decides what happens to them when it breaks. */
 export class Submitter implements StreamOwner {

@@ -1,7 +1,12 @@
 import type { Logger } from "../log.js";
-import type { Job } from "./job.js";
 
 const GRACE_MS = 5000;
+
+/** What the log says about a job. */
+interface Job {
+  readonly assigned: { readonly function: string; readonly taskId: string };
+  readonly cancelled?: { readonly reason: string };
+}
 
 /** Logs handlers that go on after their attempt has ended, since each of them holds a slot. */
 export class Stragglers {

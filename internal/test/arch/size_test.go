@@ -1,11 +1,15 @@
 package arch
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -13,57 +17,97 @@ import (
 const (
 	maxPackageLines = 3000
 	maxFields       = 25
-	// reason begins the paragraph of a comment that explains why a package or struct
-	// exceeds the limit.
-	reason = "Large because "
+	exceptionsFile  = "testdata/oversized.txt"
 )
 
-// TestSizes_LargePackagesAndStructs_HaveAReason finds packages and structs that
+// TestSizes_PackagesAndStructs_AreWithinTheLimits finds packages and structs that
 // probably have several responsibilities.
-func TestSizes_LargePackagesAndStructs_HaveAReason(t *testing.T) {
-	lines, excused := map[string]int{}, map[string]bool{}
-	for file := range sources(t) {
-		dir := path.Dir(file)
-		if strings.HasPrefix(dir, "gen/") {
-			continue
+func TestSizes_PackagesAndStructs_AreWithinTheLimits(t *testing.T) {
+	text, err := os.ReadFile(exceptionsFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := oversized(t)
+	for _, name := range names(string(text)) {
+		if found[name] == "" {
+			t.Errorf("%s is within the limits; remove it from %s", name, exceptionsFile)
 		}
-		set := token.NewFileSet()
-		f, err := parser.ParseFile(set, filepath.Join("..", "..", "..", filepath.FromSlash(file)), nil, parser.ParseComments)
+		delete(found, name)
+	}
+	for name, size := range found {
+		t.Errorf("%s has %s; split it", name, size)
+	}
+}
+
+func TestSizes_Exceptions_OnlyShrink(t *testing.T) {
+	versions, err := exec.CommandContext(t.Context(), "git", "log", "--format=%H", "--", exceptionsFile).Output()
+	if err != nil || len(versions) == 0 {
+		t.Skipf("SKIPPED: git has no history of %s here: %v", exceptionsFile, err)
+	}
+	today, err := os.ReadFile(exceptionsFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for commit := range strings.FieldsSeq(string(versions)) {
+		then, err := exec.CommandContext(t.Context(), "git", "show", commit+":./"+exceptionsFile).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines[dir] += set.File(f.Pos()).LineCount()
-		excused[dir] = excused[dir] || strings.Contains(f.Doc.Text(), reason)
-		for _, d := range f.Decls {
-			checkFields(t, file, d)
-		}
-	}
-	for dir, n := range lines {
-		if n > maxPackageLines && !excused[dir] {
-			t.Errorf("%s has %d lines; split it, or say in its package comment why it is %q", dir, n, reason+"…")
+		for _, name := range names(string(today)) {
+			if !slices.Contains(names(string(then)), name) {
+				t.Errorf("%s was no exception in %.8s, and the list takes no new one; split it", name, commit)
+			}
 		}
 	}
 }
 
-func checkFields(t *testing.T, file string, d ast.Decl) {
+// names returns the first word of each line that is not a comment.
+func names(list string) (all []string) {
+	for line := range strings.Lines(list) {
+		if words := strings.Fields(line); len(words) > 0 && !strings.HasPrefix(line, "#") {
+			all = append(all, words[0])
+		}
+	}
+	return all
+}
+
+// oversized returns the size of each package (DIRECTORY) and struct (DIRECTORY.NAME) above its limit.
+// Generated files don't count.
+func oversized(t *testing.T) map[string]string {
 	t.Helper()
-	g, ok := d.(*ast.GenDecl)
+	found, lines := map[string]string{}, map[string]int{}
+	for file := range sources(t) {
+		set, dir := token.NewFileSet(), path.Dir(file)
+		f, err := parser.ParseFile(set, filepath.Join(root, filepath.FromSlash(file)), nil, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ast.IsGenerated(f) {
+			continue
+		}
+		if lines[dir] += set.File(f.Pos()).LineCount(); lines[dir] > maxPackageLines {
+			found[dir] = fmt.Sprintf("%d lines, more than %d", lines[dir], maxPackageLines)
+		}
+		ast.Inspect(f, func(n ast.Node) bool {
+			if name, fields := structOf(n); fields > maxFields {
+				found[dir+"."+name] = fmt.Sprintf("%d fields, more than %d", fields, maxFields)
+			}
+			return true
+		})
+	}
+	return found
+}
+
+// structOf returns the name and the number of fields of the struct that n declares, if any.
+// Options and results of listings don't count: people read them one field at a time.
+func structOf(n ast.Node) (name string, fields int) {
+	named, ok := n.(*ast.TypeSpec)
 	if !ok {
-		return
+		return "", 0
 	}
-	for _, spec := range g.Specs {
-		named, ok := spec.(*ast.TypeSpec)
-		if !ok {
-			continue
-		}
-		s, ok := named.Type.(*ast.StructType)
-		// Options and results of listings are exempt: people read them one field at a
-		// time.
-		if !ok || strings.HasSuffix(named.Name.Name, "Options") || strings.HasSuffix(named.Name.Name, "Info") {
-			continue
-		}
-		if n := s.Fields.NumFields(); n > maxFields && !strings.Contains(g.Doc.Text()+named.Doc.Text(), reason) {
-			t.Errorf("%s: %s has %d fields; group them, or say in its comment why it is %q", file, named.Name.Name, n, reason+"…")
-		}
+	s, ok := named.Type.(*ast.StructType)
+	if name = named.Name.Name; !ok || strings.HasSuffix(name, "Options") || strings.HasSuffix(name, "Info") {
+		return "", 0
 	}
+	return name, s.Fields.NumFields()
 }

@@ -73,6 +73,8 @@ type Durable struct {
 	Retention time.Duration
 	// OnFinish is enqueued with each outcome; nil: nothing is.
 	OnFinish *Callback
+	// Unknown holds the stored fields of a newer balancer, as the store has encoded them.
+	Unknown string
 }
 
 // Priorities, from the most urgent to the least.

@@ -103,7 +103,7 @@ func broken(err error) bool {
 	if errors.As(err, &pg) {
 		return pg.Code == readOnly || pg.Code == "57P01" || pg.Code == "57P02" || strings.HasPrefix(pg.Code, "08") // a failover, an administrator or a crash
 	}
-	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged)
+	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer)
 }
 
 // retryBroken calls f, which must be repeatable, and repeats it if its connection has failed: the

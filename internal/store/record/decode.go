@@ -48,7 +48,7 @@ const (
 // separately.
 func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, err error) {
 	d.b, d.err, d.Apart = value, nil, d.Apart[:0]
-	version := d.version(callbackEncoding)
+	version := d.version(taggedEncoding)
 	r.State = task.State(d.byte())
 	if d.err == nil && (r.State == task.None || r.State > task.Expired) {
 		d.err = fmt.Errorf("a stored task has the unknown state %d: %w, or of a newer balancer", r.State, ErrDamaged)
@@ -66,6 +66,10 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	if version >= keyEncoding {
 		r.Key = d.name()
 	}
+	var tagged []byte
+	if version >= taggedEncoding {
+		tagged = d.take(d.uvarint())
+	}
 	flags := d.uvarint()
 	r.OwnID, r.FreshID, r.FailFast = flags&hasOwnID != 0, flags&hasFreshID != 0, flags&hasFailFast != 0
 	if flags&hasFingerprint != 0 {
@@ -75,8 +79,15 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	r.AttemptTimeout = d.duration()
 	r.MaxAttempts = d.int()
 	r.Priority = d.int()
+	var durable task.Durable
 	if flags&hasDurable != 0 {
-		r.Durable = d.durablePart(flags)
+		durable = d.durablePart(flags)
+	}
+	if len(tagged) > 0 {
+		d.tagged(tagged, r, &durable, want)
+	}
+	if flags&hasDurable != 0 || durable != (task.Durable{}) {
+		r.Durable = d.shared(durable)
 	}
 	r.Seq = d.uvarint()
 	r.Enqueued = d.timeIf(flags & hasEnqueued)
@@ -114,7 +125,7 @@ func (d *Decoder) blob() *task.Blob {
 	return o
 }
 
-func (d *Decoder) durablePart(flags uint64) *task.Durable {
+func (d *Decoder) durablePart(flags uint64) task.Durable {
 	v := task.Durable{RunAt: d.timeIf(flags & hasRunAt), Delayed: flags&isDelayed != 0}
 	v.Backoff.Initial = d.duration()
 	v.Backoff.Multiplier = d.float()
@@ -125,6 +136,11 @@ func (d *Decoder) durablePart(flags uint64) *task.Durable {
 	if flags&hasCallback != 0 {
 		v.OnFinish = d.callback()
 	}
+	return v
+}
+
+// shared returns the Durable of the last record if that equals v.
+func (d *Decoder) shared(v task.Durable) *task.Durable {
 	if d.durable == nil || *d.durable != v {
 		d.durable = new(v) // &v would allocate for every record
 	}
@@ -229,7 +245,7 @@ func (d *Decoder) pairs() (metadata map[string]string) {
 func (d *Decoder) version(newest byte) byte {
 	v := d.byte()
 	if d.err == nil && (v < encoding || v > newest) {
-		d.err = fmt.Errorf("a stored value has encoding %d, this balancer knows up to %d: use a newer balancer", v, newest)
+		d.err = fmt.Errorf("a stored value has encoding %d, this balancer knows up to %d: %w", v, newest, ErrNewer)
 	}
 	return v
 }

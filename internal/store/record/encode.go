@@ -9,13 +9,13 @@ import (
 )
 
 // encoding is the first version of the two encodings below. The version is the first
-// byte of every value. A change needs a new version, and the decoder must keep reading
-// the old ones.
+// byte of every value.
 //
 // ownedEncoding adds an owner to a record. apartEncoding has an owner, which may be
 // empty, and attempts with separately stored messages. journalEncoding adds a journal
 // to that, blobEncoding a payload or a result in the blob store, keyEncoding a key, and
-// callbackEncoding a callback. A record is written with the lowest version that can represent it.
+// callbackEncoding a callback. taggedEncoding, the last version, has tagged fields after the
+// key. A record is written with the lowest version that can represent it.
 const (
 	encoding         = 1
 	ownedEncoding    = 2
@@ -24,6 +24,7 @@ const (
 	blobEncoding     = 5
 	keyEncoding      = 6
 	callbackEncoding = 7
+	taggedEncoding   = 8
 )
 
 // Bits that show which parts of a record follow, in the order of the encoding.
@@ -52,8 +53,11 @@ const (
 	hasCallback // since callbackEncoding; it follows the other fields of Durable
 )
 
-// version returns the version with which r is encoded.
-func version(r *task.Record) byte {
+// version returns the version with which r and its tagged fields are encoded.
+func version(r *task.Record, tagged []byte) byte {
+	if len(tagged) > 0 {
+		return taggedEncoding
+	}
 	if r.OnFinish() != nil {
 		return callbackEncoding
 	}
@@ -95,7 +99,8 @@ func MessageApart(a *task.Attempt) bool {
 // State, function and owner come first, so that a listing can filter without decoding
 // the rest.
 func Append(b []byte, r *task.Record, resultApart bool) []byte {
-	v := version(r)
+	tagged := encodeTagged(r)
+	v := version(r, tagged)
 	b = append(b, v, byte(r.State))
 	b = appendString(b, r.Function)
 	if v >= ownedEncoding {
@@ -107,6 +112,9 @@ func Append(b []byte, r *task.Record, resultApart bool) []byte {
 	}
 	if v >= keyEncoding {
 		b = appendString(b, r.Key)
+	}
+	if v >= taggedEncoding {
+		b = appendBytes(b, tagged)
 	}
 	flags := flagsOf(r)
 	if resultApart {

@@ -8,8 +8,8 @@
 //	_, err := d.Record(value, r, record.All)
 //	err = d.Content(content, &r.Task)
 //
-// Each value begins with the version of its encoding. To change the encoding, add a
-// version; a Decoder must read all older ones. Balancers of two releases may share a
-// store. So write a new version only for tasks that need it, or start to write it one
-// release after the first that can read it.
+// Each value begins with the version of its encoding, and a Decoder reads all versions. A new
+// field needs no new version: it is an entry in taggedFields, whose tag says whether a balancer
+// that does not know it may run the task. A task without such fields is written in an older
+// version, which balancers from before the tagged fields can read.
 package record

@@ -24,8 +24,8 @@ func TestNanos_OutOfRange_ReturnsNearest(t *testing.T) {
 
 func TestDecoder_NewerEncoding_IsRefused(t *testing.T) {
 	var d Decoder
-	_, err := d.Record([]byte{8, byte(task.Queued), 0}, &task.Record{}, All)
-	if err == nil || !strings.Contains(err.Error(), "encoding 8, this balancer knows up to 7") {
+	_, err := d.Record([]byte{9, byte(task.Queued), 0}, &task.Record{}, All)
+	if err == nil || !strings.Contains(err.Error(), "encoding 9, this balancer knows up to 8") {
 		t.Errorf("a record: %v", err)
 	}
 	if err := d.Content([]byte{9}, &task.Task{}); err == nil || !strings.Contains(err.Error(), "encoding 9") {
@@ -62,6 +62,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add(Append(nil, long, false))
 	long.Blob, long.Outcome.Blob = &task.Blob{Key: "k", Size: 1 << 40}, &task.Blob{}
 	f.Add(Append(nil, long, false))
+	f.Add(Append(nil, withUnknown(127|maySkip), false))
 	f.Add([]byte{})
 	f.Add([]byte{1, 2, 255, 255, 255, 255, 255, 255, 255, 255, 255, 1})
 	f.Fuzz(func(t *testing.T, value []byte) {

@@ -1,0 +1,136 @@
+package record
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// taggedFields has one entry for each tagged field, which both writes and reads it:
+//
+//	number(c, 1|maySkip, &d.Patience)
+//	text(c, 2|mustKnow, &r.Queue)
+//
+// A field with its zero value is not written. Never change or reuse a tag: give a new field the
+// next number. For another type, call c.put if c.writing is set, and else c.take.
+//
+// d is the Durable of r; use it instead of r.Durable.
+func taggedFields(_ *coder, _ *task.Record, _ *task.Durable) {
+}
+
+// tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.
+type tag byte
+
+const (
+	// maySkip lets a balancer that does not know the field run the task. It keeps the field in
+	// Durable.Unknown, and writes it again with each change.
+	maySkip tag = 0
+	// mustKnow lets such a balancer only list the task. Other reads fail with ErrNewer, so it
+	// neither runs nor changes the task.
+	mustKnow tag = 1 << 7
+)
+
+// ErrNewer marks values that only a newer balancer can read.
+var ErrNewer = errors.New("use a newer balancer")
+
+// coder writes all tagged fields of a record, or reads one. Each is stored as its tag, the length
+// of its value, and the value.
+type coder struct {
+	writing bool
+	written []byte
+
+	tag   tag // of the field to read
+	value []byte
+	taken bool // an entry has the tag
+	bad   bool // the value is not of the entry's type
+}
+
+// put writes a field.
+func (c *coder) put(t tag, value []byte) {
+	c.written = appendBytes(append(c.written, byte(t)), value)
+}
+
+// take returns the value of the field that is being read, if it has this tag. The value is valid
+// until Decoder.Record returns.
+func (c *coder) take(t tag) (value []byte, ok bool) {
+	if c.writing || c.tag != t {
+		return nil, false
+	}
+	c.taken = true
+	return c.value, true
+}
+
+// number is the entry of an integer or a duration.
+func number[N ~int | ~int32 | ~int64 | ~uint8 | ~uint32 | ~uint64](c *coder, t tag, n *N) {
+	if c.writing && *n != 0 {
+		var b [binary.MaxVarintLen64]byte
+		c.put(t, binary.AppendVarint(b[:0], int64(*n)))
+	} else if value, ok := c.take(t); ok {
+		v, size := binary.Varint(value)
+		*n = N(v)
+		c.bad = size <= 0 || int64(*n) != v
+	}
+}
+
+// text is the entry of a string.
+func text[S ~string](c *coder, t tag, s *S) {
+	if c.writing && *s != "" {
+		c.put(t, []byte(*s))
+	} else if value, ok := c.take(t); ok {
+		*s = S(value)
+	}
+}
+
+// flag is the entry of a bool.
+func flag(c *coder, t tag, set *bool) {
+	if c.writing && *set {
+		c.put(t, nil)
+	} else if _, ok := c.take(t); ok {
+		*set = true
+	}
+}
+
+// instant is the entry of a time.
+func instant(c *coder, t tag, at *time.Time) {
+	if c.writing && !at.IsZero() {
+		c.put(t, appendTimeIf(nil, 1, *at))
+	} else if value, ok := c.take(t); ok {
+		d := Decoder{b: value}
+		*at = d.timeIf(1)
+		c.bad = d.err != nil
+	}
+}
+
+// encodeTagged returns the tagged fields of r; nil if it has none.
+func encodeTagged(r *task.Record) []byte {
+	c, d := coder{writing: true}, r.Durable
+	if d == nil {
+		d = &task.Durable{}
+	}
+	taggedFields(&c, r, d)
+	return append(c.written, d.Unknown...)
+}
+
+// tagged reads the result of encodeTagged into r and its Durable v.
+func (d *Decoder) tagged(fields []byte, r *task.Record, v *task.Durable, want Parts) {
+	var unknown []byte
+	for rest := (Decoder{b: fields}); len(rest.b) > 0 && d.err == nil; {
+		c := coder{tag: tag(rest.byte())}
+		if c.value = rest.take(rest.uvarint()); rest.err == nil {
+			taggedFields(&c, r, v)
+		}
+		switch {
+		case rest.err != nil || c.bad:
+			d.fail()
+		case c.taken:
+		case c.tag&mustKnow != 0 && want == All:
+			d.err = fmt.Errorf("a stored task has field %d, which this balancer does not know: %w", c.tag&^mustKnow, ErrNewer)
+		default:
+			unknown = appendBytes(append(unknown, byte(c.tag)), c.value)
+		}
+	}
+	v.Unknown = string(unknown)
+}

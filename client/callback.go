@@ -1,6 +1,9 @@
 package client
 
-import pb "reparto/gen/reparto/v1"
+import (
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+)
 
 // Callback is a task that the balancer enqueues when a durable task gets its outcome, whichever
 // that is. Both are stored in one write, so each outcome has exactly one callback, even after a
@@ -28,10 +31,10 @@ func (c Callback) wire() *pb.Callback {
 func (c Callback) check(taskID string) error {
 	t := Task{ID: taskID, Function: c.Function}
 	if t.check() != nil {
-		return t.invalid("ON_FINISH_FUNCTION", "the callback's function is not UTF-8")
+		return t.invalid(reason.OnFinishFunction, "the callback's function is not UTF-8")
 	}
 	if t.Metadata = c.Metadata; t.check() != nil {
-		return t.invalid("ON_FINISH_METADATA", "the callback's metadata is not UTF-8")
+		return t.invalid(reason.OnFinishMetadata, "the callback's metadata is not UTF-8")
 	}
 	return nil
 }

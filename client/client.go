@@ -32,6 +32,7 @@ import (
 
 	"reparto/client/internal/inflight"
 	"reparto/client/internal/retry"
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/dial"
 	"reparto/internal/wire/failover"
@@ -125,7 +126,7 @@ func New(conn grpc.ClientConnInterface, opts ...Option) *Client {
 	if err != nil {
 		c.closed, c.batches.closed = true, true
 		c.inFlight.limiter.Close()
-		c.closeErr = &Error{Code: codes.InvalidArgument, Reason: "OPTIONS", Message: err.Error()}
+		c.closeErr = &Error{Code: codes.InvalidArgument, Reason: string(reason.Options), Message: err.Error()}
 	}
 	return c
 }

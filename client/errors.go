@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -82,12 +83,12 @@ func (c *Client) errClosed(id string) error {
 	if c.closeErr != nil {
 		return c.closeErr
 	}
-	return &Error{Code: codes.Canceled, Reason: "CLIENT_CLOSED", Message: "the client was closed", TaskID: id}
+	return &Error{Code: codes.Canceled, Reason: string(reason.ClientClosed), Message: "the client was closed", TaskID: id}
 }
 
 func errFateUnknown(id string, broke error) error {
 	return &Error{
-		Code: codes.Unavailable, Reason: "FATE_UNKNOWN", TaskID: id, cause: ErrFateUnknown,
+		Code: codes.Unavailable, Reason: string(reason.FateUnknown), TaskID: id, cause: ErrFateUnknown,
 		Message: fmt.Sprintf("the connection broke after the task was sent (%v): it may have run, or not; set Idempotent if it may run twice", messageOf(broke)),
 	}
 }
@@ -96,7 +97,7 @@ func errFateUnknown(id string, broke error) error {
 // last is why there was none.
 func (e *endpoint) errNoConnection(id string, last error) error {
 	return &Error{
-		Code: codes.Unavailable, Reason: "NO_CONNECTION", RetryAfter: time.Second, TaskID: id,
+		Code: codes.Unavailable, Reason: string(reason.NoConnection), RetryAfter: time.Second, TaskID: id,
 		Message: fmt.Sprintf("no connection to %s in time (connect timeout %v): %s", e.target, e.opt.connectTimeout, messageOf(last)),
 	}
 }
@@ -105,7 +106,7 @@ func (e *endpoint) errNoConnection(id string, last error) error {
 // the obstacle.
 func (e *endpoint) errExpired(id, when string) error {
 	return &Error{
-		Code: codes.DeadlineExceeded, Reason: "TASK_EXPIRED", TaskID: id, cause: context.DeadlineExceeded,
+		Code: codes.DeadlineExceeded, Reason: string(reason.TaskExpired), TaskID: id, cause: context.DeadlineExceeded,
 		Message: "the task's time limit passed " + when,
 	}
 }
@@ -114,7 +115,7 @@ func (e *endpoint) errExpired(id, when string) error {
 // limit.
 func (e *endpoint) errUnanswered(id string) error {
 	return &Error{
-		Code: codes.DeadlineExceeded, Reason: "TASK_EXPIRED", TaskID: id,
+		Code: codes.DeadlineExceeded, Reason: string(reason.TaskExpired), TaskID: id,
 		Message: fmt.Sprintf("the task's time limit passed %v ago, and %s has not said what became of it: it may have run, or not", grace, e.target),
 		cause:   errors.Join(context.DeadlineExceeded, ErrFateUnknown),
 	}
@@ -134,7 +135,7 @@ func errContext(ctx context.Context, id string) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		code = codes.DeadlineExceeded
 	}
-	return &Error{Code: code, Reason: "CONTEXT_ENDED", Message: "no outcome before the context ended: " + err.Error(), TaskID: id, cause: err}
+	return &Error{Code: code, Reason: string(reason.ContextEnded), Message: "no outcome before the context ended: " + err.Error(), TaskID: id, cause: err}
 }
 
 // fromFrame converts an error that the balancer sent in a frame.

@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"time"
+
+	"reparto/gen/reason"
 )
 
 const (
@@ -104,7 +106,7 @@ func (st *streams) disconnected(err error, now time.Time) {
 
 // refusedBy records why there is no stream. The caller holds mu.
 func (st *streams) refusedBy(err error, now time.Time) {
-	if st.lastErr = err; err != nil && fromStatus(err).Reason == "DRAINING" {
+	if st.lastErr = err; err != nil && fromStatus(err).Reason == string(reason.Draining) {
 		st.drainedAt = now
 	}
 }

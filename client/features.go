@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
 )
@@ -64,7 +65,7 @@ func (g *featureGuard) Invoke(ctx context.Context, method string, req, resp any,
 	}
 	err := g.ClientConnInterface.Invoke(ctx, method, req, resp, o...)
 	if status.Code(err) == codes.Unavailable {
-		if why := fromStatus(err).Reason; why == "" || why == pb.Reason_DRAINING.String() {
+		if why := fromStatus(err).Reason; why == "" || why == string(reason.Draining) {
 			g.forget()
 		}
 	}
@@ -144,7 +145,7 @@ func (g *featureGuard) close() {
 func errFeatureMissing(target, id string, missing feature.Set) *Error {
 	f := missing.List()[0]
 	return &Error{
-		Code: codes.Unimplemented, Reason: pb.Reason_FEATURE_MISSING.String(), TaskID: id, Metadata: map[string]string{"feature": f.Name},
+		Code: codes.Unimplemented, Reason: string(reason.FeatureMissing), TaskID: id, Metadata: map[string]string{"feature": f.Name},
 		Message: fmt.Sprintf("%s is too old for %s (feature %q): update the balancer and all that share its store, or leave the option out", balancerAt(target), f.Option, f.Name),
 	}
 }
@@ -160,11 +161,11 @@ func explainUnknownMethod(target, method string, err error) error {
 	if service == pb.TaskService_ServiceDesc.ServiceName || service == pb.AdminService_ServiceDesc.ServiceName {
 		return err // every version has these, so this server is no balancer
 	}
-	if !unknownService && !strings.HasPrefix(e.Message, "unknown method ") && e.Reason != pb.Reason_UNKNOWN_METHOD.String() {
+	if !unknownService && !strings.HasPrefix(e.Message, "unknown method ") && e.Reason != string(reason.UnknownMethod) {
 		return err
 	}
 	return &Error{
-		Code: codes.Unimplemented, Reason: pb.Reason_FEATURE_MISSING.String(), Metadata: map[string]string{"method": method},
+		Code: codes.Unimplemented, Reason: string(reason.FeatureMissing), Metadata: map[string]string{"method": method},
 		Message: fmt.Sprintf("%s is too old for the call %s: update the balancer", balancerAt(target), method[strings.LastIndex(method, "/")+1:]),
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/paging"
 )
@@ -34,7 +35,7 @@ type Filter struct {
 func (f *Filter) wire() (*pb.TaskFilter, error) {
 	state := pb.TaskState(pb.TaskState_value[statePrefix+string(f.State)])
 	if f.State != "" && stateOf(state) != f.State { // an unknown state would select all tasks
-		return nil, &Error{Code: codes.InvalidArgument, Reason: "STATE", Message: fmt.Sprintf("there is no state %q; give one of the constants, such as %q", f.State, Failed)}
+		return nil, &Error{Code: codes.InvalidArgument, Reason: string(reason.State), Message: fmt.Sprintf("there is no state %q; give one of the constants, such as %q", f.State, Failed)}
 	}
 	to := &pb.TaskFilter{
 		State: state, Function: f.Function, Owner: f.Owner, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata,

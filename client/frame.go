@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -117,7 +118,7 @@ func (s *session) check(k *call) error {
 
 func (k *call) tooLarge(what string, size, limit int64) error {
 	return &Error{
-		Code: codes.InvalidArgument, Reason: "PAYLOAD_TOO_LARGE", TaskID: k.task.ID,
+		Code: codes.InvalidArgument, Reason: string(reason.PayloadTooLarge), TaskID: k.task.ID,
 		Message: fmt.Sprintf("%s has %d bytes; the balancer takes at most %d", what, size, limit),
 	}
 }

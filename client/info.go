@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -134,7 +135,7 @@ func outcomeOf(t *pb.Task) (Outcome, error) {
 		return Outcome{}, err
 	}
 	if t.GetContentWithheld() {
-		return Outcome{}, &Error{Code: codes.PermissionDenied, Reason: "CONTENT_WITHHELD", TaskID: t.GetTaskId(), Message: "the task has succeeded, but you may not see its result"}
+		return Outcome{}, &Error{Code: codes.PermissionDenied, Reason: string(reason.ContentWithheld), TaskID: t.GetTaskId(), Message: "the task has succeeded, but you may not see its result"}
 	}
 	out := Outcome{TaskID: t.GetTaskId(), Result: t.GetResult()}
 	out.Attempt, out.WorkerID = lastAttempt(t)
@@ -159,12 +160,12 @@ func errOf(t *pb.Task) error {
 		return failureOf(id, f, number, worker)
 	case pb.TaskState_TASK_STATE_CANCELLED:
 		return &Error{
-			Code: codes.Canceled, Reason: cmp.Or(f.GetReason(), "TASK_CANCELLED"), TaskID: id, cause: context.Canceled,
+			Code: codes.Canceled, Reason: cmp.Or(f.GetReason(), string(reason.TaskCancelled)), TaskID: id, cause: context.Canceled,
 			Message: cmp.Or(f.GetMessage(), "the task was cancelled"),
 		}
 	case pb.TaskState_TASK_STATE_EXPIRED:
 		return &Error{
-			Code: codes.DeadlineExceeded, Reason: "TASK_EXPIRED", TaskID: id, cause: context.DeadlineExceeded,
+			Code: codes.DeadlineExceeded, Reason: string(reason.TaskExpired), TaskID: id, cause: context.DeadlineExceeded,
 			Message: cmp.Or(f.GetMessage(), "the task's time to live passed"),
 		}
 	}

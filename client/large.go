@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/transfer"
 	"reparto/internal/wire/dial"
@@ -127,7 +128,7 @@ func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (
 	}
 	content, end, err := transfer.ContentOf(payload, 1<<20)
 	if err != nil {
-		return in, nil, &Error{Code: codes.InvalidArgument, Reason: "PAYLOAD", Message: "the payload can't be read: " + err.Error(), TaskID: t.ID, cause: err}
+		return in, nil, &Error{Code: codes.InvalidArgument, Reason: string(reason.Payload), Message: "the payload can't be read: " + err.Error(), TaskID: t.ID, cause: err}
 	}
 	least := limits.GetMinBlobBytes()
 	if least > 0 && content.Size() >= least {
@@ -135,7 +136,7 @@ func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (
 		if err == nil {
 			return input{ref: up.Ref}, end, nil
 		}
-		if fromStatus(err).Reason != "NO_BLOBS" {
+		if fromStatus(err).Reason != string(reason.NoBlobs) {
 			end()
 			return in, nil, c.transferError(ctx, t.ID, err)
 		}
@@ -145,7 +146,7 @@ func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (
 	defer end()
 	if most := limits.GetMaxPayloadBytes(); least == 0 && content.Size() > most {
 		return in, nil, &Error{
-			Code: codes.InvalidArgument, Reason: "PAYLOAD_TOO_LARGE", TaskID: t.ID,
+			Code: codes.InvalidArgument, Reason: string(reason.PayloadTooLarge), TaskID: t.ID,
 			Message: fmt.Sprintf("the payload has %d bytes, and the balancer accepts at most %d; with --blobs it accepts more", content.Size(), most),
 		}
 	}
@@ -155,16 +156,16 @@ func (c *Client) send(ctx context.Context, t transfer.Task, payload io.Reader) (
 
 // transferError converts the error of an upload or a download.
 func (c *Client) transferError(ctx context.Context, id string, err error) error {
-	reason, code := "", codes.Unavailable
+	why, code := "", codes.Unavailable
 	switch {
 	case errors.Is(err, transfer.ErrMissing):
-		reason, code = "BLOB_MISSING", codes.NotFound
+		why, code = string(reason.BlobMissing), codes.NotFound
 	case errors.Is(err, transfer.ErrUnavailable):
-		reason = "BLOBS_UNAVAILABLE"
+		why = string(reason.BlobsUnavailable)
 	default:
 		return c.callError(ctx, id, err)
 	}
-	return &Error{Code: code, Reason: reason, Message: err.Error(), TaskID: id, cause: err}
+	return &Error{Code: code, Reason: why, Message: err.Error(), TaskID: id, cause: err}
 }
 
 // submitLarge makes the unary call. It repeats the call if the task never ran, or may run
@@ -193,13 +194,13 @@ func (c *Client) submitLarge(ctx context.Context, t *Task, in input) (*pb.Submit
 			return resp, nil
 		}
 		e := fromStatus(err)
-		if check = e.Reason == "BLOBS_UNAVAILABLE" && e.Metadata["attempts"] == "0"; check && !checked {
+		if check = e.Reason == string(reason.BlobsUnavailable) && e.Metadata["attempts"] == "0"; check && !checked {
 			continue
 		}
-		neverRan := e.Reason == "DRAINING" && (e.Metadata["attempts"] == "" || e.Metadata["attempts"] == "0")
+		neverRan := e.Reason == string(reason.Draining) && (e.Metadata["attempts"] == "" || e.Metadata["attempts"] == "0")
 		broken := e.Code == codes.Unavailable && e.Reason == ""
 		switch {
-		case ctx.Err() != nil || !neverRan && !broken && !(t.Idempotent && e.Reason == "DRAINING"):
+		case ctx.Err() != nil || !neverRan && !broken && !(t.Idempotent && e.Reason == string(reason.Draining)):
 			return nil, c.callError(ctx, t.ID, err)
 		case broken && !t.Idempotent:
 			return nil, errFateUnknown(t.ID, err)
@@ -275,7 +276,7 @@ func (c *Client) fetchResult(ctx context.Context, t *pb.Task) error {
 		return nil
 	case size > dial.MaxMessage:
 		return &Error{
-			Code: codes.FailedPrecondition, Reason: "RESULT_IS_BLOB", TaskID: id,
+			Code: codes.FailedPrecondition, Reason: string(reason.ResultIsBlob), TaskID: id,
 			Message: fmt.Sprintf("the result has %d bytes, too many for memory; use WaitLarge in Go, or client wait -o FILE", size),
 		}
 	}

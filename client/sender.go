@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
 	"reparto/internal/wire/failover"
@@ -65,7 +66,7 @@ func (s *sender) send(batch []*enqueuing, lost bool) {
 		own := *e
 		own.TaskID = k.wire.TaskId
 		if tooLarge(e) {
-			own.Code, own.Reason = codes.InvalidArgument, "PAYLOAD_TOO_LARGE"
+			own.Code, own.Reason = codes.InvalidArgument, string(reason.PayloadTooLarge)
 		}
 		s.fail(k, &own)
 	}
@@ -182,7 +183,7 @@ func (s *sender) refuse(missing feature.Set) {
 func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 	if len(results) != len(s.batch) {
 		s.lost = true
-		return false, &Error{Code: codes.Internal, Reason: "INTERNAL", Message: "the balancer did not say what became of each task"}
+		return false, &Error{Code: codes.Internal, Reason: string(reason.Internal), Message: "the balancer did not say what became of each task"}
 	}
 	rest, stored := s.batch[:0], s.stored[:0]
 	for i, r := range results {
@@ -191,7 +192,7 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		case e == nil:
 			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), timeOf(r.GetRunAt())
 			stored = append(stored, k)
-		case e.GetReason() == "DRAINING":
+		case e.GetReason() == string(reason.Draining):
 			err = fromFrame(e, k.wire.TaskId)
 			rest = append(rest, k)
 		default:
@@ -211,5 +212,5 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 // request.
 func storedNothing(e *Error) bool {
 	refused := e.Code == codes.InvalidArgument || e.Code == codes.FailedPrecondition || e.Code == codes.ResourceExhausted
-	return refused || e.permanent() || e.Reason == "DRAINING"
+	return refused || e.permanent() || e.Reason == string(reason.Draining)
 }

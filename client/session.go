@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/feature"
 )
@@ -115,7 +116,7 @@ func (s *session) outcomes(outcomes []*pb.StreamOutcome, over []*call) []*call {
 	}
 	for _, o := range outcomes {
 		e := o.GetError()
-		draining := e.GetReason() == "DRAINING"
+		draining := e.GetReason() == string(reason.Draining)
 		s.progress = s.progress || !draining
 		k := st.inFlight.table.Get(o.GetNumber())
 		if k == nil || !k.sent || k.on != s {

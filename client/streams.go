@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
 )
@@ -230,7 +231,7 @@ func (st *streams) open(ctx context.Context, cancel context.CancelFunc) (pb.Task
 func (st *streams) afterBreak(s *session, err error) (useful bool) {
 	// A balancer that ends a stream because it is stopping has answered every task that
 	// it accepted.
-	untaken := fromStatus(err).Reason == "DRAINING"
+	untaken := fromStatus(err).Reason == string(reason.Draining)
 	now := time.Now()
 	var again []*call
 	st.mu.Lock()

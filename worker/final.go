@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "reparto/gen/reparto/v1"
+	"reparto/gen/reason"
 )
 
 // credentialsGrace is how long the balancer may refuse credentials that it has accepted before.
@@ -27,8 +27,8 @@ type finality struct {
 func (f *finality) final(end ending) bool {
 	f.proven = f.proven || end.registered
 	code := status.Code(end.err)
-	reason, own := balancerReason(end.err)
-	if own && code == codes.Unauthenticated && !end.registered && reason != pb.Reason_TOKEN_EXPIRED.String() {
+	why, own := balancerReason(end.err)
+	if own && code == codes.Unauthenticated && !end.registered && why != string(reason.TokenExpired) {
 		if f.refusedSince.IsZero() {
 			f.refusedSince = time.Now()
 		}
@@ -43,7 +43,7 @@ func (f *finality) final(end ending) bool {
 	case codes.InvalidArgument, codes.PermissionDenied:
 		return own
 	}
-	return code == codes.Aborted && reason == pb.Reason_SESSION_REPLACED.String()
+	return code == codes.Aborted && why == string(reason.SessionReplaced)
 }
 
 // balancerReason returns the reason of an error that the balancer itself sent. For those of a

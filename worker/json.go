@@ -3,6 +3,8 @@ package worker
 import (
 	"context"
 	"encoding/json"
+
+	"reparto/gen/reason"
 )
 
 // JSON returns a Handler that decodes each payload as JSON into an In, calls f, and
@@ -15,7 +17,7 @@ func JSON[In, Out any](f func(ctx context.Context, t Task, in In) (Out, error)) 
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		var in In
 		if err := json.Unmarshal(t.Payload, &in); err != nil {
-			return nil, Fail("INVALID_PAYLOAD", err)
+			return nil, Fail(string(reason.InvalidPayload), err)
 		}
 		out, err := f(ctx, t, in)
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"reparto/gen/reason"
 	"reparto/internal/wire/method"
 )
 
@@ -107,11 +108,11 @@ func failWithStatus(err error) error {
 	if len(encoded) > maxResultMetadata {
 		return metadataTooLarge("the status", len(encoded))
 	}
-	return Fail("RPC_STATUS", &statusError{err, encoded})
+	return Fail(string(reason.RPCStatus), &statusError{err, encoded})
 }
 
 func metadataTooLarge(what string, size int) error {
-	return Fail("METADATA_TOO_LARGE", fmt.Errorf("%s has %d bytes; at most %d are allowed", what, size, maxResultMetadata))
+	return Fail(string(reason.MetadataTooLarge), fmt.Errorf("%s has %d bytes; at most %d are allowed", what, size, maxResultMetadata))
 }
 
 // callStream collects the headers and trailers of a call. It is its grpc.ServerTransportStream.

@@ -6,17 +6,18 @@ import (
 	"strings"
 	"time"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
 // Reasons of failures that the SDK itself reports.
 const (
-	reasonHandlerError    = "HANDLER_ERROR"
-	reasonPanic           = "PANIC"
-	reasonUnknownFunction = "UNKNOWN_FUNCTION"
-	reasonResultTooLarge  = "RESULT_TOO_LARGE"
-	reasonCancelled       = "CANCELLED"
-	reasonAttemptTimeout  = "ATTEMPT_TIMEOUT"
+	reasonHandlerError    = string(reason.HandlerError)
+	reasonPanic           = string(reason.Panic)
+	reasonUnknownFunction = string(reason.UnknownFunction)
+	reasonResultTooLarge  = string(reason.ResultTooLarge)
+	reasonCancelled       = string(reason.Cancelled)
+	reasonAttemptTimeout  = string(reason.AttemptTimeout)
 )
 
 // Longer texts of a failure are cut.

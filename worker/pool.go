@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/table"
 )
@@ -17,8 +18,6 @@ import (
 // pool holds all jobs of a Run, across its sessions, and the goroutines that run them. A
 // job first waits for a goroutine, then runs, and is then finished until its answer is
 // sent. If the balancer acknowledges answers, the pool keeps the job until then.
-//
-// Large because one mutex guards the jobs in all their states, and the goroutines that run them.
 type pool struct {
 	handlers  Handlers
 	blobs     blobs
@@ -31,8 +30,6 @@ type pool struct {
 	onAbandon func(error)                        // called when a handler abandons the worker
 	// ready wakes the writer: there is something to send.
 	ready chan struct{}
-	// exited wakes wait: a goroutine has ended.
-	exited chan struct{}
 	// overdue counts the handlers that were logged for outliving their attempts, and still run.
 	overdue atomic.Int32
 
@@ -44,26 +41,31 @@ type pool struct {
 	finished     list
 	withProgress []*job // jobs with unsent progress
 	running      int
+	runners      runners
+	closed       bool
+	// abandonErr is why the worker was abandoned; once it is set, no more answers are sent.
+	abandonErr error
+}
 
+// runners are the goroutines that run jobs. The pool's mutex guards them.
+type runners struct {
 	work sync.Cond
-	// goroutines counts all of them; idle counts those that wait for work and have not
-	// been woken.
-	goroutines, idle int
+	// exited wakes wait: a goroutine has ended.
+	exited chan struct{}
+	// all counts all of them; idle counts those that wait for work and have not been woken.
+	all, idle int
 	// waking is set while a woken or new goroutine has not taken a job yet. That
 	// goroutine wakes the next one if jobs remain. So short tasks don't wake more
 	// goroutines than they need, and long tasks still get one per slot.
 	waking bool
-	closed bool
-	// abandonErr is why the worker was abandoned; once it is set, no more answers are sent.
-	abandonErr error
 }
 
 func newPool(values context.Context, h Handlers, o *Options, onAbandon func(error)) *pool {
 	p := &pool{
 		handlers: h, blobs: blobs{streams: maps.Clone(o.Streams), maxPayload: int64(max(o.MaxPayload, defaultMaxPayload))}, values: values, log: o.Log, slots: o.Slots, capacity: o.Slots + o.Prefetch, tracing: newTracing(o), onError: o.OnError, onAbandon: onAbandon,
-		ready: make(chan struct{}, 1), exited: make(chan struct{}, 1),
+		ready: make(chan struct{}, 1), runners: runners{exited: make(chan struct{}, 1)},
 	}
-	p.work.L = &p.mu
+	p.runners.work.L = &p.mu
 	if !o.Text { // an adapter gives its own reason
 		p.blobs.refusesAbove = o.MaxPayload
 	}
@@ -108,7 +110,7 @@ func (p *pool) admit(j *job) error {
 		return nil
 	}
 	if p.blobs.refusesAbove > 0 && len(j.payload) > p.blobs.refusesAbove {
-		j.answer.Failure = newFailure(pb.Reason_PAYLOAD_TOO_LARGE_FOR_WORKER.String(), fmt.Sprintf(
+		j.answer.Failure = newFailure(string(reason.PayloadTooLargeForWorker), fmt.Sprintf(
 			"the payload has %d bytes, and this worker accepts at most %d; update the balancer, which is too old to choose a worker by that limit", len(j.payload), p.blobs.refusesAbove))
 		p.finish(j)
 		return nil
@@ -140,14 +142,14 @@ func (p *pool) forget(token uint64) {
 // caller holds p.mu.
 func (p *pool) wake() {
 	switch {
-	case p.waking || p.waiting.first == nil:
-	case p.idle > 0:
-		p.idle--
-		p.waking = true
-		p.work.Signal()
-	case p.goroutines < p.slots && !p.closed:
-		p.goroutines++
-		p.waking = true
+	case p.runners.waking || p.waiting.first == nil:
+	case p.runners.idle > 0:
+		p.runners.idle--
+		p.runners.waking = true
+		p.runners.work.Signal()
+	case p.runners.all < p.slots && !p.closed:
+		p.runners.all++
+		p.runners.waking = true
 		go p.run()
 	}
 }
@@ -176,7 +178,7 @@ func (p *pool) next(done *job, fresh bool) *job {
 		p.finish(done)
 	}
 	if fresh {
-		p.waking = false
+		p.runners.waking = false
 	}
 	for {
 		if p.closed {
@@ -188,9 +190,9 @@ func (p *pool) next(done *job, fresh bool) *job {
 			p.wake()
 			return j
 		}
-		p.idle++
-		p.work.Wait()
-		p.waking = false
+		p.runners.idle++
+		p.runners.work.Wait()
+		p.runners.waking = false
 	}
 }
 
@@ -203,11 +205,11 @@ func (p *pool) exit(j *job) {
 		p.running--
 		p.finish(j)
 	}
-	p.goroutines--
+	p.runners.all--
 	p.wake()
 	if p.closed {
 		select {
-		case p.exited <- struct{}{}:
+		case p.runners.exited <- struct{}{}:
 		default:
 		}
 	}
@@ -381,7 +383,7 @@ func (p *pool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	p.work.Broadcast()
+	p.runners.work.Broadcast()
 }
 
 // wait blocks, after close, until all goroutines have ended. When limit fires, it stops
@@ -389,13 +391,13 @@ func (p *pool) close() {
 func (p *pool) wait(limit <-chan time.Time) (stuck int) {
 	for timeUp := false; ; {
 		p.mu.Lock()
-		remaining, inHandler := p.goroutines, p.running
+		remaining, inHandler := p.runners.all, p.running
 		p.mu.Unlock()
 		if remaining == 0 || timeUp && remaining == inHandler {
 			return inHandler
 		}
 		select {
-		case <-p.exited:
+		case <-p.runners.exited:
 		case <-limit:
 			timeUp = true
 		}

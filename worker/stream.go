@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/transfer"
 )
@@ -90,7 +91,7 @@ type large struct {
 func (l *large) call(ctx context.Context, t Task, h Handler) ([]byte, error) {
 	if l.from != nil {
 		if size, most := l.from.GetSizeBytes(), l.maxPayload; size > most {
-			return nil, Fail("PAYLOAD_TOO_LARGE_FOR_WORKER", fmt.Errorf("the payload has %d bytes, and the handler of %s accepts at most %d", size, t.Function, most))
+			return nil, Fail(string(reason.PayloadTooLargeForWorker), fmt.Errorf("the payload has %d bytes, and the handler of %s accepts at most %d", size, t.Function, most))
 		}
 		body := l.Download(ctx, l.from)
 		t.Payload = make([]byte, l.from.GetSizeBytes())
@@ -181,7 +182,7 @@ func (l *large) send(ctx context.Context, t Task, result transfer.Content) error
 func transferFailed(what string, err error) error {
 	err = fmt.Errorf("the %s: %w", what, err)
 	if errors.Is(err, transfer.ErrMissing) {
-		return Retry(Fail("BLOB_MISSING", err), 0)
+		return Retry(Fail(string(reason.BlobMissing), err), 0)
 	}
 	return Retry(Fail(reasonCancelled, err), 0)
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/cli"
 	"reparto/internal/core/parse"
 )
@@ -311,7 +312,7 @@ func concernsAll(err error) bool {
 	case codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented, codes.Canceled:
 		return true
 	}
-	return e.Reason == "NO_CONNECTION" || errors.Is(e, client.ErrFateUnknown)
+	return e.Reason == string(reason.NoConnection) || errors.Is(e, client.ErrFateUnknown)
 }
 
 // enqueued prints the result for one task, or with --wait adds the task to f.accepted. It

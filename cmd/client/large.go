@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/cli"
 )
 
@@ -74,7 +75,7 @@ const maxJSONResult = 64 << 20
 func readForJSON(out *client.Output) ([]byte, error) {
 	if out.Size > maxJSONResult {
 		return nil, &client.Error{
-			Code: codes.FailedPrecondition, Reason: "RESULT_IS_BLOB", TaskID: out.TaskID,
+			Code: codes.FailedPrecondition, Reason: string(reason.ResultIsBlob), TaskID: out.TaskID,
 			Message: fmt.Sprintf("the result has %d bytes, too many for --output json; use -o FILE", out.Size),
 		}
 	}

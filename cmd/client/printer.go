@@ -15,6 +15,7 @@ import (
 	rpccode "google.golang.org/genproto/googleapis/rpc/code"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/cli"
 )
 
@@ -191,7 +192,7 @@ func errorOf(err error) *errorObject {
 	if broken, ok := errors.AsType[*client.Error](err); ok {
 		return &errorObject{code(broken), broken.Reason, broken.Message, broken.RetryAfter.Milliseconds(), broken.RetryAfter > 0, broken.Metadata}
 	}
-	return &errorObject{Code: "INVALID_ARGUMENT", Reason: "PAYLOAD_TOO_LARGE", Message: err.Error()} // the error of a line that this command rejected
+	return &errorObject{Code: "INVALID_ARGUMENT", Reason: string(reason.PayloadTooLarge), Message: err.Error()} // the error of a line that this command rejected
 }
 
 // code returns a status code by its name in the API, such as INVALID_ARGUMENT.

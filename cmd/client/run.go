@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/cli"
 	"reparto/internal/core/task"
 )
@@ -114,7 +115,7 @@ func (f *runFlags) await(ctx context.Context, whole io.Reader) (client.Outcome, 
 	if whole == nil || len(f.task.Payload) <= task.DefaultMaxPayload {
 		out, err := f.client.Run(ctx, f.task)
 		byTransport := status.Code(err) == codes.ResourceExhausted && hasReason(err, "")
-		if whole == nil || !byTransport && !hasReason(err, "PAYLOAD_TOO_LARGE") {
+		if whole == nil || !byTransport && !hasReason(err, reason.PayloadTooLarge) {
 			return out, err
 		}
 	}
@@ -147,7 +148,7 @@ func (f *runFlags) run(ctx context.Context, whole io.Reader) error {
 	case err != nil && waiting.Err() != nil:
 		return fmt.Errorf("no outcome after %v; to go on waiting, run the same line again with --id %s", f.wait, clean(id))
 	}
-	if hasReason(err, "RESULT_IS_BLOB") && !f.asJSON() {
+	if hasReason(err, reason.ResultIsBlob) && !f.asJSON() {
 		_, err := f.save(ctx, id, "-")
 		return err
 	}

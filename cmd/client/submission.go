@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
 )
@@ -152,10 +153,10 @@ func (r *submission) printOne(show *printer, e *entry) error {
 	}
 	if broken, ok := errors.AsType[*client.Error](e.err); ok {
 		switch {
-		case broken.Reason == "NO_CONNECTION", broken.Reason == "FATE_UNKNOWN" && r.classic:
+		case broken.Reason == string(reason.NoConnection), broken.Reason == string(reason.FateUnknown) && r.classic:
 			// The remaining tasks would fail in the same way, and the old client ended here.
 			return cli.Exit(cli.NoConnection, fmt.Errorf("the connection to the balancer is lost: %w", broken))
-		case broken.Reason == "FATE_UNKNOWN":
+		case broken.Reason == string(reason.FateUnknown):
 			inTermsOfFlags := *broken
 			inTermsOfFlags.Message = "the connection to the balancer broke after the task was sent: it may have run, or not; with --idempotent it would be submitted again"
 			e.err = &inTermsOfFlags

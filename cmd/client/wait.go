@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/cli"
 )
 
@@ -125,12 +126,12 @@ func isOutcome(err error) bool {
 	if _, failed := errors.AsType[*client.TaskError](err); failed {
 		return true
 	}
-	return hasReason(err, "TASK_CANCELLED") || hasReason(err, "TASK_EXPIRED")
+	return hasReason(err, reason.TaskCancelled) || hasReason(err, reason.TaskExpired)
 }
 
-func hasReason(err error, reason string) bool {
+func hasReason(err error, why reason.Reason) bool {
 	e, ok := errors.AsType[*client.Error](err)
-	return ok && e.Reason == reason
+	return ok && e.Reason == string(why)
 }
 
 // outcome prints the result or the failure, and returns true for a result.

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -12,7 +13,7 @@ import (
 func (s *Services) CreateCheckpoint(ctx context.Context, _ *pb.CreateCheckpointRequest) (*pb.CreateCheckpointResponse, error) {
 	if s.opt.Checkpoint == nil {
 		return nil, &refusal{
-			code: codes.FailedPrecondition, reason: "NO_CHECKPOINTS",
+			code: codes.FailedPrecondition, reason: string(reason.NoCheckpoints),
 			message: "durable tasks are in memory, where there is nothing to copy: start the balancer with --store file:DIRECTORY",
 		}
 	}
@@ -25,5 +26,5 @@ func (s *Services) CreateCheckpoint(ctx context.Context, _ *pb.CreateCheckpointR
 		return nil, failed(ctx, s.log.log, ctx.Err())
 	}
 	s.log.log.WarnContext(ctx, "no checkpoint was made", "error", err)
-	return nil, &refusal{code: codes.FailedPrecondition, reason: "CHECKPOINT_FAILED", message: err.Error()}
+	return nil, &refusal{code: codes.FailedPrecondition, reason: string(reason.CheckpointFailed), message: err.Error()}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -87,7 +88,7 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
 	}
 	if len(t.Payload) > l.MaxPayload {
 		r := invalid("payload", fmt.Sprintf("has %d bytes; at most %d are allowed", len(t.Payload), l.MaxPayload))
-		r.reason = "PAYLOAD_TOO_LARGE"
+		r.reason = string(reason.PayloadTooLarge)
 		return r
 	}
 	if len(t.Metadata) > 0 {
@@ -152,12 +153,12 @@ func FailureFromWire(f *pb.Failure) *task.Failure {
 	if f == nil {
 		return nil
 	}
-	reason := f.GetReason()
-	if reason == "" {
-		reason = "HANDLER_ERROR"
+	why := f.GetReason()
+	if why == "" {
+		why = string(reason.HandlerError)
 	}
 	return &task.Failure{
-		Reason: Cut(reason, task.MaxFailureReason), Message: Cut(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
+		Reason: Cut(why, task.MaxFailureReason), Message: Cut(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
 		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)), Status: string(f.GetStatus()),
 	}
 }

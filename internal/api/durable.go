@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
@@ -125,7 +126,7 @@ func (s *Services) retry(ctx context.Context, id string) (*task.Record, error) {
 		return r, err
 	}
 	if r, unknown := s.backend.Task(ctx, id); unknown == nil && r.State == task.Succeeded {
-		return nil, NewRefusal(codes.FailedPrecondition, "TASK_NOT_FINISHED",
+		return nil, NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished,
 			"the task has succeeded, and only failed, cancelled or expired tasks run again; enqueue a new task with another id")
 	}
 	return nil, err

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -32,7 +33,7 @@ func (e *enqueues) hold(bytes, most int) error {
 	}
 	e.release(bytes)
 	return &refusal{
-		code: codes.ResourceExhausted, reason: "QUEUE_FULL", retryAfter: retryHint,
+		code: codes.ResourceExhausted, reason: string(reason.QueueFull), retryAfter: retryHint,
 		message:  fmt.Sprintf("the limit of %d bytes in Enqueue calls that wait for the disk is reached; try again later", most),
 		metadata: map[string]string{"limit": strconv.Itoa(most)},
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/api/textpeers"
@@ -83,7 +84,7 @@ func FrameError(err error) *pb.Error {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.frame()
 	}
-	return &pb.Error{Code: int32(codes.Internal), Reason: "INTERNAL", Message: bug}
+	return &pb.Error{Code: int32(codes.Internal), Reason: string(reason.Internal), Message: bug}
 }
 
 // IsRefusal reports whether err can be returned to a peer, with a reason of the contract.
@@ -93,14 +94,14 @@ func IsRefusal(err error) bool {
 }
 
 // NewRefusal returns an error for a peer, with a code and a reason of the contract.
-func NewRefusal(code codes.Code, reason, message string) error {
-	return &refusal{code: code, reason: reason, message: Shorten(message)}
+func NewRefusal(code codes.Code, why reason.Reason, message string) error {
+	return &refusal{code: code, reason: string(why), message: Shorten(message)}
 }
 
 // Panicked logs a panic of a call and returns the error for its peer.
 func Panicked(ctx context.Context, log *slog.Logger, p any) error {
 	log.ErrorContext(ctx, "a call panicked", "panic", p, "stack", string(debug.Stack()))
-	return &refusal{code: codes.Internal, reason: "INTERNAL", message: bug}
+	return &refusal{code: codes.Internal, reason: string(reason.Internal), message: bug}
 }
 
 // Invalid returns the error for a request with an invalid field.
@@ -110,14 +111,18 @@ func Invalid(field, problem string) error { return invalid(field, problem) }
 // which may be one that the contract lacks.
 func InvalidBody(field, problem string) error {
 	r := invalid(field, problem)
-	r.reason = "BODY"
+	r.reason = string(reason.Body)
 	return r
 }
 
+// invalid gives the field's name in capitals as the reason, or BODY if the contract lacks that.
 func invalid(field, problem string) *refusal {
-	reason := strings.ReplaceAll(strings.ToUpper(field), ".", "_")
+	why := reason.Reason(strings.ReplaceAll(strings.ToUpper(field), ".", "_"))
+	if !why.Known() {
+		why = reason.Body
+	}
 	return &refusal{
-		code: codes.InvalidArgument, reason: reason, field: field, message: field + ": " + Shorten(problem),
+		code: codes.InvalidArgument, reason: string(why), field: field, message: field + ": " + Shorten(problem),
 	}
 }
 
@@ -138,7 +143,7 @@ func Refuse(err error) error {
 	}
 	if full, ok := errors.AsType[*dispatch.QueueFullError](err); ok {
 		return &refusal{
-			code: codes.ResourceExhausted, reason: "QUEUE_FULL", message: full.Error(), retryAfter: retryHint,
+			code: codes.ResourceExhausted, reason: string(reason.QueueFull), message: full.Error(), retryAfter: retryHint,
 			metadata: map[string]string{"limit": strconv.Itoa(full.Max)},
 		}
 	}
@@ -147,15 +152,15 @@ func Refuse(err error) error {
 	}
 	if store, ok := errors.AsType[*dispatch.StoreError](err); ok {
 		return &refusal{
-			code: codes.Unavailable, reason: "STORE_UNAVAILABLE", message: store.Error(), retryAfter: retryHint,
+			code: codes.Unavailable, reason: string(reason.StoreUnavailable), message: store.Error(), retryAfter: retryHint,
 		}
 	}
 	if refused, ok := errors.AsType[*dispatch.RefusedError](err); ok {
-		return &refusal{code: codes.FailedPrecondition, reason: "STORE_REFUSED", message: refused.Error()}
+		return &refusal{code: codes.FailedPrecondition, reason: string(reason.StoreRefused), message: refused.Error()}
 	}
 	for _, row := range refusalOf {
 		if errors.Is(err, row.err) {
-			return &refusal{code: row.code, reason: row.reason, message: row.err.Error(), retryAfter: row.retryAfter}
+			return &refusal{code: row.code, reason: string(row.reason), message: row.err.Error(), retryAfter: row.retryAfter}
 		}
 	}
 	return err
@@ -178,36 +183,36 @@ var codeOf = [...]codes.Code{
 var refusalOf = []struct {
 	err        error
 	code       codes.Code
-	reason     string
+	reason     reason.Reason
 	retryAfter time.Duration
 }{
-	{dispatch.ErrNoWorker, codes.Unavailable, "NO_WORKER", retryHint},
-	{dispatch.ErrNoFreeSlot, codes.Unavailable, "NO_WORKER", retryHint},
-	{dispatch.ErrDraining, codes.Unavailable, "DRAINING", retryHint},
-	{dispatch.ErrClosed, codes.Unavailable, "DRAINING", retryHint},
-	{dispatch.ErrIDConflict, codes.AlreadyExists, "TASK_ID_CONFLICT", 0},
-	{dispatch.ErrTaskNotFound, codes.NotFound, "TASK_NOT_FOUND", 0},
-	{dispatch.ErrNotFinished, codes.FailedPrecondition, "TASK_NOT_FINISHED", 0},
-	{dispatch.ErrWorkerNotFound, codes.NotFound, "WORKER_NOT_FOUND", 0},
-	{dispatch.ErrWorkerIDTaken, codes.PermissionDenied, "WORKER_ID_TAKEN", 0},
-	{dispatch.ErrLimitsInFile, codes.FailedPrecondition, "LIMITS_IN_FILE", 0},
-	{dispatch.ErrReplaced, codes.Aborted, "SESSION_REPLACED", 0},
-	{dispatch.ErrSilent, codes.Aborted, "WORKER_SILENT", retryHint},
-	{dispatch.ErrSendBlocked, codes.Aborted, "SEND_BLOCKED", retryHint},
-	{dispatch.ErrMessageTooLarge, codes.ResourceExhausted, "MESSAGE_TOO_LARGE", 0},
-	{dispatch.ErrBlobMissing, codes.NotFound, "BLOB_MISSING", 0},
-	{errNoBlobs, codes.FailedPrecondition, "NO_BLOBS", 0},
-	{errIsBlob, codes.FailedPrecondition, "RESULT_IS_BLOB", 0},
-	{ErrSlowConsumer, codes.ResourceExhausted, "SLOW_CONSUMER", retryHint},
-	{ErrSlowWatcher, codes.ResourceExhausted, "SLOW_CONSUMER", retryHint},
-	{scheduler.ErrNotFound, codes.NotFound, "SCHEDULE_NOT_FOUND", 0},
-	{scheduler.ErrReadOnly, codes.FailedPrecondition, "SCHEDULE_READ_ONLY", 0},
-	{scheduler.ErrVersion, codes.Aborted, "SCHEDULE_CHANGED", 0},
-	{scheduler.ErrTooMany, codes.ResourceExhausted, "SCHEDULE_LIMIT", 0},
-	{scheduler.ErrUnreadable, codes.FailedPrecondition, "SCHEDULE_UNREADABLE", 0},
-	{textpeers.ErrTaken, codes.PermissionDenied, "TEXT_ADAPTER_TAKEN", 0},
-	{textpeers.ErrReplaced, codes.Aborted, "TEXT_ADAPTER_REPLACED", 0},
-	{textpeers.ErrTooMany, codes.ResourceExhausted, "TEXT_ADAPTER_LIMIT", time.Minute},
+	{dispatch.ErrNoWorker, codes.Unavailable, reason.NoWorker, retryHint},
+	{dispatch.ErrNoFreeSlot, codes.Unavailable, reason.NoWorker, retryHint},
+	{dispatch.ErrDraining, codes.Unavailable, reason.Draining, retryHint},
+	{dispatch.ErrClosed, codes.Unavailable, reason.Draining, retryHint},
+	{dispatch.ErrIDConflict, codes.AlreadyExists, reason.TaskIDConflict, 0},
+	{dispatch.ErrTaskNotFound, codes.NotFound, reason.TaskNotFound, 0},
+	{dispatch.ErrNotFinished, codes.FailedPrecondition, reason.TaskNotFinished, 0},
+	{dispatch.ErrWorkerNotFound, codes.NotFound, reason.WorkerNotFound, 0},
+	{dispatch.ErrWorkerIDTaken, codes.PermissionDenied, reason.WorkerIDTaken, 0},
+	{dispatch.ErrLimitsInFile, codes.FailedPrecondition, reason.LimitsInFile, 0},
+	{dispatch.ErrReplaced, codes.Aborted, reason.SessionReplaced, 0},
+	{dispatch.ErrSilent, codes.Aborted, reason.WorkerSilent, retryHint},
+	{dispatch.ErrSendBlocked, codes.Aborted, reason.SendBlocked, retryHint},
+	{dispatch.ErrMessageTooLarge, codes.ResourceExhausted, reason.MessageTooLarge, 0},
+	{dispatch.ErrBlobMissing, codes.NotFound, reason.BlobMissing, 0},
+	{errNoBlobs, codes.FailedPrecondition, reason.NoBlobs, 0},
+	{errIsBlob, codes.FailedPrecondition, reason.ResultIsBlob, 0},
+	{ErrSlowConsumer, codes.ResourceExhausted, reason.SlowConsumer, retryHint},
+	{ErrSlowWatcher, codes.ResourceExhausted, reason.SlowConsumer, retryHint},
+	{scheduler.ErrNotFound, codes.NotFound, reason.ScheduleNotFound, 0},
+	{scheduler.ErrReadOnly, codes.FailedPrecondition, reason.ScheduleReadOnly, 0},
+	{scheduler.ErrVersion, codes.Aborted, reason.ScheduleChanged, 0},
+	{scheduler.ErrTooMany, codes.ResourceExhausted, reason.ScheduleLimit, 0},
+	{scheduler.ErrUnreadable, codes.FailedPrecondition, reason.ScheduleUnreadable, 0},
+	{textpeers.ErrTaken, codes.PermissionDenied, reason.TextAdapterTaken, 0},
+	{textpeers.ErrReplaced, codes.Aborted, reason.TextAdapterReplaced, 0},
+	{textpeers.ErrTooMany, codes.ResourceExhausted, reason.TextAdapterLimit, time.Minute},
 }
 
 // ErrSlowConsumer ends the stream of a client that does not read its outcomes.
@@ -223,7 +228,7 @@ func failed(ctx context.Context, log *slog.Logger, err error) error {
 		return r
 	}
 	log.ErrorContext(ctx, "a call failed in a way that no table knows", "error", err)
-	return &refusal{code: codes.Internal, reason: "INTERNAL", message: bug}
+	return &refusal{code: codes.Internal, reason: string(reason.Internal), message: bug}
 }
 
 // NoVerdict returns the error for a task that ended without a worker's result; nil if
@@ -239,7 +244,7 @@ func noVerdict(o *task.Outcome) *refusal {
 	switch {
 	case o.State == task.Cancelled && o.Failure != nil && o.Failure.Reason == task.CancelShutdown:
 		return &refusal{
-			code: codes.Unavailable, reason: "DRAINING", message: o.Failure.Message, retryAfter: retryHint,
+			code: codes.Unavailable, reason: string(reason.Draining), message: o.Failure.Message, retryAfter: retryHint,
 			metadata: map[string]string{"attempts": strconv.Itoa(o.Attempt)},
 		}
 	case o.State == task.Cancelled && o.Failure != nil && o.Failure.Reason == task.CancelNoWorker:

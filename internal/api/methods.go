@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/parse"
@@ -97,7 +98,7 @@ func (s *Services) awaitMethod(ctx context.Context, name string) error {
 
 // UnknownMethod returns the error for a call to a method that is not served.
 func UnknownMethod(name string) error {
-	return NewRefusal(codes.Unimplemented, "UNKNOWN_METHOD",
+	return NewRefusal(codes.Unimplemented, reason.UnknownMethod,
 		fmt.Sprintf("unknown method %.128q: neither the balancer nor a worker offers it; workers can offer only unary methods", name))
 }
 
@@ -177,10 +178,10 @@ func (s *Services) methodRequest(m *MethodCall) (*pb.SubmitRequest, error) {
 		TaskId: header("reparto-task-id"), Key: header("reparto-key"),
 	}
 	if n := len(m.Request); n > s.limits.MaxPayload {
-		return nil, NewRefusal(codes.ResourceExhausted, "PAYLOAD_TOO_LARGE", fmt.Sprintf("the request has %d bytes; at most %d are allowed", n, s.limits.MaxPayload))
+		return nil, NewRefusal(codes.ResourceExhausted, reason.PayloadTooLarge, fmt.Sprintf("the request has %d bytes; at most %d are allowed", n, s.limits.MaxPayload))
 	}
 	if n, size := len(req.Metadata), task.MetadataBytes(req.Metadata); n > task.MaxMetadataItems || size > task.MaxMetadataBytes {
-		return nil, NewRefusal(codes.ResourceExhausted, task.ReasonMetadataTooLarge,
+		return nil, NewRefusal(codes.ResourceExhausted, reason.MetadataTooLarge,
 			fmt.Sprintf("the metadata has %d values and %d bytes; at most %d and %d are allowed", n, size, task.MaxMetadataItems, task.MaxMetadataBytes))
 	}
 	priority, err := parse.Int(cmp.Or(header("reparto-priority"), "0"), 32)
@@ -202,8 +203,8 @@ var codeOfFailure = map[string]codes.Code{
 	task.ReasonMetadataTooLarge:         codes.ResourceExhausted,
 	task.ReasonPayloadTooLargeForWorker: codes.ResourceExhausted,
 	task.ReasonPayloadTooLargeForText:   codes.ResourceExhausted,
-	"UNKNOWN_FUNCTION":                  codes.Unimplemented,
-	"PANIC":                             codes.Internal,
+	string(reason.UnknownFunction):      codes.Unimplemented,
+	string(reason.Panic):                codes.Internal,
 }
 
 // methodError returns the status of a failed call, which is never OK. The error is no

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/blob"
@@ -113,7 +114,7 @@ func (s *Services) PrepareDownload(ctx context.Context, req *pb.PrepareDownloadR
 		return nil, failed(ctx, s.log.log, err)
 	}
 	if !admission.From(ctx).SeesContent(r.Owner) {
-		return nil, NewRefusal(codes.PermissionDenied, "MAY_NOT_ADMINISTER", "the caller may not see payloads and results of others: give its principal payloads: true")
+		return nil, NewRefusal(codes.PermissionDenied, reason.MayNotAdminister, "the caller may not see payloads and results of others: give its principal payloads: true")
 	}
 	b := r.Outcome.Blob
 	if req.GetPayload() {
@@ -158,12 +159,12 @@ func (s *Services) blobError(ctx context.Context, err error) error {
 		return failed(ctx, s.log.log, over)
 	}
 	if errors.Is(err, payloads.ErrTooMuch) {
-		return &refusal{code: codes.ResourceExhausted, reason: "BLOB_LIMIT", message: err.Error(), retryAfter: time.Minute}
+		return &refusal{code: codes.ResourceExhausted, reason: string(reason.BlobLimit), message: err.Error(), retryAfter: time.Minute}
 	}
 	if r := Refuse(err); IsRefusal(r) {
 		return r
 	}
-	return &refusal{code: codes.Unavailable, reason: "BLOBS_UNAVAILABLE", message: err.Error(), retryAfter: retryHint}
+	return &refusal{code: codes.Unavailable, reason: string(reason.BlobsUnavailable), message: err.Error(), retryAfter: retryHint}
 }
 
 // upload reads the reference to a payload, if there is one. It sets the task's Blob, and its
@@ -198,7 +199,7 @@ func (s *Services) accept(ctx context.Context, t *task.Task, u *task.Upload) err
 	}
 	if _, err := s.opt.Payloads.Accept(ctx, *u, t.Owner, t.ID, deadline); err != nil {
 		err = s.blobError(ctx, err)
-		if r, ok := errors.AsType[*refusal](err); ok && r.reason == "BLOBS_UNAVAILABLE" {
+		if r, ok := errors.AsType[*refusal](err); ok && r.reason == string(reason.BlobsUnavailable) {
 			r.metadata = map[string]string{"attempts": "0"} // unlike with a result, the client may repeat the task
 		}
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	"reparto/internal/api/admission"
 )
 
@@ -75,7 +76,7 @@ func (r *Refusals) count(ctx context.Context, in *sync.Map, err error, n int) {
 		return // the outcome of a task, or the caller's own cancellation
 	}
 	key := Refused{cause.code, cause.reason}
-	if cause.field != "" && cause.reason != "PAYLOAD_TOO_LARGE" {
+	if cause.field != "" && cause.reason != string(reason.PayloadTooLarge) {
 		key.Reason = "INVALID_ARGUMENT"
 	}
 	v, ok := in.Load(key)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/schedule"
@@ -60,7 +61,7 @@ func (s *Services) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) 
 		return nil, Refuse(err)
 	}
 	if d.ExtendedCron() && s.features()&feature.ExtendedCron == 0 {
-		return nil, NewRefusal(codes.Unimplemented, pb.Reason_FEATURE_MISSING.String(),
+		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old to read L, #, ? or a full name in a cron expression: update the balancer, or give a plain expression")
 	}
 	d.Owner = admission.From(ctx).Owner()

@@ -3,9 +3,6 @@ package api
 import (
 	"errors"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
-
-	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/entries"
 )
 
@@ -24,9 +21,5 @@ func Undecoded(err error) error {
 	if !ok {
 		return err
 	}
-	r := invalid(excess.Field, excess.Problem())
-	if pb.Reason(0).Descriptor().Values().ByName(protoreflect.Name(r.reason)) == nil {
-		r.reason = "BODY"
-	}
-	return undecoded{r, err}
+	return undecoded{invalid(excess.Field, excess.Problem()), err}
 }

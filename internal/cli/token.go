@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	"reparto/internal/host/smallfile"
 )
 
@@ -75,7 +76,7 @@ func TokenHint(err error) string {
 		return ""
 	}
 	for _, detail := range s.Details() {
-		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetReason() == "BAD_CERTIFICATE" {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetReason() == string(reason.BadCertificate) {
 			return ""
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"reparto/gen/reason"
 )
 
 // maxDiskDelay is how much longer than Policy.Connect a single call may take, because the
@@ -70,7 +72,7 @@ func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, 
 		if err == nil || p.Life.Err() != nil || ctx.Err() != nil {
 			return answer, err
 		}
-		code, why := status.Code(err), reason(err)
+		code, why := status.Code(err), reasonOf(err)
 		if code == codes.DeadlineExceeded && why == "" {
 			if end, ok := ctx.Deadline(); ok && end.Before(began.Add(limit)) { // the balancer noticed the deadline slightly earlier
 				<-ctx.Done()
@@ -81,7 +83,7 @@ func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, 
 		if late {
 			return nil, p.NoAnswer()
 		}
-		if code != codes.Unavailable || why != "" && why != "DRAINING" {
+		if code != codes.Unavailable || why != "" && why != string(reason.Draining) {
 			return nil, err
 		}
 		if to.Addr != nil && time.Since(began) > steady {
@@ -89,7 +91,7 @@ func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, 
 			// report a missing balancer looks the same; doubling steady ends that case.
 			since, steady = time.Now(), 2*steady
 		}
-		if why == "DRAINING" {
+		if why == string(reason.Draining) {
 			patience = max(p.Connect, p.Restart)
 		}
 		if time.Since(since) >= patience {
@@ -109,8 +111,8 @@ func (p Policy) sleep(ctx context.Context, d time.Duration) bool {
 	return sleep(ctx, d)
 }
 
-// reason returns the balancer's reason; empty for errors of gRPC or of a proxy.
-func reason(err error) string {
+// reasonOf returns the balancer's reason; empty for errors of gRPC or of a proxy.
+func reasonOf(err error) string {
 	for _, d := range status.Convert(err).Details() {
 		if i, ok := d.(*errdetails.ErrorInfo); ok && i.GetDomain() == "reparto" {
 			return i.GetReason()

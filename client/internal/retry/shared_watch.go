@@ -11,6 +11,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -225,7 +226,7 @@ func (s *sharedWatch) changed(w *watch, t *pb.Task) {
 func (s *sharedWatch) broke(w *watch, came bool, err error) (troubled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil && !temporary(err) && !(came && reason(err) == pb.Reason_TOKEN_EXPIRED.String()) {
+	if err != nil && !temporary(err) && !(came && reasonOf(err) == string(reason.TokenExpired)) {
 		for _, a := range w.awaited {
 			s.end(a, nil, err)
 		}

@@ -40,7 +40,7 @@ func ended(ctx context.Context) bool {
 // state of the balancer that will change.
 func temporary(err error) bool {
 	s := status.Convert(err)
-	if reason(err) != "" {
+	if reasonOf(err) != "" {
 		return s.Code() == codes.Unavailable
 	}
 	switch s.Code() {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -71,7 +72,7 @@ func (w *Waits) Wait(ctx context.Context, a Awaited) (*pb.Task, error) {
 	for {
 		began := time.Now()
 		resp, asked, err := w.poll(ctx, a, watchable, mustCall)
-		expired = !expired && reason(err) == pb.Reason_TOKEN_EXPIRED.String()
+		expired = !expired && reasonOf(err) == string(reason.TokenExpired)
 		switch {
 		case resp.GetDone():
 			return resp.GetTask(), nil

@@ -223,13 +223,13 @@ func TestWaits_OneCannotSucceed_OthersContinue(t *testing.T) {
 			w.start(ctx, fmt.Sprint(i))
 		}
 		synctest.Wait()
-		if r := <-w.start(t.Context(), "no id"); reason(r.err) != "TASK_ID" {
+		if r := <-w.start(t.Context(), "no id"); reasonOf(r.err) != "TASK_ID" {
 			t.Errorf("the invalid ID: %v", r.err)
 		}
 		time.Sleep(time.Minute)
 		leave()
 		w.finish("deleted", 0)
-		if left, deleted := <-left, <-deleted; left.err != context.Canceled || reason(deleted.err) != "TASK_NOT_FOUND" {
+		if left, deleted := <-left, <-deleted; left.err != context.Canceled || reasonOf(deleted.err) != "TASK_NOT_FOUND" {
 			t.Errorf("left: %v; deleted: %v", left.err, deleted.err)
 		}
 		w.succeed("a", stays)

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -39,7 +40,7 @@ func Watch(ctx context.Context, tasks pb.TaskServiceClient, req *pb.WatchTasksRe
 				return
 			case err == nil: // all tasks have finished
 				return
-			case came && reason(err) == pb.Reason_TOKEN_EXPIRED.String(): // the next call may have a new token
+			case came && reasonOf(err) == string(reason.TokenExpired): // the next call may have a new token
 			case !temporary(err) && retryAfter(err) == 0:
 				yield(nil, err)
 				return

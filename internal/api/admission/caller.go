@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"reparto/gen/reason"
 	"reparto/internal/api/auth"
 )
 
@@ -90,7 +91,7 @@ func (c *Caller) Principal() string {
 // MaySubmit returns a *Refusal if the caller may not submit tasks for the function.
 func (c *Caller) MaySubmit(function string) error {
 	if p := c.principal(); p != nil && !p.MaySubmit(function) {
-		return denied("MAY_NOT_SUBMIT", p, "may not submit tasks for function "+function)
+		return denied(reason.MayNotSubmit, p, "may not submit tasks for function "+function)
 	}
 	return nil
 }
@@ -105,7 +106,7 @@ func (c *Caller) MayWork(functions []string) error {
 	all := Right(func(p *auth.Principal) error {
 		for _, f := range functions {
 			if !p.MayWork(f) {
-				return denied("MAY_NOT_WORK", p, "may not work for function "+f)
+				return denied(reason.MayNotWork, p, "may not work for function "+f)
 			}
 		}
 		return nil
@@ -118,7 +119,7 @@ func (c *Caller) MayWork(functions []string) error {
 // does not end the call later.
 func (c *Caller) MayRun(function string) error {
 	if p := c.principal(); p != nil && !p.MayWork(function) {
-		return denied("MAY_NOT_WORK", p, "may not work for function "+function)
+		return denied(reason.MayNotWork, p, "may not work for function "+function)
 	}
 	return nil
 }

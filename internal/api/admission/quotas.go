@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"reparto/gen/reason"
 	"reparto/internal/api/auth"
 )
 
@@ -138,9 +139,9 @@ func (q *quotas) join(held *holding, key quotaKey, l Limits) error {
 	}
 	switch {
 	case l.Connections > 0 && u.conns[held.remote] == 0 && len(u.conns) >= l.Connections:
-		return overLimit(key, "CONNECTION_LIMIT", "connections at a time", l.Connections)
+		return overLimit(key, reason.ConnectionLimit, "connections at a time", l.Connections)
 	case held.stream && l.Streams > 0 && u.streams >= l.Streams:
-		return overLimit(key, "STREAM_LIMIT", "streams at a time", l.Streams)
+		return overLimit(key, reason.StreamLimit, "streams at a time", l.Streams)
 	}
 	if len(q.by) >= q.forgetAt && q.by[key] == nil {
 		q.forget()
@@ -235,7 +236,7 @@ func (c *Caller) Take(now time.Time, n int) (granted int, refused error) {
 		if k < n {
 			wait := time.Duration(float64(time.Second) / float64(s.pace.Limit()))
 			refused = &Refusal{
-				Kind: OverLimit, Reason: "RATE_LIMIT", RetryAfter: max(wait, time.Millisecond),
+				Kind: OverLimit, Reason: string(reason.RateLimit), RetryAfter: max(wait, time.Millisecond),
 				Message: fmt.Sprintf("%s brings more than its %g tasks a second; slow down, or ask for more", s.key, s.limits.TasksPerSecond),
 			}
 			n = k
@@ -255,9 +256,9 @@ func (c *Caller) Hold(bytes int) error {
 	for _, s := range c.held.shares[:c.held.n] {
 		switch l := s.limits; {
 		case l.TasksInFlight > 0 && s.tasks >= l.TasksInFlight:
-			return overLimit(s.key, "TASK_LIMIT", "tasks without an outcome", l.TasksInFlight)
+			return overLimit(s.key, reason.TaskLimit, "tasks without an outcome", l.TasksInFlight)
 		case l.QueuedBytes > 0 && int64(s.bytes+bytes) > l.QueuedBytes:
-			return overLimit(s.key, "BYTE_LIMIT", "bytes in tasks without an outcome", int(l.QueuedBytes))
+			return overLimit(s.key, reason.ByteLimit, "bytes in tasks without an outcome", int(l.QueuedBytes))
 		}
 	}
 	c.held.count(1, bytes)
@@ -282,9 +283,9 @@ func (h *holding) count(tasks, bytes int) {
 	}
 }
 
-func overLimit(key quotaKey, reason, what string, most int) error {
+func overLimit(key quotaKey, why reason.Reason, what string, most int) error {
 	return &Refusal{
-		Kind: OverLimit, Reason: reason, RetryAfter: retryHint,
+		Kind: OverLimit, Reason: string(why), RetryAfter: retryHint,
 		Message: fmt.Sprintf("%s may have %d %s; close some, or ask for more", key, most, what),
 	}
 }

@@ -1,6 +1,9 @@
 package admission
 
-import "reparto/internal/api/auth"
+import (
+	"reparto/gen/reason"
+	"reparto/internal/api/auth"
+)
 
 // Right checks a right: it returns a *Refusal if the principal does not have it.
 type Right func(*auth.Principal) error
@@ -14,7 +17,7 @@ func Submit(p *auth.Principal) error {
 	if p.MaySubmitAny() {
 		return nil
 	}
-	return denied("MAY_NOT_SUBMIT", p, "may not submit tasks for any function")
+	return denied(reason.MayNotSubmit, p, "may not submit tasks for any function")
 }
 
 // Read is the right to read tasks. Callers without the right to observe see only their own
@@ -41,7 +44,7 @@ func Work(p *auth.Principal) error {
 	if p.MayWorkAny() {
 		return nil
 	}
-	return denied("MAY_NOT_WORK", p, "may not work for any function")
+	return denied(reason.MayNotWork, p, "may not work for any function")
 }
 
 // Adapt is the right to report text peers. Text adapters need it; every principal that
@@ -50,7 +53,7 @@ func Adapt(p *auth.Principal) error {
 	if (p.MaySubmitAny() || p.MayWorkAny()) && !p.HasEndUsers() {
 		return nil
 	}
-	return denied("MAY_NOT_REPORT", p, "may neither submit nor work, so it has no text peers to report")
+	return denied(reason.MayNotReport, p, "may neither submit nor work, so it has no text peers to report")
 }
 
 // Monitor is the right to read metrics.
@@ -58,7 +61,7 @@ func Monitor(p *auth.Principal) error {
 	if p.Monitors() {
 		return nil
 	}
-	return denied("MAY_NOT_MONITOR", p, "may not read metrics: give it monitor: true")
+	return denied(reason.MayNotMonitor, p, "may not read metrics: give it monitor: true")
 }
 
 // Observe is the right to see the state of the balancer.
@@ -66,7 +69,7 @@ func Observe(p *auth.Principal) error {
 	if p.Observes() {
 		return nil
 	}
-	return denied("MAY_NOT_ADMINISTER", p, "may not see the state of the balancer: give it observe: true")
+	return denied(reason.MayNotAdminister, p, "may not see the state of the balancer: give it observe: true")
 }
 
 // Administer is the right to everything that does not concern the caller's own tasks.
@@ -74,9 +77,9 @@ func Administer(p *auth.Principal) error {
 	if p.Administers() {
 		return nil
 	}
-	return denied("MAY_NOT_ADMINISTER", p, "may not administer the balancer")
+	return denied(reason.MayNotAdminister, p, "may not administer the balancer")
 }
 
-func denied(reason string, p *auth.Principal, what string) error {
-	return &Refusal{Kind: Denied, Reason: reason, Message: "principal " + p.Name + " " + what, Principal: p.Name}
+func denied(why reason.Reason, p *auth.Principal, what string) error {
+	return &Refusal{Kind: Denied, Reason: string(why), Message: "principal " + p.Name + " " + what, Principal: p.Name}
 }

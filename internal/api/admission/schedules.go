@@ -1,13 +1,16 @@
 package admission
 
-import "reparto/internal/api/auth"
+import (
+	"reparto/gen/reason"
+	"reparto/internal/api/auth"
+)
 
 // Schedule is the right to manage at least one schedule. Caller.MaySchedule checks its ID.
 func Schedule(p *auth.Principal) error {
 	if p.MayScheduleAny() {
 		return nil
 	}
-	return denied("MAY_NOT_SCHEDULE", p, "may not use schedules: give it schedule: [PATTERN]")
+	return denied(reason.MayNotSchedule, p, "may not use schedules: give it schedule: [PATTERN]")
 }
 
 // ReadSchedules is the right to read at least one schedule; see Caller.MayReadSchedule.
@@ -21,7 +24,7 @@ func ReadSchedules(p *auth.Principal) error {
 // MaySchedule returns a *Refusal if the caller may not manage the schedule.
 func (c *Caller) MaySchedule(id string) error {
 	if p := c.principal(); p != nil && !p.MaySchedule(id) {
-		return denied("MAY_NOT_SCHEDULE", p, "may not use the schedule "+id)
+		return denied(reason.MayNotSchedule, p, "may not use the schedule "+id)
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"reparto/gen/reason"
 	"reparto/internal/host/smallfile"
 )
 
@@ -51,12 +52,12 @@ type Identity struct {
 
 // Reasons for refusing a caller's credentials.
 const (
-	NoCredentials     = "NO_CREDENTIALS"
-	BadToken          = "BAD_TOKEN"
-	TokenExpired      = "TOKEN_EXPIRED"
-	BadCertificate    = "BAD_CERTIFICATE"
-	UnknownPrincipal  = "UNKNOWN_PRINCIPAL"
-	IssuerUnreachable = "ISSUER_UNREACHABLE"
+	NoCredentials     = string(reason.NoCredentials)
+	BadToken          = string(reason.BadToken)
+	TokenExpired      = string(reason.TokenExpired)
+	BadCertificate    = string(reason.BadCertificate)
+	UnknownPrincipal  = string(reason.UnknownPrincipal)
+	IssuerUnreachable = string(reason.IssuerUnreachable)
 )
 
 // Error reports why a caller could not be identified. Its message may be sent to the

@@ -9,6 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"reparto/client"
+	"reparto/gen/reason"
 )
 
 // order is a message on its way to the balancer.
@@ -47,17 +48,17 @@ func (q *queue) admit(ctx context.Context, orders []*order) {
 		second := secondID(o.message.MessageId, q.function)
 		if _, err := q.client.Get(ctx, second); err == nil {
 			o.task.ID, o.located = second, true
-		} else if reasonOf(err) != "TASK_NOT_FOUND" && refused(err) == nil {
+		} else if reasonOf(err) != string(reason.TaskNotFound) && refused(err) == nil {
 			o.err = err
 		}
 	})
 	q.enqueue(ctx, where(orders, admitted))
 
-	conflicts := where(orders, func(o *order) bool { return !o.located && reasonOf(o.err) == "TASK_ID_CONFLICT" })
+	conflicts := where(orders, func(o *order) bool { return !o.located && reasonOf(o.err) == string(reason.TaskIDConflict) })
 	concurrently(conflicts, func(o *order) {
 		switch other, err := q.client.Get(ctx, o.task.ID); {
 		case err == nil && other.Function == q.function: // the sender has used the ID twice
-		case err == nil, reasonOf(err) == "TASK_NOT_FOUND": // or it belongs to another principal
+		case err == nil, reasonOf(err) == string(reason.TaskNotFound): // or it belongs to another principal
 			o.task.ID, o.located, o.err = secondID(o.message.MessageId, q.function), true, nil
 		default:
 			o.err = err
@@ -66,7 +67,7 @@ func (q *queue) admit(ctx context.Context, orders []*order) {
 	q.enqueue(ctx, where(conflicts, admitted))
 
 	concurrently(where(orders, func(o *order) bool { return o.rerun && o.err == nil }), func(o *order) {
-		if _, err := q.client.RetryTask(ctx, o.task.ID); reasonOf(err) != "TASK_NOT_FINISHED" { // else it runs already
+		if _, err := q.client.RetryTask(ctx, o.task.ID); reasonOf(err) != string(reason.TaskNotFinished) { // else it runs already
 			o.err = err
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"reparto/client"
+	"reparto/gen/reason"
 )
 
 // Headers of a reply.
@@ -43,11 +44,11 @@ func refused(err error) *client.Error {
 	case codes.InvalidArgument, codes.AlreadyExists, codes.FailedPrecondition, codes.OutOfRange:
 		return e
 	case codes.NotFound:
-		if e.Reason != "" && e.Reason != "TASK_NOT_FOUND" { // a proxy gives no reason, and a missing task can be enqueued
+		if e.Reason != "" && e.Reason != string(reason.TaskNotFound) { // a proxy gives no reason, and a missing task can be enqueued
 			return e
 		}
 	case codes.ResourceExhausted:
-		if e.Reason == "MESSAGE_TOO_LARGE" || e.Reason == "METADATA_TOO_LARGE" {
+		if e.Reason == string(reason.MessageTooLarge) || e.Reason == string(reason.MetadataTooLarge) {
 			return e
 		}
 	}
@@ -57,8 +58,8 @@ func refused(err error) *client.Error {
 // withoutResult reports whether an error of Wait means that the task has succeeded, but that
 // its result can't be had.
 func withoutResult(err error) bool {
-	reason := reasonOf(err)
-	return reason == "CONTENT_WITHHELD" || reason == "RESULT_IS_BLOB" || reason == "BLOB_MISSING"
+	why := reason.Reason(reasonOf(err))
+	return why == reason.ContentWithheld || why == reason.ResultIsBlob || why == reason.BlobMissing
 }
 
 // failureOf converts an error of Wait. ok is false if the error says nothing about the task.
@@ -69,11 +70,11 @@ func failureOf(id string, err error) (f failure, ok bool) {
 		return f, true
 	}
 	switch e, _ := errors.AsType[*client.Error](err); {
-	case f.Reason == "", f.Reason == "CONTEXT_ENDED", f.Reason == "CLIENT_CLOSED": // not the balancer's answer
+	case f.Reason == "", f.Reason == string(reason.ContextEnded), f.Reason == string(reason.ClientClosed): // not the balancer's answer
 		return f, false
 	case e.Code == codes.Canceled:
 		f.State = string(client.Cancelled)
-	case f.Reason == "TASK_EXPIRED", f.Reason == "TASK_NOT_FOUND": // forgotten, with its outcome
+	case f.Reason == string(reason.TaskExpired), f.Reason == string(reason.TaskNotFound): // forgotten, with its outcome
 		f.State = string(client.Expired)
 	case !withoutResult(err) && refused(err) == nil:
 		return f, false

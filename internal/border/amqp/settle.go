@@ -7,6 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"reparto/client"
+	"reparto/gen/reason"
 )
 
 // await waits for the outcome of a message's task, publishes it if the message asks for that,
@@ -66,7 +67,7 @@ func (s *session) finish(d *amqp.Delivery, reply amqp.Publishing, reject bool) {
 	if no, ok := errors.AsType[*replyRefused](err); ok && no.tooLarge() && reply.Headers[reasonHeader] == nil {
 		s.log.Warn("a result is too large for RabbitMQ; the reply says so", "task_id", reply.MessageId, "error", err)
 		err = s.replies.publish(s.ctx, d.ReplyTo, failure{
-			State: string(client.Failed), Reason: "RESULT_TOO_LARGE", TaskID: reply.MessageId,
+			State: string(client.Failed), Reason: string(reason.ResultTooLarge), TaskID: reply.MessageId,
 			Message: fmt.Sprintf("the task has succeeded, but RabbitMQ refuses its result of %d bytes: get it from the balancer, or raise max_message_size", len(reply.Body)),
 		}.replyTo(d))
 	}

@@ -10,6 +10,7 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip" // the clients of a service may compress
 	"google.golang.org/grpc/metadata"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire"
@@ -91,7 +92,7 @@ func receiveOne(stream grpc.ServerStream, m *wire.Raw) error {
 		}
 	}
 	if err == nil || err == io.EOF {
-		return api.NewRefusal(codes.Unimplemented, "NOT_UNARY", "the methods of workers are unary: send exactly one message")
+		return api.NewRefusal(codes.Unimplemented, reason.NotUnary, "the methods of workers are unary: send exactly one message")
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
@@ -61,7 +62,7 @@ func (rs *registrations) admit(ctx context.Context, r *pb.Register, attach func(
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	if other != nil && other.sameRun(r) && other.attempt > r.GetAttempt() {
-		return nil, api.NewRefusal(codes.Aborted, pb.Reason_REGISTRATION_STALE.String(), "this run of the worker has registered again since; use that session")
+		return nil, api.NewRefusal(codes.Aborted, reason.RegistrationStale, "this run of the worker has registered again since; use that session")
 	}
 	ses, err := attach()
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
@@ -97,7 +98,7 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 		}
 		f = <-got
 	case <-timer.C:
-		return nil, api.NewRefusal(codes.DeadlineExceeded, "REGISTER_LIMIT",
+		return nil, api.NewRefusal(codes.DeadlineExceeded, reason.RegisterLimit,
 			fmt.Sprintf("no registration came within %v; send a frame with register first", s.opt.RegisterLimit))
 	}
 	if f.err == io.EOF {

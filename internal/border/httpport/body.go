@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 )
 
@@ -65,16 +66,16 @@ func (b *body) Read(p []byte) (int, error) {
 	case b.read > b.most:
 		return 0, b.tooLarge()
 	case full:
-		return 0, b.refuse(http.StatusServiceUnavailable, codes.ResourceExhausted, "QUEUE_FULL", tooManyBodies)
+		return 0, b.refuse(http.StatusServiceUnavailable, codes.ResourceExhausted, reason.QueueFull, tooManyBodies)
 	case err == io.EOF:
 		b.end()
 		// The connection is still read, to notice that the client has gone.
 		_ = http.NewResponseController(b.w).SetReadDeadline(time.Time{})
 	case isTimeout(err):
-		return 0, b.refuse(http.StatusRequestTimeout, codes.DeadlineExceeded, "BODY_TIMEOUT",
+		return 0, b.refuse(http.StatusRequestTimeout, codes.DeadlineExceeded, reason.BodyTimeout,
 			fmt.Sprintf("the body of the request did not arrive within %v", b.limit))
 	case err != nil: // most often the client has gone
-		return 0, b.refuse(http.StatusBadRequest, codes.InvalidArgument, "BODY", "the body of the request can't be read: "+err.Error())
+		return 0, b.refuse(http.StatusBadRequest, codes.InvalidArgument, reason.Body, "the body of the request can't be read: "+err.Error())
 	}
 	return n, err
 }
@@ -85,15 +86,15 @@ func isTimeout(err error) bool {
 }
 
 func (b *body) tooLarge() error {
-	return b.refuse(http.StatusRequestEntityTooLarge, codes.InvalidArgument, "PAYLOAD_TOO_LARGE",
+	return b.refuse(http.StatusRequestEntityTooLarge, codes.InvalidArgument, reason.PayloadTooLarge,
 		fmt.Sprintf("the body of the request has more than %d bytes, which is the limit", b.most))
 }
 
 // refuse returns the error for the client, and its status in HTTP.
-func (b *body) refuse(status int, code codes.Code, reason, message string) error {
+func (b *body) refuse(status int, code codes.Code, why reason.Reason, message string) error {
 	b.end()
 	b.w.instead = status
-	return toConnect(api.NewRefusal(code, reason, message))
+	return toConnect(api.NewRefusal(code, why, message))
 }
 
 func (b *body) end() {

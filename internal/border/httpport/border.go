@@ -14,6 +14,7 @@ import (
 	"github.com/rs/cors"
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/wire/netaddr"
 )
@@ -157,7 +158,7 @@ func (b *Border) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // draining refuses requests after Drain.
-var draining = api.NewRefusal(codes.Unavailable, "DRAINING", "the balancer is stopping; send the request again, to the next one")
+var draining = api.NewRefusal(codes.Unavailable, reason.Draining, "the balancer is stopping; send the request again, to the next one")
 
 func (b *Border) enter() bool {
 	b.mu.Lock()

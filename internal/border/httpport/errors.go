@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 )
 
@@ -70,7 +71,7 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	to := problem{Code: e.Code().String(), Reason: reasonOf(e), Message: e.Message()}
 	code := statusOf[e.Code()]
 	switch {
-	case to.Reason == "TASK_NOT_FINISHED": // the request is right, but too early
+	case to.Reason == string(reason.TaskNotFinished): // the request is right, but too early
 		code = http.StatusConflict
 	case code == 0:
 		code = http.StatusInternalServerError
@@ -103,5 +104,5 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 
 // badHeader returns the error for a request with an invalid header.
 func badHeader(name, problem string) error {
-	return api.NewRefusal(codes.InvalidArgument, "HEADER", name+": "+problem)
+	return api.NewRefusal(codes.InvalidArgument, reason.Header, name+": "+problem)
 }

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/core/parse"
@@ -60,7 +61,7 @@ func (s *events) task(t *pb.Task) error {
 	case t == nil && !s.begun: // it is not known yet whether the task exists
 		return nil
 	case t != nil && t.GetState() == 0:
-		return api.NewRefusal(codes.NotFound, "TASK_NOT_FOUND", "no such task was enqueued, or its retention has passed")
+		return api.NewRefusal(codes.NotFound, reason.TaskNotFound, "no such task was enqueued, or its retention has passed")
 	}
 	if !s.begun {
 		h := s.w.Header()

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
-	"reparto/internal/api/auth"
 	"reparto/internal/wire/netaddr"
 )
 
@@ -41,13 +41,13 @@ func (b *Border) Protect(next http.Handler) http.Handler {
 func (b *Border) check(r *http.Request) error {
 	switch {
 	case b.o.CheckHost && !b.knownHost(r):
-		return api.NewRefusal(codes.PermissionDenied, "HOST_NOT_ALLOWED",
+		return api.NewRefusal(codes.PermissionDenied, reason.HostNotAllowed,
 			fmt.Sprintf("the balancer is not known as %q: start it with --http-host %s, or with --auth", r.Host, hostname(r.Host)))
 	case b.origins.Check(r) != nil:
-		return api.NewRefusal(codes.PermissionDenied, "ORIGIN_NOT_ALLOWED",
+		return api.NewRefusal(codes.PermissionDenied, reason.OriginNotAllowed,
 			fmt.Sprintf("pages of %q may not make calls: start the balancer with --http-origin and that origin", r.Header.Get("Origin")))
 	case b.o.RequireCertificate && CallerOf(r).Credentials().Certificate == nil:
-		return api.NewRefusal(codes.Unauthenticated, auth.NoCredentials, "show a client certificate, as the gRPC port wants")
+		return api.NewRefusal(codes.Unauthenticated, reason.NoCredentials, "show a client certificate, as the gRPC port wants")
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 )
 
@@ -33,10 +34,10 @@ func (e *expander) Read(p []byte) (int, error) {
 	e.read += int64(n)
 	switch full := e.all.add(n, e.read); {
 	case e.read > e.most:
-		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, "PAYLOAD_TOO_LARGE",
+		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, reason.PayloadTooLarge,
 			fmt.Sprintf("the message expands to more than %d bytes, which is the limit", e.most)))
 	case full:
-		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, "QUEUE_FULL", tooManyBodies))
+		return 0, toConnect(api.NewRefusal(codes.ResourceExhausted, reason.QueueFull, tooManyBodies))
 	}
 	return n, err
 }

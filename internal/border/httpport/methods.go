@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/wire/method"
@@ -74,7 +75,7 @@ func (b *Border) serveMethod(handler http.Handler, r *request) error {
 	}
 	if strings.Contains(strings.ToLower(r.Header.Get("Content-Type")), "json") {
 		r.w.instead = http.StatusUnsupportedMediaType
-		return api.NewRefusal(codes.InvalidArgument, "HEADER", "Content-Type: the balancer does not convert JSON for the services of workers; send application/proto")
+		return api.NewRefusal(codes.InvalidArgument, reason.Header, "Content-Type: the balancer does not convert JSON for the services of workers; send application/proto")
 	}
 	r.w.Header().Set("X-Content-Type-Options", "nosniff")
 	b.receive(r.w, r.Request, b.maxMessage)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/core/parse"
 )
@@ -97,7 +98,7 @@ func (n names) queryAdvice(name string) string {
 }
 
 func badParameter(name, problem string) error {
-	return api.NewRefusal(codes.InvalidArgument, "QUERY", name+": "+problem)
+	return api.NewRefusal(codes.InvalidArgument, reason.Query, name+": "+problem)
 }
 
 // maxQuoted is the longest value that connect may repeat in an error, in bytes.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/core/parse"
@@ -90,7 +91,7 @@ func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.Enqueu
 // stopping, so that the client can ask the next balancer, or because its result is too large
 // for a message. It returns other errors unchanged.
 func (b *Border) unfinished(r *http.Request, id string, err error) (*pb.Task, error) {
-	if reason := reasonOf(toConnect(err)); reason == "DRAINING" || reason == resultIsBlob {
+	if why := reasonOf(toConnect(err)); why == string(reason.Draining) || why == resultIsBlob {
 		if t, _ := b.taskNow(r, id); t != nil {
 			return t, nil
 		}
@@ -99,7 +100,7 @@ func (b *Border) unfinished(r *http.Request, id string, err error) (*pb.Task, er
 }
 
 // resultIsBlob is the reason of the error for a result that is too large for a message.
-const resultIsBlob = "RESULT_IS_BLOB"
+const resultIsBlob = string(reason.ResultIsBlob)
 
 // taskNow returns a task in its current state, without a result that is too large for a
 // message.
@@ -220,19 +221,19 @@ func writeTask(w http.ResponseWriter, status int, t *pb.Task) error {
 // writeResult answers with the outcome of a durable task, as runFunction does for others.
 func writeResult(w http.ResponseWriter, t *pb.Task) error {
 	if size := t.GetResultBlob().GetSizeBytes(); size > int64(len(t.GetResult())) {
-		return api.NewRefusal(codes.FailedPrecondition, resultIsBlob, fmt.Sprintf("the result has %d bytes and is in the blob store; get it with: client wait -o FILE -- %s", size, t.GetTaskId()))
+		return api.NewRefusal(codes.FailedPrecondition, reason.ResultIsBlob, fmt.Sprintf("the result has %d bytes and is in the blob store; get it with: client wait -o FILE -- %s", size, t.GetTaskId()))
 	}
 	if t.GetContentWithheld() && t.GetState() == pb.TaskState_TASK_STATE_SUCCEEDED {
-		return api.NewRefusal(codes.PermissionDenied, "CONTENT_WITHHELD", "the task has succeeded, but the caller may not see its result: give its principal payloads: true")
+		return api.NewRefusal(codes.PermissionDenied, reason.ContentWithheld, "the task has succeeded, but the caller may not see its result: give its principal payloads: true")
 	}
 	switch t.GetState() {
 	case pb.TaskState_TASK_STATE_SUCCEEDED, pb.TaskState_TASK_STATE_FAILED:
 		writeOutcome(w, t.GetTaskId(), t.GetResult(), t.GetFailure())
 		return nil
 	case pb.TaskState_TASK_STATE_CANCELLED:
-		return api.NewRefusal(codes.Canceled, "TASK_CANCELLED", "the task was cancelled")
+		return api.NewRefusal(codes.Canceled, reason.TaskCancelled, "the task was cancelled")
 	case pb.TaskState_TASK_STATE_EXPIRED:
-		return api.NewRefusal(codes.DeadlineExceeded, "TASK_EXPIRED", "the time limit of the task has passed")
+		return api.NewRefusal(codes.DeadlineExceeded, reason.TaskExpired, "the time limit of the task has passed")
 	}
-	return api.NewRefusal(codes.FailedPrecondition, "TASK_NOT_FINISHED", "the task has no outcome yet: wait with ?wait=25s, or ask again later")
+	return api.NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished, "the task has no outcome yet: wait with ?wait=25s, or ask again later")
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	"reparto/internal/border/textport/report"
 	"reparto/worker"
 )
@@ -57,10 +58,10 @@ type Answer struct {
 // Reasons of failures.
 const (
 	// ReasonTextWorker means that a text worker reported the failure.
-	ReasonTextWorker = "TEXT_WORKER_ERROR"
+	ReasonTextWorker = string(reason.TextWorkerError)
 	// ReasonTooLarge means that the text worker or text client could not read the whole
 	// message.
-	ReasonTooLarge = "PAYLOAD_TOO_LARGE_FOR_TEXT"
+	ReasonTooLarge = string(reason.PayloadTooLargeForText)
 )
 
 // overGRPC is a balancer that is reached over gRPC.

@@ -7,15 +7,17 @@ import (
 	"strings"
 
 	"reparto/client"
+	"reparto/gen/reason"
 )
 
 // errorPrefix begins the data of a failed task. It is the protocol's only mark of a
 // failure, so a result that begins with it looks like a failure.
 const errorPrefix = "ERROR: "
 
-// tooLarge begins the reasons of tasks that no worker could accept because of their
-// size.
-const tooLarge = "PAYLOAD_TOO_LARGE_FOR_"
+// tooLarge reports whether no worker could accept a task because of its size.
+func tooLarge(why reason.Reason) bool {
+	return why == reason.PayloadTooLargeForWorker || why == reason.PayloadTooLargeForText
+}
 
 // reply is the outcome of one task for its client.
 type reply struct {
@@ -66,7 +68,7 @@ func errorText(err error) string {
 		fault *client.Error
 	)
 	switch {
-	case errors.As(err, &task) && strings.HasPrefix(task.Reason, tooLarge):
+	case errors.As(err, &task) && tooLarge(reason.Reason(task.Reason)):
 		return task.Reason + ": " + flatten(task.Message)
 	case errors.As(err, &task) && task.Message != "":
 		return flatten(task.Message)
@@ -74,7 +76,7 @@ func errorText(err error) string {
 		return flatten(task.Reason)
 	case errors.Is(err, client.ErrFateUnknown):
 		return "the balancer was lost after it had the task, which may have run, or not (FATE_UNKNOWN)"
-	case errors.As(err, &fault) && fault.Reason == "CONTEXT_ENDED", err == context.Canceled:
+	case errors.As(err, &fault) && fault.Reason == string(reason.ContextEnded), err == context.Canceled:
 		return "the text adapter is shutting down" // only a shutdown ends the context while a client waits
 	case errors.As(err, &fault) && fault.Reason != "" && fault.Message != "":
 		return flatten(fault.Message + " (" + fault.Reason + ")")

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -104,8 +105,8 @@ func (x *scene) crash() {
 }
 
 // refusal returns a gRPC error as the balancer makes it.
-func (x *scene) refusal(code codes.Code, reason string) error {
-	s, err := status.New(code, "refused by the exam").WithDetails(&errdetails.ErrorInfo{Domain: "reparto", Reason: reason})
+func (x *scene) refusal(code codes.Code, why reason.Reason) error {
+	s, err := status.New(code, "refused by the exam").WithDetails(&errdetails.ErrorInfo{Domain: "reparto", Reason: string(why)})
 	x.ok(err)
 	return s.Err()
 }

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -50,10 +51,10 @@ func (x *scene) returned(calls ...script.Call) {
 	}
 }
 
-func (x *scene) refused(c script.Call, code codes.Code, reason string) *script.Event {
+func (x *scene) refused(c script.Call, code codes.Code, why reason.Reason) *script.Event {
 	e := x.done(c, "no_verdict")
 	equal(x, "the code", e.Code, int(code))
-	equal(x, "the reason", e.Reason, reason)
+	equal(x, "the reason", e.Reason, string(why))
 	return e
 }
 

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 
+	"reparto/gen/reason"
 	"reparto/internal/cli/conformance/script"
 	"reparto/internal/host/secure/securetest"
 )
@@ -16,7 +17,7 @@ var accessRows = []Row{
 		renewWorkerToken(x, func(*session) { x.cut() })
 	}},
 	{"token/expires-in-session", "If UNAUTHENTICATED ends an accepted session, the worker connects with its current token and keeps its tasks.", must, func(x *scene) {
-		renewWorkerToken(x, func(s *session) { s.end(x.refusal(codes.Unauthenticated, "TOKEN_EXPIRED")) })
+		renewWorkerToken(x, func(s *session) { s.end(x.refusal(codes.Unauthenticated, reason.TokenExpired)) })
 	}},
 	{"token/wrong-for-a-moment", "If the balancer refuses the token of a worker that it has accepted before, the worker tries again and keeps its tasks.", must, func(x *scene) {
 		header := x.setToken("complete")
@@ -24,12 +25,12 @@ var accessRows = []Row{
 		t := s.running(hang)
 		x.setToken("compl")
 		x.cut()
-		for _, reason := range []string{"BAD_TOKEN", "BAD_TOKEN", "TOKEN_EXPIRED"} {
-			x.registration().end(x.refusal(codes.Unauthenticated, reason))
+		for _, why := range []reason.Reason{reason.BadToken, reason.BadToken, reason.TokenExpired} {
+			x.registration().end(x.refusal(codes.Unauthenticated, why))
 		}
 		s = x.registration()
 		x.setToken("complete")
-		s.end(x.refusal(codes.Unauthenticated, "BAD_TOKEN"))
+		s.end(x.refusal(codes.Unauthenticated, reason.BadToken))
 		s = x.registration()
 		equal(x, "authorization", s.authorization, header)
 		s.accept().finish(t)
@@ -41,7 +42,7 @@ var accessRows = []Row{
 		c := x.call("submit", "", script.Call{Idempotent: true})
 		s.task(c)
 		header = x.setToken("renewed")
-		s.end(x.refusal(codes.Unauthenticated, "TOKEN_EXPIRED"))
+		s.end(x.refusal(codes.Unauthenticated, reason.TokenExpired))
 		s = x.submissions().accept()
 		equal(x, "authorization", s.authorization, header)
 		s.complete(c)
@@ -49,7 +50,7 @@ var accessRows = []Row{
 		equal(x, "authorization of Enqueue", next(x, "Enqueue", &x.balancer.enqueues).authorization, header)
 	}},
 	{"token/expires-in-wait", "After TOKEN_EXPIRED a wait continues with the current token. If that is refused too, the wait fails.", must, func(x *scene) {
-		expired := x.refusal(codes.Unauthenticated, "TOKEN_EXPIRED")
+		expired := x.refusal(codes.Unauthenticated, reason.TokenExpired)
 		x.setToken("old")
 		x.connect()
 		c, call := x.call("wait", "a", script.Call{}), x.waitCall("a")
@@ -58,7 +59,7 @@ var accessRows = []Row{
 		call = x.waitCall("a")
 		equal(x, "authorization", call.authorization, header)
 		call.end(expired)
-		x.refused(c, codes.Unauthenticated, "TOKEN_EXPIRED")
+		x.refused(c, codes.Unauthenticated, reason.TokenExpired)
 	}},
 	{"tls/worker", "A worker connects with a private CA and a client certificate.", must, func(x *scene) {
 		ca := securetest.NewCA("exam")

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -37,7 +38,7 @@ var blobRows = []Row{
 		s.assign(tasks...)
 		s.succeeded(tasks[0])
 		for _, t := range tasks[1:] {
-			equal(x, "retry", s.failed(t, "BLOB_MISSING").Retry, true)
+			equal(x, "retry", s.failed(t, reason.BlobMissing).Retry, true)
 		}
 	}},
 	{"blob/result-by-reference", "The worker uploads a large result, completes the upload, and answers with `result_ref`.", may, func(x *scene) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -14,7 +15,7 @@ var cancelRows = []Row{
 		s := x.worker(script.Worker{Slots: 1, Prefetch: 1})
 		first, waiting := s.running(hang), s.do(quick)
 		s.cancel(waiting)
-		s.failed(waiting, "CANCELLED")
+		s.failed(waiting, reason.Cancelled)
 		x.release(first)
 		x.begun(s.probe())
 		x.check(x.driver.begun[waiting.TaskId] == nil, "the cancelled task began")
@@ -23,15 +24,15 @@ var cancelRows = []Row{
 		s := x.worker(script.Worker{})
 		t, other := s.running(hang), s.running(hang)
 		s.cancel(t)
-		equal(x, "retry", s.failed(t, "CANCELLED").Retry, false)
-		x.check(strings.Contains(x.ended(t).Cause, "CLIENT_GONE"), "the cause lacks CLIENT_GONE")
+		equal(x, "retry", s.failed(t, reason.Cancelled).Retry, false)
+		x.check(strings.Contains(x.ended(t).Cause, string(reason.ClientGone)), "the cause lacks CLIENT_GONE")
 		x.release(other)
 		s.succeeded(other)
 	}},
 	{"cancel/outliving-is-logged", "If a handler still runs 5 s after its attempt was cancelled, the log names its task and function.", must, func(x *scene) {
 		s := x.worker(script.Worker{})
 		t := s.running(stubborn)
-		s.send(cancellation(t, "ATTEMPT_TIMEOUT"))
+		s.send(cancellation(t, reason.AttemptTimeout))
 		x.until("a line on stderr that names the task and its function", func() bool {
 			return slices.ContainsFunc(x.driver.log, func(line string) bool {
 				return strings.Contains(line, t.TaskId) && strings.Contains(line, function)
@@ -42,10 +43,10 @@ var cancelRows = []Row{
 	}},
 	{"cancel/with-assign", "A task that is assigned and cancelled in one frame is answered, and frees its slot.", must, func(x *scene) {
 		s, t := x.worker(script.Worker{Slots: 1}), x.task(hang)
-		f := cancellation(t, "CLIENT_GONE")
+		f := cancellation(t, reason.ClientGone)
 		f.AssignTasks = []*pb.AssignTask{t}
 		s.send(f)
-		s.failed(t, "CANCELLED")
+		s.failed(t, reason.Cancelled)
 		s.probe()
 	}},
 	{"cancel/against-result", "If a cancellation crosses the result, there is one answer. An unknown token is ignored.", must, func(x *scene) {
@@ -56,7 +57,7 @@ var cancelRows = []Row{
 			t := s.running(hang)
 			x.release(t)
 			s.cancel(t)
-			if s.result(t).Failure.GetReason() != "CANCELLED" {
+			if s.result(t).Failure.GetReason() != string(reason.Cancelled) {
 				s.succeeded(t)
 			}
 		}
@@ -82,8 +83,8 @@ var cancelRows = []Row{
 		s.assign(task, attempt)
 		s.until("an answer", func() bool { return len(s.results) > 0 })
 		x.check(time.Since(sent) > duration(limit/2), "a limit of %d ms ended a task after %v", limit, time.Since(sent))
-		s.failed(task, "CANCELLED")
-		equal(x, "retry", s.failed(attempt, "ATTEMPT_TIMEOUT").Retry, true)
+		s.failed(task, reason.Cancelled)
+		equal(x, "retry", s.failed(attempt, reason.AttemptTimeout).Retry, true)
 		x.check(time.Since(sent) < duration(3*limit), "a limit of %d ms ended a task after %v", limit, time.Since(sent))
 	}},
 	{"cancel/distant-deadline", "A time limit of a year, which overflows some timers, does not cancel the handler.", must, func(x *scene) {

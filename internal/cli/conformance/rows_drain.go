@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -67,7 +68,7 @@ var drainRows = []Row{
 		s.awaitDrain()
 		s.drain(&pb.Drain{})
 		for _, t := range tasks {
-			equal(x, "retry", s.failed(t, "CANCELLED").Retry, true)
+			equal(x, "retry", s.failed(t, reason.Cancelled).Retry, true)
 		}
 		s.acknowledge(tasks...)
 		x.exitError()
@@ -129,7 +130,7 @@ func (s *session) finish(t *pb.AssignTask) {
 }
 
 func (s *session) finishedOrReturned(t *pb.AssignTask) {
-	if f := s.result(t).Failure; f.GetReason() != "CANCELLED" || !f.Retry {
+	if f := s.result(t).Failure; f.GetReason() != string(reason.Cancelled) || !f.Retry {
 		s.succeeded(t)
 	}
 }

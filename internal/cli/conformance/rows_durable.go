@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -38,24 +39,24 @@ var durableRows = []Row{
 			x.cut()
 			return c, next(x, "a second Enqueue", &x.balancer.enqueues)
 		}
-		refusal := func(code codes.Code, reason string) *pb.EnqueueResponse {
-			return &pb.EnqueueResponse{Results: []*pb.Enqueued{{Error: &pb.Error{Code: int32(code), Reason: reason}}}}
+		refusal := func(code codes.Code, why reason.Reason) *pb.EnqueueResponse {
+			return &pb.EnqueueResponse{Results: []*pb.Enqueued{{Error: &pb.Error{Code: int32(code), Reason: string(why)}}}}
 		}
 		c, call := repeated()
-		call.send(refusal(codes.ResourceExhausted, "RATE_LIMIT"))
+		call.send(refusal(codes.ResourceExhausted, reason.RateLimit))
 		x.done(c, "fate_unknown")
 		c, call = repeated()
-		call.send(refusal(codes.AlreadyExists, "TASK_ID_CONFLICT"))
-		x.refused(c, codes.AlreadyExists, "TASK_ID_CONFLICT")
+		call.send(refusal(codes.AlreadyExists, reason.TaskIDConflict))
+		x.refused(c, codes.AlreadyExists, reason.TaskIDConflict)
 		c, call = repeated()
-		call.end(x.refusal(codes.PermissionDenied, "MAY_NOT_SUBMIT"))
+		call.end(x.refusal(codes.PermissionDenied, reason.MayNotSubmit))
 		x.done(c, "fate_unknown")
 	}},
 	{"wait/loop", "A wait continues after an answer without `done`, after DRAINING, and after the balancer was killed.", must, func(x *scene) {
 		x.connect()
 		c := x.call("wait", "a", script.Call{})
 		x.waitCall("a").send(&pb.WaitTaskResponse{Task: &pb.Task{TaskId: "a", State: pb.TaskState_TASK_STATE_RUNNING}})
-		x.waitCall("a").end(x.refusal(codes.Unavailable, "DRAINING"))
+		x.waitCall("a").end(x.refusal(codes.Unavailable, reason.Draining))
 		x.waitCall("a")
 		x.crash()
 		x.waitCall("a").send(&pb.WaitTaskResponse{Done: true, Task: &pb.Task{TaskId: "a", State: pb.TaskState_TASK_STATE_SUCCEEDED, Result: []byte(resultOf(c))}})
@@ -67,8 +68,8 @@ var durableRows = []Row{
 		x.waitCall("a").send(&pb.WaitTaskResponse{Done: true, Task: &pb.Task{TaskId: "a", State: pb.TaskState_TASK_STATE_FAILED, Failure: soldOut}})
 		x.wantSoldOut(c)
 		c = x.call("wait", "b", script.Call{})
-		x.waitCall("b").end(x.refusal(codes.NotFound, "TASK_NOT_FOUND"))
-		x.refused(c, codes.NotFound, "TASK_NOT_FOUND")
+		x.waitCall("b").end(x.refusal(codes.NotFound, reason.TaskNotFound))
+		x.refused(c, codes.NotFound, reason.TaskNotFound)
 		c = x.call("wait", "c", script.Call{})
 		x.waitCall("c")
 		x.op(script.Op{Op: "cancel", Call: script.Call{Number: c.Number}})
@@ -97,7 +98,7 @@ func enqueueMany(x *scene, n int) (requests int) {
 			ids[payload] = t.TaskId
 			r := &pb.Enqueued{TaskId: t.TaskId}
 			if payload == refused.Payload {
-				r.Error = &pb.Error{Code: int32(codes.AlreadyExists), Reason: "TASK_ID_CONFLICT"}
+				r.Error = &pb.Error{Code: int32(codes.AlreadyExists), Reason: string(reason.TaskIDConflict)}
 			} else {
 				r.State = pb.TaskState_TASK_STATE_QUEUED
 			}
@@ -105,7 +106,7 @@ func enqueueMany(x *scene, n int) (requests int) {
 		}
 		call.send(response)
 	}
-	x.refused(refused, codes.AlreadyExists, "TASK_ID_CONFLICT")
+	x.refused(refused, codes.AlreadyExists, reason.TaskIDConflict)
 	for _, c := range slices.Delete(calls, n/2, n/2+1) {
 		equal(x, "the id", x.done(c, "").Task, ids[c.Payload])
 	}

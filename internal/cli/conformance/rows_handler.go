@@ -6,13 +6,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
 
 // crashReasons are the reasons for a crash. A language that has only exceptions can't
 // distinguish a crash from an error.
-var crashReasons = []string{"PANIC", "HANDLER_ERROR"}
+var crashReasons = []reason.Reason{reason.Panic, reason.HandlerError}
 
 var handlerRows = []Row{
 	{"slots/never-exceeded", "As many handlers run at once as there are slots, and no more.", must, func(x *scene) {
@@ -71,7 +72,7 @@ var handlerRows = []Row{
 		s, t := x.worker(script.Worker{Slots: 1}), x.task(quick)
 		t.Function = "constructor" // which every JavaScript object has
 		s.assign(t)
-		s.failed(t, "UNKNOWN_FUNCTION")
+		s.failed(t, reason.UnknownFunction)
 		s.probe()
 	}},
 	{"handler/progress", "Progress reaches the balancer while the handler runs.", must, func(x *scene) {
@@ -87,7 +88,7 @@ var handlerRows = []Row{
 		x.start(script.Worker{})
 		s := x.registration()
 		s.ack.Limits.MaxPayloadBytes = limit
-		s.accept().failed(s.do(script.Action{Do: "big", N: limit + 1}), "RESULT_TOO_LARGE")
+		s.accept().failed(s.do(script.Action{Do: "big", N: limit + 1}), reason.ResultTooLarge)
 		equal(x, "bytes in the result", len(s.result(s.do(script.Action{Do: "big", N: limit})).Result), limit)
 	}},
 	{"result/frame-limits", "Frames of results respect `max_frame_tasks` and `max_message_bytes`.", must, func(x *scene) {

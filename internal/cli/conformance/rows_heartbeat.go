@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -40,7 +41,7 @@ var heartbeatRows = []Row{
 				return strings.Contains(line, function) || strings.Contains(line, t.TaskId)
 			})
 		})
-		s.end(x.refusal(codes.Aborted, "WORKER_SILENT"))
+		s.end(x.refusal(codes.Aborted, reason.WorkerSilent))
 		unblock()
 		x.registration().accept().succeeded(t)
 	}},

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -53,7 +54,7 @@ var reconnectRows = []Row{
 		s.wantClaim(known, claimedRunning)
 		s.wantClaim(unknown, claimedRunning)
 		s.ack.ServerId = "second"
-		s.acceptWith(cancellation(unknown, "SUPERSEDED")).failed(unknown, "CANCELLED")
+		s.acceptWith(cancellation(unknown, reason.Superseded)).failed(unknown, reason.Cancelled)
 		x.release(known)
 		s.succeeded(known)
 	}},
@@ -99,7 +100,7 @@ func backoff(x *scene) {
 	var waits []time.Duration
 	for i := range growing + capped {
 		ended := time.Now()
-		s.end(x.refusal(codes.Unavailable, "DRAINING"))
+		s.end(x.refusal(codes.Unavailable, reason.Draining))
 		s = x.registration()
 		waits = append(waits, time.Since(ended).Round(time.Millisecond))
 		x.check(i < growing || min(waits[i-1], waits[i]) < 3*time.Second, "the waits exceed the cap of 400 ms: %v", waits)

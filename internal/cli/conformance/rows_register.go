@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -32,22 +33,22 @@ var registerRows = []Row{
 		tasks := x.tasks(2, quick)
 		x.registration().acceptWith(&pb.WorkResponse{AssignTasks: tasks}).succeeded(tasks...)
 	}},
-	finalRefusal("invalid", codes.InvalidArgument, "FUNCTIONS"),
-	finalRefusal("unauthenticated", codes.Unauthenticated, "BAD_TOKEN"),
-	finalRefusal("denied", codes.PermissionDenied, "MAY_NOT_WORK"),
+	finalRefusal("invalid", codes.InvalidArgument, reason.Functions),
+	finalRefusal("unauthenticated", codes.Unauthenticated, reason.BadToken),
+	finalRefusal("denied", codes.PermissionDenied, reason.MayNotWork),
 	finalRefusal("unimplemented", codes.Unimplemented, ""),
 	{"register/replaced-stops", "After SESSION_REPLACED the worker cancels its handlers and ends with an error.", must, func(x *scene) {
 		s := x.worker(script.Worker{})
 		t := s.running(hang)
-		s.endFinally(x.refusal(codes.Aborted, "SESSION_REPLACED"))
+		s.endFinally(x.refusal(codes.Aborted, reason.SessionReplaced))
 		x.check(x.ended(t).Cause != "", "the handler was not cancelled")
 	}},
 	{"register/refused-curable-redials", "After any other end of a stream, OK included, the worker connects again.", must, func(x *scene) {
 		s := x.worker(script.Worker{})
 		s.probe()
 		for _, err := range []error{
-			x.refusal(codes.Aborted, "WORKER_SILENT"), x.refusal(codes.Unavailable, "DRAINING"), x.refusal(codes.Internal, "INTERNAL"),
-			x.refusal(codes.ResourceExhausted, "STREAM_LIMIT"), x.refusal(codes.DeadlineExceeded, "REGISTER_LIMIT"), nil,
+			x.refusal(codes.Aborted, reason.WorkerSilent), x.refusal(codes.Unavailable, reason.Draining), x.refusal(codes.Internal, reason.Internal),
+			x.refusal(codes.ResourceExhausted, reason.StreamLimit), x.refusal(codes.DeadlineExceeded, reason.RegisterLimit), nil,
 		} {
 			s.end(err)
 			s = x.registration()
@@ -60,7 +61,7 @@ var registerRows = []Row{
 		x.check(run != "" && len(run) <= 64 && s.register.Attempt > 0, "want a run_id of 1 to 64 bytes and an attempt, got {%v}", s.register)
 		for range 2 {
 			before := s.register.Attempt
-			s.end(x.refusal(codes.Aborted, "REGISTRATION_STALE"))
+			s.end(x.refusal(codes.Aborted, reason.RegistrationStale))
 			s = x.registration()
 			equal(x, "run_id", s.register.RunId, run)
 			x.check(s.register.Attempt > before, "attempt %d follows attempt %d", s.register.Attempt, before)
@@ -91,11 +92,11 @@ var registerRows = []Row{
 	}},
 }
 
-func finalRefusal(name string, code codes.Code, reason string) Row {
+func finalRefusal(name string, code codes.Code, why reason.Reason) Row {
 	rule := fmt.Sprintf("If its first registration is refused with %v, the worker ends with an error.", code)
 	return Row{"register/refused-" + name + "-stops", rule, must, func(x *scene) {
 		x.start(script.Worker{})
-		x.registration().endFinally(x.refusal(code, reason))
+		x.registration().endFinally(x.refusal(code, why))
 	}}
 }
 

@@ -3,6 +3,7 @@ package conformance
 import (
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -12,7 +13,7 @@ var restartRows = []Row{
 		s := x.worker(script.Worker{})
 		t := s.running(hang)
 		s.drain(&pb.Drain{ReconnectAfterMs: 100})
-		s.end(x.refusal(codes.Unavailable, "DRAINING"))
+		s.end(x.refusal(codes.Unavailable, reason.Draining))
 		s = x.registration()
 		s.wantClaim(t, claimedRunning)
 		s.accept().finish(t)

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -18,7 +19,7 @@ var submitRows = []Row{
 		x.observe()
 		s.limits.MaxPayloadBytes = 1000
 		s.accept().complete(small)
-		x.refused(large, codes.InvalidArgument, "PAYLOAD_TOO_LARGE")
+		x.refused(large, codes.InvalidArgument, reason.PayloadTooLarge)
 		equal(x, "tasks on the stream", len(s.tasks), 1)
 	}},
 	{"submit/options-through", "The id, metadata, time limit, priority and attempts of a task reach the balancer.", must, func(x *scene) {
@@ -64,21 +65,21 @@ var submitRows = []Row{
 	}},
 	{"submit/refused-in-frame", "A refusal and a failure are different errors, with their details. The stream continues.", must, func(x *scene) {
 		s, refused, failed := x.client(), x.submit(), x.submit()
-		s.answer(refused, &pb.StreamOutcome{Error: &pb.Error{Code: int32(codes.ResourceExhausted), Reason: "QUEUE_FULL", RetryAfterMs: 250}})
+		s.answer(refused, &pb.StreamOutcome{Error: &pb.Error{Code: int32(codes.ResourceExhausted), Reason: string(reason.QueueFull), RetryAfterMs: 250}})
 		s.answer(failed, &pb.StreamOutcome{Failure: soldOut})
-		equal(x, "retry_after_ms", x.refused(refused, codes.ResourceExhausted, "QUEUE_FULL").RetryAfterMs, 250)
+		equal(x, "retry_after_ms", x.refused(refused, codes.ResourceExhausted, reason.QueueFull).RetryAfterMs, 250)
 		x.wantSoldOut(failed)
 		s.complete(x.submit())
 	}},
 	{"submit/refused-stream", "If a new stream is refused with UNAUTHENTICATED, the call fails with that error.", must, func(x *scene) {
 		x.connect()
 		c := x.submit()
-		x.submissions().end(x.refusal(codes.Unauthenticated, "BAD_TOKEN"))
-		x.refused(c, codes.Unauthenticated, "BAD_TOKEN")
+		x.submissions().end(x.refusal(codes.Unauthenticated, reason.BadToken))
+		x.refused(c, codes.Unauthenticated, reason.BadToken)
 	}},
 	{"submit/draining-moves", "A task that a stopping balancer never ran goes to the next stream; one that it ran does not.", must, func(x *scene) {
 		draining := func(attempts string) *pb.StreamOutcome {
-			return &pb.StreamOutcome{Error: &pb.Error{Code: int32(codes.Unavailable), Reason: "DRAINING", Metadata: map[string]string{"attempts": attempts}}}
+			return &pb.StreamOutcome{Error: &pb.Error{Code: int32(codes.Unavailable), Reason: string(reason.Draining), Metadata: map[string]string{"attempts": attempts}}}
 		}
 		s, moved, ran, finishing := x.client(), x.submit(), x.submit(), x.submit()
 		s.task(ran)
@@ -86,9 +87,9 @@ var submitRows = []Row{
 		s.answer(moved, draining("0"))
 		s.answer(ran, draining("1"))
 		s.complete(finishing)
-		s.end(x.refusal(codes.Unavailable, "DRAINING"))
+		s.end(x.refusal(codes.Unavailable, reason.Draining))
 		x.submissions().accept().complete(moved)
-		x.refused(ran, codes.Unavailable, "DRAINING")
+		x.refused(ran, codes.Unavailable, reason.Draining)
 	}},
 	{"submit/cut-idempotent-resubmits", "After the balancer was killed, an idempotent task is submitted again under the same id.", must, func(x *scene) {
 		s, c := x.client(), x.call("submit", "", script.Call{Idempotent: true})

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
 )
@@ -187,11 +188,11 @@ func (s *session) probe() *pb.AssignTask {
 	return t
 }
 
-func cancellation(t *pb.AssignTask, reason string) *pb.WorkResponse {
-	return &pb.WorkResponse{CancelTasks: []*pb.CancelTask{{TaskId: t.TaskId, Token: t.Token, Reason: reason}}}
+func cancellation(t *pb.AssignTask, why reason.Reason) *pb.WorkResponse {
+	return &pb.WorkResponse{CancelTasks: []*pb.CancelTask{{TaskId: t.TaskId, Token: t.Token, Reason: string(why)}}}
 }
 
-func (s *session) cancel(t *pb.AssignTask) { s.send(cancellation(t, "CLIENT_GONE")) }
+func (s *session) cancel(t *pb.AssignTask) { s.send(cancellation(t, reason.ClientGone)) }
 
 func (s *session) acknowledge(tasks ...*pb.AssignTask) {
 	f := &pb.WorkResponse{}
@@ -217,9 +218,9 @@ func (s *session) succeeded(tasks ...*pb.AssignTask) {
 }
 
 // failed waits for a failure with one of the reasons.
-func (s *session) failed(t *pb.AssignTask, reasons ...string) *pb.Failure {
+func (s *session) failed(t *pb.AssignTask, reasons ...reason.Reason) *pb.Failure {
 	r := s.result(t)
-	s.x.check(slices.Contains(reasons, r.Failure.GetReason()), "want a failure with a reason of %v, got {%v}", reasons, r)
+	s.x.check(slices.Contains(reasons, reason.Reason(r.Failure.GetReason())), "want a failure with a reason of %v, got {%v}", reasons, r)
 	return r.Failure
 }
 

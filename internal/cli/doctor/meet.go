@@ -13,6 +13,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -225,7 +226,7 @@ func list(names []string) string {
 // refusedCredentials reports that the balancer refused the caller's credentials.
 func (e *examination) refusedCredentials(err error) {
 	f := Finding{Check: "rights", Status: Fail, Said: errorText(err), Do: "see docs/operate/auth.md", Values: map[string]any{"reason": info(err).GetReason()}}
-	if info(err).GetReason() == "NO_CREDENTIALS" {
+	if info(err).GetReason() == string(reason.NoCredentials) {
 		f.Do = "send a token (--token-file FILE), or a certificate (--tls-cert, --tls-key)"
 		if e.o.Certificate != nil && !e.proxy.direct {
 			f.Do = "TLS ends at the proxy, so the balancer does not see the client certificate: send a token (--token-file FILE), or let the proxy pass TLS on as it is"

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"reparto/gen/reason"
 	"reparto/worker"
 )
 
@@ -29,9 +30,9 @@ const (
 
 // Reasons of a command's failure.
 const (
-	reasonExitStatus     = "EXIT_STATUS"
-	reasonExecFailed     = "EXEC_FAILED"
-	reasonResultTooLarge = "RESULT_TOO_LARGE"
+	reasonExitStatus     = string(reason.ExitStatus)
+	reasonExecFailed     = string(reason.ExecFailed)
+	reasonResultTooLarge = string(reason.ResultTooLarge)
 )
 
 // ExecOptions configure a command that implements a function. Zero and negative values

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"reparto/gen/reason"
 	"reparto/worker"
 )
 
@@ -50,5 +51,5 @@ func (o ExecOptions) stoppedWithWorker(ctx context.Context, err error) bool {
 
 // giveBack returns the task to the balancer, which does not count that as a failed attempt.
 func giveBack(err error) error {
-	return worker.Retry(worker.Fail("CANCELLED", fmt.Errorf("the command was stopped together with its worker: %w", err)), 0)
+	return worker.Retry(worker.Fail(string(reason.Cancelled), fmt.Errorf("the command was stopped together with its worker: %w", err)), 0)
 }

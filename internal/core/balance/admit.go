@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"reparto/gen/reason"
 	"reparto/internal/core/task"
 )
 
@@ -19,9 +20,9 @@ func (e *LimitError) Error() string { return e.Message }
 
 // The reasons of a LimitError, as they are sent to clients.
 const (
-	RateLimited       = "RATE_LIMITED"
-	TooManyKeys       = "TOO_MANY_KEYS"
-	WouldMissDeadline = "WOULD_MISS_DEADLINE"
+	RateLimited       = string(reason.RateLimited)
+	TooManyKeys       = string(reason.TooManyKeys)
+	WouldMissDeadline = string(reason.WouldMissDeadline)
 )
 
 // admit returns a *LimitError if f does not accept a new task. free is the session that

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"strings"
 	"time"
+
+	"reparto/gen/reason"
 )
 
 // Callback describes the task that is stored together with each outcome of a durable task. Like
@@ -93,9 +95,9 @@ func (r *Record) CallbackTask() *Record {
 	case f != nil:
 		metadata[FinishedReason], metadata[FinishedMessage] = cutText(f.Reason, MaxFailureReason), cutText(f.Message, MaxFailureMessage)
 	case r.State == Cancelled:
-		metadata[FinishedReason], metadata[FinishedMessage] = "TASK_CANCELLED", "the task was cancelled"
+		metadata[FinishedReason], metadata[FinishedMessage] = string(reason.TaskCancelled), "the task was cancelled"
 	case r.State == Expired:
-		metadata[FinishedReason], metadata[FinishedMessage] = "TASK_EXPIRED", "the task's time to live has passed"
+		metadata[FinishedReason], metadata[FinishedMessage] = string(reason.TaskExpired), "the task's time to live has passed"
 	}
 	size := len(o.Result)
 	if o.Blob != nil {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"strings"
 	"time"
+
+	"reparto/gen/reason"
 )
 
 // Query selects the records of a listing that match all its fields. The zero value of a
@@ -76,8 +78,8 @@ func (r *Record) lastWorker() string {
 
 // Default reasons of cancelled and expired tasks, used if the outcome has no reason.
 const (
-	ReasonTaskCancelled = "TASK_CANCELLED"
-	ReasonTaskExpired   = "TASK_EXPIRED"
+	ReasonTaskCancelled = string(reason.TaskCancelled)
+	ReasonTaskExpired   = string(reason.TaskExpired)
 )
 
 // Reason returns why a task ended without a result; empty if it has one, or has not ended.

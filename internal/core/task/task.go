@@ -6,6 +6,8 @@ package task
 
 import (
 	"time"
+
+	"reparto/gen/reason"
 )
 
 // Task is one unit of work. Its Payload and Metadata must not be modified once the task
@@ -169,32 +171,32 @@ type Failure struct {
 
 // Reasons of failures and cancellations, as they are sent to clients and workers.
 const (
-	ReasonWorkerLost     = "WORKER_LOST"
-	ReasonAttemptTimeout = "ATTEMPT_TIMEOUT"
-	ReasonResultTooLarge = "RESULT_TOO_LARGE"
-	ReasonStoreRefused   = "STORE_REFUSED"
-	ReasonCancelled      = "CANCELLED"
+	ReasonWorkerLost     = string(reason.WorkerLost)
+	ReasonAttemptTimeout = string(reason.AttemptTimeout)
+	ReasonResultTooLarge = string(reason.ResultTooLarge)
+	ReasonStoreRefused   = string(reason.StoreRefused)
+	ReasonCancelled      = string(reason.Cancelled)
 	// The payload is larger than any worker of the function accepts. The second reason
 	// means that all these workers speak the text protocol.
-	ReasonPayloadTooLargeForWorker = "PAYLOAD_TOO_LARGE_FOR_WORKER"
-	ReasonPayloadTooLargeForText   = "PAYLOAD_TOO_LARGE_FOR_TEXT"
+	ReasonPayloadTooLargeForWorker = string(reason.PayloadTooLargeForWorker)
+	ReasonPayloadTooLargeForText   = string(reason.PayloadTooLargeForText)
 
 	// ReasonPeerLost ends an attempt at another balancer when the link to that one is lost.
 	// The attempt counts neither as a failure nor as a loss.
-	ReasonPeerLost = "PEER_LOST"
+	ReasonPeerLost = string(reason.PeerLost)
 
 	// ReasonBlobMissing ends an attempt if its payload or result is not in the blob store, or
 	// is damaged there.
-	ReasonBlobMissing = "BLOB_MISSING"
+	ReasonBlobMissing = string(reason.BlobMissing)
 
 	// ReasonMetadataTooLarge replaces an answer whose metadata or status exceeds its limit.
-	ReasonMetadataTooLarge = "METADATA_TOO_LARGE"
+	ReasonMetadataTooLarge = string(reason.MetadataTooLarge)
 
-	CancelClientGone     = "CLIENT_GONE"
-	CancelDeadline       = "DEADLINE"
-	CancelAttemptTimeout = "ATTEMPT_TIMEOUT"
-	CancelSuperseded     = "SUPERSEDED"
-	CancelShutdown       = "SHUTDOWN"
-	CancelNoWorker       = "NO_WORKER"
-	CancelStore          = "STORE_UNAVAILABLE"
+	CancelClientGone     = string(reason.ClientGone)
+	CancelDeadline       = string(reason.Deadline)
+	CancelAttemptTimeout = string(reason.AttemptTimeout)
+	CancelSuperseded     = string(reason.Superseded)
+	CancelShutdown       = string(reason.Shutdown)
+	CancelNoWorker       = string(reason.NoWorker)
+	CancelStore          = string(reason.StoreUnavailable)
 )

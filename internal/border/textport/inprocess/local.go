@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/border/textport"
@@ -46,7 +47,7 @@ func millis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / t
 // verdict converts an outcome; nil means that the client's context has ended.
 func verdict(o *pb.StreamOutcome) (client.Outcome, error) {
 	if o == nil {
-		return client.Outcome{}, &client.Error{Code: codes.Canceled, Reason: "CONTEXT_ENDED", Message: "the task is not wanted any more"}
+		return client.Outcome{}, &client.Error{Code: codes.Canceled, Reason: string(reason.ContextEnded), Message: "the task is not wanted any more"}
 	}
 	if e := o.Error; e != nil {
 		return client.Outcome{}, &client.Error{

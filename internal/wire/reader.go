@@ -23,9 +23,9 @@ const (
 // next decodes the first field of b, which must not be empty. It returns the field's tag,
 // its value as a number or as bytes (which alias b), and the rest of b. A malformed field
 // gets a tag of wire type invalidType, so callers detect all errors by the tag.
-func next(b []byte) (tag byte, n uint64, v, rest []byte) {
-	tag = b[0]
-	switch tag & 7 { // the common short fields first
+func next(b []byte) (tag, n uint64, v, rest []byte) {
+	tag = uint64(b[0])
+	switch tag & 0x87 { // the common short fields first, whose tags take one byte
 	case bytes:
 		if len(b) > 1 && b[1] < 0x80 && int(b[1]) <= len(b)-2 {
 			end := 2 + int(b[1])
@@ -35,6 +35,9 @@ func next(b []byte) (tag byte, n uint64, v, rest []byte) {
 		if len(b) > 1 && b[1] < 0x80 {
 			return tag, uint64(b[1]), nil, b[2:]
 		}
+		if n, size := protowire.ConsumeVarint(b[1:]); size > 0 {
+			return tag, n, nil, b[1+size:]
+		}
 	case fixed64:
 		if len(b) > 8 {
 			return tag, binary.LittleEndian.Uint64(b[1:]), nil, b[9:]
@@ -43,8 +46,11 @@ func next(b []byte) (tag byte, n uint64, v, rest []byte) {
 	return nextLong(b)
 }
 
-func nextLong(b []byte) (tag byte, n uint64, v, rest []byte) {
-	tag, b = b[0], b[1:]
+func nextLong(b []byte) (tag, n uint64, v, rest []byte) {
+	tag, b = nextTag(b)
+	if tag&7 == fixed64 && len(b) >= 8 {
+		return tag, binary.LittleEndian.Uint64(b), nil, b[8:]
+	}
 	n, size := protowire.ConsumeVarint(b)
 	if size < 0 {
 		return invalidType, 0, nil, nil
@@ -61,6 +67,17 @@ func nextLong(b []byte) (tag byte, n uint64, v, rest []byte) {
 	return invalidType, 0, nil, nil
 }
 
+// nextTag decodes the tag that b begins with. It accepts field numbers below 2048.
+func nextTag(b []byte) (tag uint64, rest []byte) {
+	switch {
+	case b[0] < 0x80:
+		return uint64(b[0]), b[1:]
+	case len(b) > 1 && b[1] < 0x80:
+		return uint64(b[0]&0x7f) | uint64(b[1])<<7, b[2:]
+	}
+	return invalidType, nil
+}
+
 // decoder decodes one message. Strings and small payloads share allocations of at most
 // maxChunk bytes, so a value that is kept for long keeps little else in memory.
 type decoder struct {
@@ -71,6 +88,7 @@ type decoder struct {
 	aliasAbove int             // larger payloads are not copied; 0: all are copied
 	taskSize   int             // the size of the current task
 	fields     int             // see maxFields
+	elements   int             // likewise
 	entries    int             // see maxEntries
 	text       strings.Builder
 	blob       []byte
@@ -99,7 +117,7 @@ func (d *decoder) nextBuffer() {
 }
 
 // field decodes the message's next field; see next.
-func (d *decoder) field() (tag byte, n uint64, v []byte) {
+func (d *decoder) field() (tag, n uint64, v []byte) {
 	if d.fields++; d.fields > maxFields {
 		return invalidType, 0, nil
 	}
@@ -114,14 +132,15 @@ func (d *decoder) field() (tag byte, n uint64, v []byte) {
 // splitField decodes a field that is split across buffers: HTTP/2 splits long messages
 // into frames of 16 KiB. It copies the field into memory of its own. A payload that is
 // most of the field can then stay there and need not be copied again.
-func (d *decoder) splitField() (tag byte, n uint64, v []byte) {
-	b := d.peek(min(d.remaining(), 1+binary.MaxVarintLen64)) // enough for any number
-	if b[0]&7 == bytes {
-		n, size := protowire.ConsumeVarint(b[1:])
-		if size < 0 || n > uint64(d.remaining()-1-size) {
+func (d *decoder) splitField() (tag, n uint64, v []byte) {
+	b := d.peek(min(d.remaining(), 2+binary.MaxVarintLen64)) // enough for any number
+	if tag, after := nextTag(b); tag&7 == bytes {
+		n, size := protowire.ConsumeVarint(after)
+		head := len(b) - len(after) + size
+		if size < 0 || n > uint64(d.remaining()-head) {
 			return invalidType, 0, nil
 		}
-		b = d.peek(1 + size + int(n))
+		b = d.peek(head + int(n))
 	}
 	tag, n, v, rest := next(b)
 	d.aliasAbove = len(v) / 2
@@ -218,16 +237,36 @@ func (d *decoder) interned(b []byte) string {
 	return s
 }
 
-// highString decodes the first field of b as a string with a number from 16 to 31. Its tag
-// takes two bytes, so only the tag that next returns for it is valid.
-func (d *decoder) highString(b []byte) (s string, rest []byte) {
-	if len(b) > 2 && b[1] == 1 {
-		if v, n := protowire.ConsumeBytes(b[2:]); n >= 0 {
-			return d.string(v), b[2+n:]
+// countElement counts an element of a list inside a task, and reports whether it may be decoded.
+func (d *decoder) countElement() bool {
+	d.elements++
+	d.useLibrary = d.useLibrary || d.elements > maxFields
+	return !d.useLibrary
+}
+
+// appendVarints decodes a packed list.
+func appendVarints[N integer](d *decoder, to []N, b []byte) []N {
+	for len(b) > 0 {
+		n, size := protowire.ConsumeVarint(b)
+		if d.entries++; size < 0 || d.entries > maxEntries {
+			d.useLibrary = true
+			break
 		}
+		to, b = append(to, N(n)), b[size:]
 	}
-	d.useLibrary = true
-	return "", nil
+	return to
+}
+
+// appendFixed64s decodes a packed list.
+func appendFixed64s(d *decoder, to []uint64, b []byte) []uint64 {
+	if d.entries += len(b) / 8; len(b)%8 != 0 || d.entries > maxEntries {
+		d.useLibrary = true
+		return to
+	}
+	for ; len(b) > 0; b = b[8:] {
+		to = append(to, binary.LittleEndian.Uint64(b))
+	}
+	return to
 }
 
 // entry decodes a map entry and adds it to the map.
@@ -256,17 +295,19 @@ func (d *decoder) entry(to *map[string]string, b []byte) {
 	(*to)[key] = value
 }
 
-// mergeMessage decodes a rare kind of message with the library, and merges it into *to.
-func mergeMessage[M any, P interface {
-	*M
-	proto.Message
-}](d *decoder, to **M, b []byte) {
-	if *to == nil {
-		*to = new(M)
-	}
-	if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(b, P(*to)); err != nil {
+// flat decodes a message without lists and maps with the library, and merges it into m.
+func (d *decoder) flat(m proto.Message, b []byte) {
+	if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(b, m); err != nil {
 		d.useLibrary = true
 	}
+}
+
+// orNew returns the message in a field, which it sets if that is nil.
+func orNew[M any](field **M) *M {
+	if *field == nil {
+		*field = new(M)
+	}
+	return *field
 }
 
 // slab allocates messages in groups of 1, 4, and then 16.

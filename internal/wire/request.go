@@ -32,6 +32,6 @@ func (r *Request) unmarshal(data mem.BufferSlice) error {
 // The decoder leaves a message with unusually many entries to the library, before which they
 // are counted. These are the numbers that it decodes at most.
 const (
-	maxFields  = 1 << 12 // of the outermost message, such as its tasks
-	maxEntries = 1 << 17 // of all maps together, and of a list of numbers
+	maxFields  = 1 << 12 // of the outermost message, such as its tasks; and of all lists inside those
+	maxEntries = 1 << 17 // of all maps and lists of numbers together
 )

@@ -9,6 +9,9 @@
 // If a message contains anything unusual (an unknown field, a registration, invalid
 // UTF-8), the protobuf library handles the whole message. So the library alone decides
 // which messages are valid.
+//
+// internal/tools/wiregen writes the code for each message into messages.gen.go; run
+// `make generate` after a change to the contract.
 package wire
 
 import (
@@ -32,9 +35,6 @@ type Codec struct {
 	Share bool
 }
 
-// encodedByLibrary is the hint of a message that the library encodes.
-const encodedByLibrary = -1
-
 var library = encoding.GetCodecV2(proto.Name)
 
 // Name implements encoding.CodecV2.
@@ -45,11 +45,11 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	if raw, ok := v.(*Raw); ok {
 		return mem.BufferSlice{mem.SliceBuffer(*raw)}, nil
 	}
-	size := hintOf(v)
-	if size == encodedByLibrary {
+	w := writer{share: c.Share}
+	size := w.hintOf(v)
+	if w.useLibrary {
 		return library.Marshal(v)
 	}
-	w := writer{share: c.Share}
 	if c.Share && size > minShared {
 		size -= sharedOf(v)
 	}
@@ -68,30 +68,6 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	*buf = w.b // it may have grown; the pool accepts that
 	return w.buffers(mem.NewBuffer(buf, &frames)), nil
-}
-
-// hintOf returns the approximate size of a message in bytes, or encodedByLibrary if the
-// library encodes it.
-func hintOf(v any) int {
-	switch m := v.(type) {
-	case *pb.SubmitStreamRequest:
-		return hintOfSubmitRequest(m)
-	case *pb.SubmitStreamResponse:
-		return hintOfSubmitResponse(m)
-	case *pb.WorkRequest:
-		return hintOfWorkRequest(m)
-	case *pb.WorkResponse:
-		return hintOfWorkResponse(m)
-	case *pb.EnqueueRequest:
-		return hintOfEnqueueRequest(m.Tasks)
-	case *pb.EnqueueStreamRequest:
-		return hintOfEnqueueRequest(m.Tasks)
-	case *pb.EnqueueResponse:
-		return hintOfEnqueueResponse(m.Results)
-	case *pb.EnqueueStreamResponse:
-		return hintOfEnqueueResponse(m.Results)
-	}
-	return encodedByLibrary
 }
 
 // sharedOf returns how many bytes of a message are sent without copying them. It looks
@@ -115,27 +91,6 @@ func sharedOf(v any) (n int) {
 	return n
 }
 
-func (w *writer) write(v any) {
-	switch m := v.(type) {
-	case *pb.SubmitStreamRequest:
-		w.submitRequest(m)
-	case *pb.SubmitStreamResponse:
-		w.submitResponse(m)
-	case *pb.WorkRequest:
-		w.workRequest(m)
-	case *pb.WorkResponse:
-		w.workResponse(m)
-	case *pb.EnqueueRequest:
-		w.enqueueRequest(m.Tasks)
-	case *pb.EnqueueStreamRequest:
-		w.enqueueRequest(m.Tasks)
-	case *pb.EnqueueResponse:
-		w.enqueueResponse(m.Results)
-	case *pb.EnqueueStreamResponse:
-		w.enqueueResponse(m.Results)
-	}
-}
-
 // Unmarshal implements encoding.CodecV2.
 func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	switch v := v.(type) {
@@ -150,27 +105,4 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return nil
 	}
 	return library.Unmarshal(data, v)
-}
-
-func (d *decoder) read(v any) {
-	switch m := v.(type) {
-	case *pb.SubmitStreamRequest:
-		d.submitRequest(m)
-	case *pb.SubmitStreamResponse:
-		d.submitResponse(m)
-	case *pb.WorkRequest:
-		d.workRequest(m)
-	case *pb.WorkResponse:
-		d.workResponse(m)
-	case *pb.EnqueueRequest:
-		m.Tasks = d.enqueueRequest(nil)
-	case *pb.EnqueueStreamRequest:
-		m.Tasks = d.enqueueRequest(m.Tasks)
-	case *pb.EnqueueResponse:
-		m.Results = d.enqueueResponse()
-	case *pb.EnqueueStreamResponse:
-		m.Results = d.enqueueResponse()
-	default:
-		d.useLibrary = true
-	}
 }

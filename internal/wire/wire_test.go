@@ -30,8 +30,7 @@ var kinds = []func() proto.Message{
 	func() proto.Message { return &pb.EnqueueStreamResponse{} },
 }
 
-// samples returns messages that together have every field, set and unset, small and
-// large.
+// samples returns messages with fields that are set and unset, small and large.
 func samples() []proto.Message {
 	long := []byte(strings.Repeat("x", 5000))
 	pairs := map[string]string{"a": "1", "": "", "traceparent": strings.Repeat("0", 300)}
@@ -126,8 +125,9 @@ func TestUnmarshal_CommonMessages_DoNotUseLibrary(t *testing.T) {
 		}
 		d := decoder{b: b}
 		d.read(m.ProtoReflect().New().Interface())
-		if want := hintOf(m) == encodedByLibrary; d.useLibrary != want {
-			t.Errorf("%v: left to the library: %t, want %t", m, d.useLibrary, want)
+		var w writer
+		if w.hintOf(m); d.useLibrary != w.useLibrary {
+			t.Errorf("%v: left to the library: %t, want %t", m, d.useLibrary, w.useLibrary)
 		}
 	}
 }

@@ -16,6 +16,7 @@ type writer struct {
 	share      bool     // do not copy large payloads
 	shared     []shared // in the order of the message
 	last       encodedError
+	hinted     errorHint
 }
 
 // shared is a payload that is not copied into the message's buffer. It is sent after the
@@ -30,11 +31,12 @@ const minShared = 8 << 10
 
 func isShared(payload []byte) bool { return len(payload) >= minShared }
 
-// Hints are approximate sizes in bytes. baseHint is the size of a message with few small
-// fields; taskHint is what a task may need beyond its own hint.
+// Hints are approximate sizes in bytes.
 const (
-	baseHint = 64
-	taskHint = 8
+	baseHint   = 64 // of a frame with few small fields
+	taskHint   = 8  // what a task may need beyond its own hint
+	flatHint   = 16 // of a message that the library encodes, such as a Timestamp
+	numberHint = 10 // of a number in a list
 )
 
 func hintOfMap(m map[string]string) int {
@@ -48,35 +50,32 @@ func hintOfMap(m map[string]string) int {
 	return n
 }
 
-// tag writes the tag of a field with a number below 16.
-func (w *writer) tag(field, kind uint64) { w.b = append(w.b, byte(field<<3|kind)) }
+func (w *writer) varint(field, v uint64) { w.number(field<<3|varint, v) }
 
-func (w *writer) varint(field, v uint64) {
+// number writes a tag and a varint.
+func (w *writer) number(tag, v uint64) {
 	switch {
-	case v == 0:
-	case v < 0x80:
-		w.b = append(w.b, byte(field<<3|varint), byte(v))
+	case tag|v < 0x80:
+		w.b = append(w.b, byte(tag), byte(v))
+	case tag < 0x80:
+		w.b = protowire.AppendVarint(append(w.b, byte(tag)), v)
 	default:
-		w.tag(field, varint)
-		w.b = protowire.AppendVarint(w.b, v)
+		w.b = protowire.AppendVarint(protowire.AppendVarint(w.b, tag), v)
 	}
 }
 
-func (w *writer) bool(field uint64, v bool) {
-	if v {
-		w.varint(field, 1)
+func (w *writer) fixed64(field, v uint64) {
+	if tag := field<<3 | fixed64; tag < 0x80 {
+		w.b = append(w.b, byte(tag))
+	} else {
+		w.b = protowire.AppendVarint(w.b, tag)
 	}
-}
-
-func (w *writer) fixed(field, v uint64) {
-	if v != 0 {
-		w.tag(field, fixed64)
-		w.b = protowire.AppendFixed64(w.b, v)
-	}
+	w.b = protowire.AppendFixed64(w.b, v)
 }
 
 func (w *writer) bytes(field uint64, v []byte) {
-	if len(v) == 0 {
+	if tag := field<<3 | bytes; tag|uint64(len(v)) < 0x80 { // as in string
+		w.b = append(append(w.b, byte(tag), byte(len(v))), v...)
 		return
 	}
 	w.length(field, len(v))
@@ -88,38 +87,17 @@ func (w *writer) bytes(field uint64, v []byte) {
 }
 
 func (w *writer) string(field uint64, v string) {
-	if v != "" {
-		w.text(field, v)
-	}
-}
-
-func (w *writer) text(field uint64, v string) {
 	w.useLibrary = w.useLibrary || !utf8.ValidString(v)
+	if tag := field<<3 | bytes; tag|uint64(len(v)) < 0x80 { // saves a call for most strings
+		w.b = append(append(w.b, byte(tag), byte(len(v))), v...)
+		return
+	}
 	w.length(field, len(v))
 	w.b = append(w.b, v...)
 }
 
-// highString is string for a field with a number from 16 to 31, whose tag takes two bytes.
-func (w *writer) highString(field uint64, v string) {
-	if v != "" {
-		w.highText(field, v)
-	}
-}
-
-func (w *writer) highText(field uint64, v string) {
-	w.useLibrary = w.useLibrary || !utf8.ValidString(v)
-	w.b = protowire.AppendString(protowire.AppendVarint(w.b, field<<3|bytes), v)
-}
-
 // length writes the tag and the length of a field of n bytes.
-func (w *writer) length(field uint64, n int) {
-	if n < 0x80 {
-		w.b = append(w.b, byte(field<<3|bytes), byte(n))
-		return
-	}
-	w.tag(field, bytes)
-	w.b = protowire.AppendVarint(w.b, uint64(n))
-}
+func (w *writer) length(field uint64, n int) { w.number(field<<3|bytes, uint64(n)) }
 
 // open begins an embedded message of about hint bytes. It returns the position of the
 // content, for close.
@@ -175,29 +153,41 @@ func (w *writer) buffers(own mem.Buffer) mem.BufferSlice {
 }
 
 func (w *writer) entries(field uint64, m map[string]string) {
-	if len(m) == 0 {
-		return
-	}
 	for k, v := range m {
 		hint := len(k) + len(v) + 4
 		at := w.open(field, hint)
-		w.text(1, k)
-		w.text(2, v)
+		w.string(1, k)
+		w.string(2, v)
 		w.close(at, hint)
 	}
 }
 
-// putMessage encodes a rare kind of message with the library. It writes nothing if m is
-// nil.
-func putMessage[M any, P interface {
-	*M
-	proto.Message
-}](w *writer, field uint64, m P) {
-	if m == nil {
-		return
+// integer is a number or an enum.
+type integer interface {
+	~int32 | ~int64 | ~uint32 | ~uint64
+}
+
+// putVarints writes a packed list.
+func putVarints[N integer](w *writer, field uint64, list []N) {
+	at := w.open(field, len(list))
+	for _, v := range list {
+		w.b = protowire.AppendVarint(w.b, uint64(v))
 	}
-	at := w.open(field, baseHint)
+	w.close(at, len(list))
+}
+
+// putFixed64s writes a packed list.
+func putFixed64s(w *writer, field uint64, list []uint64) {
+	w.length(field, 8*len(list))
+	for _, v := range list {
+		w.b = protowire.AppendFixed64(w.b, v)
+	}
+}
+
+// flat encodes a message without lists and maps with the library.
+func (w *writer) flat(field uint64, m proto.Message) {
+	at := w.open(field, flatHint)
 	b, err := proto.MarshalOptions{}.MarshalAppend(w.b, m)
 	w.b, w.useLibrary = b, w.useLibrary || err != nil
-	w.close(at, baseHint)
+	w.close(at, flatHint)
 }

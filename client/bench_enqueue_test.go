@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
@@ -90,7 +91,7 @@ func keeping(b *testing.B) *Client {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{})
+	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := s.Serve(l); err != nil {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -71,8 +72,8 @@ func startBusy(t *testing.T, fault *streamFault) *busy {
 	}
 	b, l := &busy{backend: d}, bufconn.Listen(1<<20)
 	b.fault.Store(fault)
-	b.server = grpcport.NewServer(d, grpcport.Options{
-		Workers: 1, MaxMessage: 1 << 20,
+	b.server = grpcport.NewServer(api.New(d, api.Options{MaxMessage: 1 << 20}), grpcport.Options{
+		Workers: 1,
 		UnaryInterceptors: []grpc.UnaryServerInterceptor{func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if info.FullMethod == pb.TaskService_Enqueue_FullMethodName {
 				b.unary.Add(1)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -38,7 +39,7 @@ func startReal(t *testing.T) *real {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, l, r := grpcport.NewServer(d, grpcport.Options{}), bufconn.Listen(1<<20), &real{}
+	s, l, r := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{}), bufconn.Listen(1<<20), &real{}
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Serve(l) })
 	r.conn, err = grpc.NewClient("passthrough:///real", grpc.WithTransportCredentials(insecure.NewCredentials()),

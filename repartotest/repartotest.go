@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -57,12 +58,13 @@ func Start(t TB) *Balancer {
 		d.Close()
 		t.Fatalf("start a balancer: %v", err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{})
+	services := api.New(d, api.Options{})
+	s := grpcport.NewServer(services, grpcport.Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(listener) }()
 	ctx, stop := context.WithCancel(context.Background())
 	var scheduling sync.WaitGroup
-	scheduling.Go(func() { s.Services().Scheduler().Run(ctx) })
+	scheduling.Go(func() { services.Scheduler().Run(ctx) })
 	t.Cleanup(func() {
 		stop()
 		scheduling.Wait()

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/client"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/textport"
 	"reparto/internal/border/textport/classiclog/classictest"
@@ -51,7 +52,7 @@ func startBalancerAt(t *testing.T, at string) (d *dispatch.Dispatcher, address s
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{})
+	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	stop = sync.OnceFunc(func() {

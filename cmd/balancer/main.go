@@ -18,7 +18,6 @@ import (
 
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/border/textport/classiclog"
 	"reparto/internal/cli"
 	"reparto/internal/core/task"
@@ -92,7 +91,7 @@ func newSettings() (*cobra.Command, *settings) {
 		}
 		o.Log = o.log.Logger(cmd.OutOrStdout(), cmd.ErrOrStderr(), classiclog.Options{Role: classiclog.LoadBalancer})
 		o.limitMemory()
-		o.RPC.Version, o.Commit = cli.ShortVersion(), cli.Commit()
+		o.API.Version, o.Commit = cli.ShortVersion(), cli.Commit()
 		var err error
 		if o.TLS, err = secure.Open(cmd.Context(), o.tls, o.Log); err != nil {
 			return cli.Exit(cli.Usage, err)
@@ -153,8 +152,8 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 	if err := o.size(); err != nil {
 		return err
 	}
-	if least := cmp.Or(o.Dispatch.MaxPayload, task.DefaultMaxPayload) + grpcport.Envelope; o.RPC.MaxMessage != 0 && o.RPC.MaxMessage < least {
-		return cli.Usagef("--max-message is %d; give at least %d, so that a task at --max-payload fits with its envelope, or 0", o.RPC.MaxMessage, least)
+	if least := cmp.Or(o.Dispatch.MaxPayload, task.DefaultMaxPayload) + api.Envelope; o.API.MaxMessage != 0 && o.API.MaxMessage < least {
+		return cli.Usagef("--max-message is %d; give at least %d, so that a task at --max-payload fits with its envelope, or 0", o.API.MaxMessage, least)
 	}
 	if o.Disk.Checkpoints < 1 || o.Disk.CheckpointLimit <= 0 {
 		return cli.Usagef("--checkpoints is %d, --checkpoint-limit is %v; give 1 or more, and more than 0s", o.Disk.Checkpoints, o.Disk.CheckpointLimit)
@@ -162,8 +161,8 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 	if o.HTTP.OpenMetrics = o.metrics == "open"; !o.HTTP.OpenMetrics && o.metrics != "monitor" {
 		return cli.Usagef("--http-metrics is %q; give monitor or open", o.metrics)
 	}
-	o.RPC.NoMethods = !o.methods
-	o.RPC.RememberMethods, o.RPC.MaxDescriptorBytes = max(o.RPC.RememberMethods, 1), max(o.RPC.MaxDescriptorBytes, 1) // 0 is the default in o.RPC
+	o.API.NoMethods = !o.methods
+	o.API.RememberMethods, o.RPC.MaxDescriptorBytes = cmp.Or(o.API.RememberMethods, -1), max(o.RPC.MaxDescriptorBytes, 1) // 0 is the default there
 	o.HTTP.Optional = !flags.Changed("http")
 	o.Disk.MinFree = max(o.Disk.MinFree, 1) // 0 means no limit here, but the default in o.Disk
 	if o.Disk.StopFree > o.Disk.MinFree {
@@ -226,7 +225,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	config.Redact("store", server.RedactStore)
 	config.Redact("blobs", server.RedactStore)
 	config.Redact("link", server.RedactLink)
-	o.RPC.Settings = func() (all []api.Setting) {
+	o.API.Settings = func() (all []api.Setting) {
 		for _, s := range config.Settings(f) {
 			all = append(all, api.Setting(s))
 		}
@@ -248,7 +247,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.BypassScheduler, "bypass-scheduler", false, "read and write sockets by direct system calls, which takes less CPU time with many short tasks, but can delay other goroutines; Linux only")
 	f.BoolVar(&o.RPC.Channelz, "channelz", false, "serve grpc.channelz.v1, which shows connections and sockets, to administrators")
 	f.BoolVar(&o.methods, "rpc", true, "pass calls to gRPC services on to the workers that offer them (docs/guides/services.md)")
-	f.DurationVar(&o.RPC.RememberMethods, "rpc-remember", 5*time.Minute, "how long calls to a method still wait for a worker after the last one has left; 0: not at all")
+	f.DurationVar(&o.API.RememberMethods, "rpc-remember", 5*time.Minute, "how long calls to a method still wait for a worker after the last one has left; 0: not at all")
 	f.IntVar(&o.RPC.MaxDescriptorBytes, "rpc-descriptor-bytes", 16<<20, "bytes of workers' descriptors that are kept for reflection; 0: none")
 	f.IntVar(&o.Dispatch.Balance.MaxMeasured, "metrics-functions", 100, "how many functions have metrics of their own; the others share _other")
 	f.StringVar(&o.Auth, "auth", "", "YAML file with the rights of each principal (see docs/operate/auth.md), read again when it changes; without it, everyone may do everything")
@@ -280,7 +279,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.DurationVar(&d.DefaultTimeout, "default-timeout", 5*time.Minute, "time limit of a submitted task that sets none")
 	f.DurationVar(&d.MaxTimeout, "max-timeout", 24*time.Hour, "longest time limit that a submitted task may set")
 	f.IntVar(&d.MaxPayload, "max-payload", task.DefaultMaxPayload, "bytes in a payload or result")
-	f.IntVar(&o.RPC.MaxMessage, "max-message", 0, "largest message from a peer, in bytes; a larger one ends its call or stream; 0 is 4 times --max-payload, and at least 16 MiB")
+	f.IntVar(&o.API.MaxMessage, "max-message", 0, "largest message from a peer, in bytes; a larger one ends its call or stream; 0 is 4 times --max-payload, and at least 16 MiB")
 	f.IntVar(&d.DefaultMaxAttempts, "max-attempts", 3, "attempts of a task that fails and asks for a retry, if it sets no number")
 	f.DurationVar(&d.Heartbeat, "heartbeat", 10*time.Second, "interval of heartbeats on the streams of workers and clients; a worker that misses three is lost")
 	f.DurationVar(&d.SendLimit, "send-limit", 10*time.Second, "how long a peer may leave sent data unread")
@@ -308,15 +307,16 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.IntVar(&b.MaxKeptBytes, "max-kept-bytes", 0, "bytes of the outcomes that --keep-outcomes keeps; beyond it, the oldest are dropped; 0: by --memory, up to 64 MiB")
 	f.IntVar(&o.RPC.MaxInFlight, "max-in-flight", 65536, "tasks without an outcome on one client stream")
 	f.IntVar(&o.RPC.MaxOutbox, "max-outbox", 0, "bytes of outcomes that may wait for a client that reads slowly; 0: by --memory, up to 256 MiB")
-	f.DurationVar(&o.RPC.TextPeersFor, "text-peers-for", 7*24*time.Hour, "how long addresses that used the text protocol are listed by 'client legacy' after they were last seen")
-	addLimits(f, &o.RPC)
+	f.DurationVar(&o.API.TextPeersFor, "text-peers-for", 7*24*time.Hour, "how long addresses that used the text protocol are listed by 'client legacy' after they were last seen")
+	addLimits(f, &o.API)
+	f.IntVar(&o.RPC.MaxStreams, "max-streams", 0, "calls that one connection may have open; 0: by --memory, up to 16,384")
 	o.log = cli.AddLogFlags(f, slog.LevelInfo)
 	o.log.AddRateFlag(f)
 }
 
 // addLimits defines the limits for one principal and one address. For some of them, 0
 // means no limit, for others a default; see their help.
-func addLimits(f *pflag.FlagSet, o *grpcport.Options) {
+func addLimits(f *pflag.FlagSet, o *api.Options) {
 	p, a := &o.PrincipalLimits, &o.AddressLimits
 	f.IntVar(&p.TasksInFlight, "principal-tasks", 0, "with --auth: tasks without an outcome that a principal may have; 0 is half of --max-queued-tasks")
 	f.Int64Var(&p.QueuedBytes, "principal-bytes", 0, "with --auth: bytes in them; 0 is half of --max-bytes")
@@ -331,5 +331,4 @@ func addLimits(f *pflag.FlagSet, o *grpcport.Options) {
 	f.Int64Var(&a.QueuedBytes, "address-bytes", 0, "bytes in them; 0 is no limit")
 	f.Float64Var(&a.TasksPerSecond, "address-rate", 0, "tasks a second from one address; 0 is no limit")
 	f.IntVar(&a.Burst, "address-burst", 0, "tasks that one address may bring at once; 0 is a second's worth")
-	f.IntVar(&o.MaxStreams, "max-streams", 0, "calls that one connection may have open; 0: by --memory, up to 16,384")
 }

@@ -15,7 +15,7 @@ func (o *settings) addMemoryFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.memory, "memory", 0, "bytes of memory that the balancer may use, from which limits in bytes are derived (see docs/operate/sizing.md); 0: the limit of its control group, or the machine's memory")
 	f.IntVar(&o.RPC.IntakeLimit, "intake-limit", 0, "bytes in the heap above which messages larger than --stream-window wait to be received; 0: half of --memory")
 	f.IntVar(&o.RPC.Window, "stream-window", 0, "bytes of a call or stream that are received before they are read; 0: by --memory, 64 KiB to 1 MiB")
-	f.IntVar(&o.RPC.MaxEnqueueBytes, "max-enqueue-bytes", 0, "bytes of tasks in Enqueue calls that wait for the disk; 0: by --memory, up to 256 MiB")
+	f.IntVar(&o.API.MaxEnqueueBytes, "max-enqueue-bytes", 0, "bytes of tasks in Enqueue calls that wait for the disk; 0: by --memory, up to 256 MiB")
 	f.IntVar(&o.Disk.Memory, "store-memory", 0, "bytes that the store on disk may have in memory; 0: by --memory, up to 128 MiB")
 }
 
@@ -45,7 +45,7 @@ func (o *settings) size() error {
 	b := &o.Dispatch.Balance
 	set(&o.RPC.IntakeLimit, l.Intake)
 	set(&o.RPC.Window, l.Window)
-	set(&o.RPC.MaxEnqueueBytes, l.Enqueues)
+	set(&o.API.MaxEnqueueBytes, l.Enqueues)
 	set(&o.RPC.MaxOutbox, l.Outbox)
 	set(&o.Disk.Memory, l.Store)
 	set(&o.Dispatch.MaxReads, l.Reads)
@@ -73,7 +73,7 @@ func (o *settings) limitMemory() {
 		"gomemlimit", heap.LimitHeap(heap.Derive(bytes).Heap),
 		"intake-limit", o.RPC.IntakeLimit, "stream-window", o.RPC.Window,
 		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
-		"max-enqueue-bytes", o.RPC.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,
+		"max-enqueue-bytes", o.API.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,
 		"max-durable-tasks", b.MaxDurableTasks, "max-streams", o.RPC.MaxStreams,
 		"max-outbox", o.RPC.MaxOutbox, "store-memory", o.Disk.Memory, "store-reads", o.Dispatch.MaxReads)
 }

@@ -33,7 +33,7 @@ func TestLimits_NotGiven_FollowMemory(t *testing.T) {
 		"max-bytes":         func(o *settings) int { return o.Dispatch.Balance.MaxBytes },
 		"max-resident":      func(o *settings) int { return o.Dispatch.Balance.MaxResident },
 		"max-durable-tasks": func(o *settings) int { return o.Dispatch.Balance.MaxDurableTasks },
-		"max-enqueue-bytes": func(o *settings) int { return o.RPC.MaxEnqueueBytes },
+		"max-enqueue-bytes": func(o *settings) int { return o.API.MaxEnqueueBytes },
 		"max-outbox":        func(o *settings) int { return o.RPC.MaxOutbox },
 		"intake-limit":      func(o *settings) int { return o.RPC.IntakeLimit },
 		"store-memory":      func(o *settings) int { return o.Disk.Memory },

@@ -12,7 +12,7 @@ import (
 // logStart logs in one line what an operator needs to know about a balancer that
 // starts: the version, the store, the kind of access control, and the address of each port.
 func (o *settings) logStart(s *server.Server) {
-	fields := []any{"version", o.RPC.Version, "store", o.StoreName(), "auth", cmp.Or(o.Auth, "none"), "tls", o.TLS != nil}
+	fields := []any{"version", o.API.Version, "store", o.StoreName(), "auth", cmp.Or(o.Auth, "none"), "tls", o.TLS != nil}
 	if strings.HasPrefix(o.Store, "postgres") {
 		fields = append(fields, "node", o.Cluster.Node, "lease", o.Cluster.Lease)
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/cli/functions"
 	"reparto/internal/engine/dispatch"
@@ -37,7 +38,7 @@ func startBalancer(t *testing.T, handlers worker.Handlers) *balancer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{})
+	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient(l.Addr().String(), worker.DialOptions(nil)...)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/cli/functions"
 	"reparto/internal/engine/dispatch"
@@ -36,7 +37,7 @@ func runBalancer(t *testing.T, dir, address string, waits chan<- struct{}) (at s
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{UnaryInterceptors: []grpc.UnaryServerInterceptor{
+	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{UnaryInterceptors: []grpc.UnaryServerInterceptor{
 		func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			if info.FullMethod == pb.TaskService_WaitTask_FullMethodName {
 				select {

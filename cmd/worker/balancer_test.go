@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
@@ -36,7 +37,7 @@ func startBalancer(t *testing.T, address string) *balancer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{})
+	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient(l.Addr().String(), worker.DialOptions(nil)...)

@@ -17,7 +17,7 @@ import (
 	"reparto/internal/wire/feature"
 )
 
-func (s *Services) ListWorkers(_ context.Context, req *pb.ListWorkersRequest) (*pb.ListWorkersResponse, error) {
+func (s *Admin) ListWorkers(_ context.Context, req *pb.ListWorkersRequest) (*pb.ListWorkersResponse, error) {
 	if req.GetFunction() != "" {
 		if err := task.CheckFunctionName(req.GetFunction()); err != nil {
 			return nil, Refuse(err)
@@ -50,7 +50,7 @@ func workerToWire(w *dispatch.WorkerInfo) *pb.Worker {
 	return to
 }
 
-func (s *Services) ListFunctions(ctx context.Context, req *pb.ListFunctionsRequest) (*pb.ListFunctionsResponse, error) {
+func (s *Admin) ListFunctions(ctx context.Context, req *pb.ListFunctionsRequest) (*pb.ListFunctionsResponse, error) {
 	limit, after, err := page(req.GetPageSize(), req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -101,16 +101,16 @@ func latencyToWire(l dispatch.Latency) *pb.Latency {
 }
 
 // Features returns the names of the features that requests may use.
-func (s *Services) Features() []string { return s.features().Names() }
+func (s *shared) Features() []string { return s.features().Names() }
 
-func (s *Services) features() feature.Set {
+func (s *shared) features() feature.Set {
 	if s.opt.Features == nil {
 		return feature.All
 	}
 	return s.opt.Features()
 }
 
-func (s *Services) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
+func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
 	info, l := s.backend.Info(), s.backend.Limits()
 	var missing []string
 	if req.GetCluster() && s.opt.ClusterLoad != nil {

@@ -13,11 +13,32 @@ import (
 // decorator that embeds another Backend. Other packages can construct all parameters and
 // results. Methods may be called concurrently; those with a context may block.
 type Backend interface {
-	DurableTasks
-	Operator
-	Limiter
+	TaskBackend
+	AdminBackend
+	Workers
 	scheduler.Backend
 
+	// LimitOwners limits the unfinished tasks of each owner.
+	LimitOwners(usual dispatch.OwnerLimits, named map[string]dispatch.OwnerLimits)
+	// Drain refuses new tasks and workers, and returns once no task is running.
+	Drain(ctx context.Context) error
+}
+
+// TaskBackend is the part of a Backend that Tasks uses.
+type TaskBackend interface {
+	Submitter
+	DurableTasks
+	Methods
+}
+
+// AdminBackend is the part of a Backend that Admin uses.
+type AdminBackend interface {
+	Operator
+	Limiter
+}
+
+// Submitter holds the actions on tasks whose client waits for them.
+type Submitter interface {
 	// Submit accepts a batch of valid tasks and reports their outcomes to w.
 	Submit(w dispatch.Waiter, batch []dispatch.Submission)
 	// Abandon withdraws w from the tasks of these tickets. A task without a waiter is
@@ -25,26 +46,39 @@ type Backend interface {
 	Abandon(w dispatch.Waiter, tickets ...dispatch.Ticket)
 	// Linger is like Abandon, but cancels a task without a waiter only after the given time.
 	Linger(w dispatch.Waiter, linger time.Duration, tickets ...dispatch.Ticket)
+}
+
+// Workers is the part of a Backend that serves workers.
+type Workers interface {
 	// Attach registers a worker.
 	Attach(r dispatch.Registration) (dispatch.Session, error)
 	// Offers describes the free slots of the connected workers, and OffersChanged returns a
 	// channel that receives when that has changed; see dispatch.Dispatcher.
 	Offers() []dispatch.Offer
 	OffersChanged() <-chan struct{}
-	// FindMethod describes a gRPC method or service of workers, and MethodsChanged returns a
-	// channel that is closed at the next change; see dispatch.Dispatcher.
-	FindMethod(name string) (_ dispatch.MethodInfo, found bool)
-	MethodsChanged() <-chan struct{}
 	// LateResults accepts results that workers delivered to another process.
 	LateResults(ctx context.Context, results []dispatch.LateResult)
 }
 
+// Methods knows the gRPC methods that workers offer.
+type Methods interface {
+	// FindMethod describes a gRPC method or service of workers, and MethodsChanged returns a
+	// channel that is closed at the next change; see dispatch.Dispatcher.
+	FindMethod(name string) (_ dispatch.MethodInfo, found bool)
+	MethodsChanged() <-chan struct{}
+}
+
+// TaskReader reads one durable task.
+type TaskReader interface {
+	Task(ctx context.Context, id string) (*task.Record, error)
+}
+
 // DurableTasks holds the actions on tasks that outlive their client and the balancer.
 type DurableTasks interface {
+	TaskReader
 	// Enqueue accepts a batch of valid durable tasks. It returns once each task is on
 	// disk or refused.
 	Enqueue(ctx context.Context, batch []dispatch.Enqueuing)
-	Task(ctx context.Context, id string) (*task.Record, error)
 	// WaitTask returns the task once it has finished, or its current state when ctx ends.
 	WaitTask(ctx context.Context, id string) (*task.Record, error)
 	ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
@@ -78,8 +112,4 @@ type Operator interface {
 	PauseFunction(ctx context.Context, name string, paused bool) (was bool, err error)
 	// DrainWorker returns false if no worker with that ID is connected.
 	DrainWorker(workerID string) bool
-	// LimitOwners limits the unfinished tasks of each owner.
-	LimitOwners(usual dispatch.OwnerLimits, named map[string]dispatch.OwnerLimits)
-	// Drain refuses new tasks and workers, and returns once no task is running.
-	Drain(ctx context.Context) error
 }

@@ -94,7 +94,7 @@ func work(t *testing.T, b api.Backend, name string, slots int) {
 // dial serves a backend over gRPC until the test ends.
 func dial(t *testing.T, b api.Backend) pb.TaskServiceClient {
 	t.Helper()
-	s, l := grpcport.NewServer(b, grpcport.Options{}), bufconn.Listen(1<<20)
+	s, l := grpcport.NewServer(api.New(b, api.Options{}), grpcport.Options{}), bufconn.Listen(1<<20)
 	var served sync.WaitGroup
 	served.Go(func() { _ = s.Serve(l) })
 	conn, err := grpc.NewClient("passthrough:backend", grpc.WithTransportCredentials(insecure.NewCredentials()),

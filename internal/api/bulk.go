@@ -30,7 +30,7 @@ const (
 
 // scan calls use with the tasks that q selects and keep accepts, until it has found maxBulk
 // or has looked for maxBulkTime. It returns the token for the remaining tasks.
-func (s *Services) scan(ctx context.Context, q task.Query, token string, keep func(*task.Record) bool, use func([]task.Record) error) (next string, err error) {
+func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(*task.Record) bool, use func([]task.Record) error) (next string, err error) {
 	if _, q.Before, err = page(0, token); err != nil {
 		return "", err
 	}
@@ -56,7 +56,7 @@ func (s *Services) scan(ctx context.Context, q task.Query, token string, keep fu
 	}
 }
 
-func (s *Services) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) {
+func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) {
 	unfinished := func(r *task.Record) bool { return !r.State.Terminal() }
 	b, err := s.changeAll(ctx, req, unfinished, func(ctx context.Context, listed *task.Record) (bool, error) {
 		r, err := s.backend.CancelTask(ctx, listed.ID)
@@ -68,7 +68,7 @@ func (s *Services) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) 
 	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
-func (s *Services) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
+func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
 	retryable := func(r *task.Record) bool {
@@ -84,7 +84,7 @@ func (s *Services) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*
 	return &pb.RetryTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
-func (s *Services) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
+func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
 	finished := func(r *task.Record) bool { return r.State.Terminal() }
 	b, err := s.changeAll(ctx, req, finished, func(ctx context.Context, listed *task.Record) (bool, error) {
 		err := s.backend.DeleteTask(ctx, listed)
@@ -104,7 +104,7 @@ type bulk struct {
 }
 
 // changeAll calls change for each task that the request selects and keep accepts.
-func (s *Services) changeAll(ctx context.Context, req interface {
+func (s *Tasks) changeAll(ctx context.Context, req interface {
 	GetFilter() *pb.TaskFilter
 	GetDryRun() bool
 	GetPageToken() string
@@ -149,7 +149,7 @@ func (b *bulk) change(ctx context.Context, some []task.Record, change func(conte
 	return cmp.Or(errs...)
 }
 
-func (s *Services) ListFailureReasons(ctx context.Context, req *pb.ListFailureReasonsRequest) (*pb.ListFailureReasonsResponse, error) {
+func (s *Tasks) ListFailureReasons(ctx context.Context, req *pb.ListFailureReasonsRequest) (*pb.ListFailureReasonsResponse, error) {
 	q, err := readable(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err

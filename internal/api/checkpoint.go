@@ -10,7 +10,7 @@ import (
 )
 
 // CreateCheckpoint copies the store while the balancer is running.
-func (s *Services) CreateCheckpoint(ctx context.Context, _ *pb.CreateCheckpointRequest) (*pb.CreateCheckpointResponse, error) {
+func (s *Admin) CreateCheckpoint(ctx context.Context, _ *pb.CreateCheckpointRequest) (*pb.CreateCheckpointResponse, error) {
 	if s.opt.Checkpoint == nil {
 		return nil, &refusal{
 			code: codes.FailedPrecondition, reason: string(reason.NoCheckpoints),

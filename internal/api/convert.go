@@ -59,7 +59,7 @@ func (l *limits) task(t *task.Task, now time.Time, f submitFields, asText bool, 
 // FreshID. It does not set the Owner. A duration of 0 means absent. asText is set if the
 // client sent text instead of a payload. The error can be returned to the peer; t is then
 // incomplete.
-func (s *Services) Check(t *task.Task, now time.Time, f submitFields, asText bool, timeout, attemptTimeout time.Duration) error {
+func (s *Tasks) Check(t *task.Task, now time.Time, f submitFields, asText bool, timeout, attemptTimeout time.Duration) error {
 	return s.limits.task(t, now, f, asText, timeout, attemptTimeout)
 }
 

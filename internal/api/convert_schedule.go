@@ -129,7 +129,7 @@ func (l *limits) taskOfRun(d *schedule.Definition, r schedule.Run) (t task.Task,
 }
 
 // scheduledTask is a scheduler.MakeTask. It checks the owner's present rights.
-func (s *Services) scheduledTask(d *schedule.Definition, r schedule.Run) (task.Task, error) {
+func (s *Schedules) scheduledTask(d *schedule.Definition, r schedule.Run) (task.Task, error) {
 	t, err := s.limits.taskOfRun(d, r)
 	if err != nil {
 		return t, err
@@ -143,7 +143,7 @@ func (s *Services) scheduledTask(d *schedule.Definition, r schedule.Run) (task.T
 
 // SetScheduleFile validates the schedules of the balancer's file, and passes them to
 // Scheduler.SetFile. After an error, nothing has changed.
-func (s *Services) SetScheduleFile(all []*pb.Schedule) error {
+func (s *Schedules) SetScheduleFile(all []*pb.Schedule) error {
 	definitions, err := s.limits.definitions(all, s.scheduler.Zone)
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (l *limits) definitions(all []*pb.Schedule, zones schedule.Zones) (definiti
 }
 
 // scheduleToWire converts a schedule for the caller. Its task has a payload instead of a text.
-func (s *Services) scheduleToWire(ctx context.Context, of *schedule.Schedule) *pb.Schedule {
+func (s *Schedules) scheduleToWire(ctx context.Context, of *schedule.Schedule) *pb.Schedule {
 	length := func(d time.Duration) *durationpb.Duration {
 		if d == 0 {
 			return nil

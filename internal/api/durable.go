@@ -21,7 +21,7 @@ const (
 )
 
 // about checks that the caller may see a task, and calls ask for it.
-func (s *Services) about(
+func (s *Tasks) about(
 	ctx context.Context, id string, view pb.TaskView, ask func(context.Context, string) (*task.Record, error),
 ) (*pb.Task, error) {
 	if err := task.CheckID(id); err != nil {
@@ -38,26 +38,26 @@ func (s *Services) about(
 }
 
 // mayKnow reports tasks of other principals as not found.
-func (s *Services) mayKnow(ctx context.Context, id string) error {
+func (s *Tasks) mayKnow(ctx context.Context, id string) error {
 	if admission.From(ctx).SeesAll() {
 		return nil
 	}
-	if _, err := s.seen(ctx, id); err != nil {
+	if _, err := seen(ctx, s.backend, id); err != nil {
 		return failed(ctx, s.log.log, err)
 	}
 	return nil
 }
 
 // seen returns a task if its caller may see it, and ErrTaskNotFound otherwise.
-func (s *Services) seen(ctx context.Context, id string) (*task.Record, error) {
-	r, err := s.backend.Task(ctx, id)
+func seen(ctx context.Context, tasks TaskReader, id string) (*task.Record, error) {
+	r, err := tasks.Task(ctx, id)
 	if who := admission.From(ctx); err == nil && !who.SeesAll() && r.Owner != who.Owner() {
 		return nil, dispatch.ErrTaskNotFound
 	}
 	return r, err
 }
 
-func (s *Services) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTaskResponse, error) {
+func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTaskResponse, error) {
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)
 	}
@@ -65,7 +65,7 @@ func (s *Services) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.Get
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.seen(ctx, req.GetTaskId())
+	r, err := seen(ctx, s.backend, req.GetTaskId())
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
@@ -76,7 +76,7 @@ func (s *Services) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.Get
 	return &pb.GetTaskResponse{Task: t}, err
 }
 
-func (s *Services) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (*pb.CancelTaskResponse, error) {
+func (s *Tasks) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (*pb.CancelTaskResponse, error) {
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, s.cancel)
 	if err != nil {
 		return nil, err
@@ -84,9 +84,9 @@ func (s *Services) CancelTask(ctx context.Context, req *pb.CancelTaskRequest) (*
 	return &pb.CancelTaskResponse{Task: t}, nil
 }
 
-func (s *Services) cancel(ctx context.Context, id string) (*task.Record, error) {
+func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 	if who := admission.From(ctx); who.MayChange("") != nil {
-		r, err := s.seen(ctx, id)
+		r, err := seen(ctx, s.backend, id)
 		if err == nil {
 			err = who.MayChange(r.Owner)
 		}
@@ -100,7 +100,7 @@ func (s *Services) cancel(ctx context.Context, id string) (*task.Record, error) 
 // RetryTask runs a task again. The caller must have the right to submit for the function
 // at the time of the call, not only when the task was enqueued; an administrator may
 // retry any task.
-func (s *Services) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
+func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
 	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, s.retry)
 	if err != nil {
 		return nil, err
@@ -108,9 +108,9 @@ func (s *Services) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb
 	return &pb.RetryTaskResponse{Task: t}, nil
 }
 
-func (s *Services) retry(ctx context.Context, id string) (*task.Record, error) {
+func (s *Tasks) retry(ctx context.Context, id string) (*task.Record, error) {
 	if who := admission.From(ctx); who.MayChange("") != nil {
-		r, err := s.seen(ctx, id)
+		r, err := seen(ctx, s.backend, id)
 		if err == nil {
 			err = who.MayChange(r.Owner)
 		}
@@ -132,7 +132,7 @@ func (s *Services) retry(ctx context.Context, id string) (*task.Record, error) {
 	return nil, err
 }
 
-func (s *Services) WaitTask(ctx context.Context, req *pb.WaitTaskRequest) (*pb.WaitTaskResponse, error) {
+func (s *Tasks) WaitTask(ctx context.Context, req *pb.WaitTaskRequest) (*pb.WaitTaskResponse, error) {
 	view, err := viewOf(req.GetView(), req.GetBlobs())
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func beforeDeadline(left time.Duration) time.Duration {
 	return max(left-min(left/10, 500*time.Millisecond), 0)
 }
 
-func (s *Services) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
+func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
 	f, err := listFilter(req)
 	if err != nil {
 		return nil, err

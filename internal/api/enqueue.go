@@ -45,7 +45,7 @@ func (e *enqueues) release(bytes int) { e.bytes.Add(-int64(bytes)) }
 var batches = sync.Pool{New: func() any { return new([]dispatch.Enqueuing) }}
 
 // Enqueue implements TaskService. It does not keep req or the messages in it.
-func (s *Services) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.EnqueueResponse, error) {
+func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.EnqueueResponse, error) {
 	n := len(req.GetTasks())
 	if n == 0 || n > maxEnqueue {
 		return nil, Invalid("tasks", fmt.Sprintf("has %d tasks; give 1 to %d", n, maxEnqueue))
@@ -75,7 +75,7 @@ func (s *Services) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enq
 		batch, places = append(batch, dispatch.Enqueuing{Task: t}), append(places, to)
 	}
 	if len(uploads) > 0 {
-		batch, places = s.acceptAll(ctx, batch, places, uploads)
+		batch, places = s.blobs.acceptAll(ctx, batch, places, uploads)
 	}
 	if len(batch) == 0 {
 		return resp, nil
@@ -106,8 +106,8 @@ func (s *Services) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enq
 
 // enqueued validates a task of the batch. It returns the upload with the task's payload, if
 // that is in the blob store.
-func (s *Services) enqueued(ctx context.Context, in *enqueuing, f *pb.EnqueueTask) (t task.Task, u *task.Upload, err error) {
-	if u, err = s.upload(&t, f.GetPayloadRef(), &f.TaskId); err != nil {
+func (s *Tasks) enqueued(ctx context.Context, in *enqueuing, f *pb.EnqueueTask) (t task.Task, u *task.Upload, err error) {
+	if u, err = s.blobs.upload(&t, f.GetPayloadRef(), &f.TaskId); err != nil {
 		return t, nil, err
 	}
 	if err = in.task(&t, f); err == nil {

@@ -13,7 +13,7 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-func (s *Services) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*pb.ExplainTaskResponse, error) {
+func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*pb.ExplainTaskResponse, error) {
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)
 	}

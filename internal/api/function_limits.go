@@ -16,7 +16,7 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-func (s *Services) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {
+func (s *Admin) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {
 	if err := task.CheckFunctionName(req.GetFunction()); err != nil {
 		return nil, Refuse(err)
 	}
@@ -24,7 +24,7 @@ func (s *Services) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimit
 	return &pb.GetFunctionLimitsResponse{Limits: limitform.ToWire(&l), InFile: inFile}, nil
 }
 
-func (s *Services) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
+func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
 	l := limitform.FromWire(req.GetLimits())
 	if err := cmp.Or(task.CheckFunction(req.GetFunction()), l.Check()); err != nil {
 		return nil, Refuse(err)
@@ -35,7 +35,7 @@ func (s *Services) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLim
 	return &pb.SetFunctionLimitsResponse{}, nil
 }
 
-func (s *Services) ListKeys(_ context.Context, req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
+func (s *Admin) ListKeys(_ context.Context, req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
 	if err := cmp.Or(task.CheckFunctionName(req.GetFunction()), task.CheckText("key_prefix", req.GetKeyPrefix(), task.MaxKeyLen)); err != nil {
 		return nil, Refuse(err)
 	}

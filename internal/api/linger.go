@@ -11,7 +11,7 @@ const maxLinger = time.Hour
 
 // CheckLinger checks how long a submitted task with this ID shall go on without its
 // client. The error can be returned to the peer.
-func (s *Services) CheckLinger(linger time.Duration, id string) error {
+func (s *Tasks) CheckLinger(linger time.Duration, id string) error {
 	most := min(s.limits.KeepFor, maxLinger)
 	switch {
 	case linger == 0:

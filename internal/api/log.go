@@ -45,14 +45,14 @@ func (l *taskLog) worker(ctx context.Context, remote string) {
 
 // Received logs, at level debug, a task that is about to be submitted. It may assign the
 // task's ID.
-func (s *Services) Received(ctx context.Context, t *task.Task) {
+func (s *Tasks) Received(ctx context.Context, t *task.Task) {
 	if s.log.on { // checked here to avoid the call
 		s.log.received(ctx, t)
 	}
 }
 
 // WorkerConnected logs, at level debug, a worker that connected over the network.
-func (s *Services) WorkerConnected(ctx context.Context, remote string) { s.log.worker(ctx, remote) }
+func (s *Tasks) WorkerConnected(ctx context.Context, remote string) { s.log.worker(ctx, remote) }
 
 func (l *taskLog) sent(id string) {
 	if l.on {

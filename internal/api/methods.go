@@ -49,7 +49,7 @@ type MethodCall struct {
 
 // FindMethod describes a method or service that workers offer, or did within
 // Options.RememberMethods.
-func (s *Services) FindMethod(name string) (_ dispatch.MethodInfo, known bool) {
+func (s *Tasks) FindMethod(name string) (_ dispatch.MethodInfo, known bool) {
 	m, found := s.backend.FindMethod(name)
 	return m, found && !s.opt.NoMethods && (m.Offered || time.Since(m.Withdrawn) < s.opt.RememberMethods)
 }
@@ -57,7 +57,7 @@ func (s *Services) FindMethod(name string) (_ dispatch.MethodInfo, known bool) {
 // CheckMethod returns an error for the peer unless the caller may call the method, and the
 // method is known. Call it before reading the request: the client of a streaming method may
 // wait for a response before it sends anything.
-func (s *Services) CheckMethod(ctx context.Context, name string) error {
+func (s *Tasks) CheckMethod(ctx context.Context, name string) error {
 	if len(name) > task.MaxFunctionLen {
 		return UnknownMethod(name)
 	}
@@ -72,7 +72,7 @@ func (s *Services) CheckMethod(ctx context.Context, name string) error {
 
 // awaitMethod waits for a worker that offers an unknown method, while workers may still be
 // reconnecting after the start. It returns an error for the peer if none registers.
-func (s *Services) awaitMethod(ctx context.Context, name string) error {
+func (s *Tasks) awaitMethod(ctx context.Context, name string) error {
 	left := time.Until(s.limits.WorkersBy)
 	if _, ok := method.Service(name); !ok || s.opt.NoMethods || left <= 0 {
 		return UnknownMethod(name)
@@ -104,7 +104,7 @@ func UnknownMethod(name string) error {
 
 // CallMethod runs a call that CheckMethod has accepted, and waits for its end. The error is
 // the method's own status, or the balancer's.
-func (s *Services) CallMethod(ctx context.Context, m *MethodCall) error {
+func (s *Tasks) CallMethod(ctx context.Context, m *MethodCall) error {
 	if err := ctx.Err(); err != nil { // it ended while the request was read
 		return status.FromContextError(err).Err()
 	}
@@ -163,7 +163,7 @@ func checkOptions(md metadata.MD) error {
 }
 
 // methodRequest converts a call. Sizes are refused with RESOURCE_EXHAUSTED, as gRPC servers do.
-func (s *Services) methodRequest(m *MethodCall) (*pb.SubmitRequest, error) {
+func (s *Tasks) methodRequest(m *MethodCall) (*pb.SubmitRequest, error) {
 	if err := checkOptions(m.Metadata); err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-func (s *Services) ListNodes(context.Context, *pb.ListNodesRequest) (*pb.ListNodesResponse, error) {
+func (s *Admin) ListNodes(context.Context, *pb.ListNodesRequest) (*pb.ListNodesResponse, error) {
 	resp := &pb.ListNodesResponse{}
 	if s.opt.Nodes == nil {
 		return resp, nil

@@ -8,7 +8,7 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-func (s *Services) PauseFunction(ctx context.Context, req *pb.PauseFunctionRequest) (*pb.PauseFunctionResponse, error) {
+func (s *Admin) PauseFunction(ctx context.Context, req *pb.PauseFunctionRequest) (*pb.PauseFunctionResponse, error) {
 	was, err := s.pause(ctx, req.GetFunction(), true)
 	if err != nil {
 		return nil, err
@@ -16,7 +16,7 @@ func (s *Services) PauseFunction(ctx context.Context, req *pb.PauseFunctionReque
 	return &pb.PauseFunctionResponse{WasPaused: was}, nil
 }
 
-func (s *Services) ResumeFunction(ctx context.Context, req *pb.ResumeFunctionRequest) (*pb.ResumeFunctionResponse, error) {
+func (s *Admin) ResumeFunction(ctx context.Context, req *pb.ResumeFunctionRequest) (*pb.ResumeFunctionResponse, error) {
 	was, err := s.pause(ctx, req.GetFunction(), false)
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (s *Services) ResumeFunction(ctx context.Context, req *pb.ResumeFunctionReq
 	return &pb.ResumeFunctionResponse{WasPaused: was}, nil
 }
 
-func (s *Services) pause(ctx context.Context, function string, paused bool) (was bool, err error) {
+func (s *Admin) pause(ctx context.Context, function string, paused bool) (was bool, err error) {
 	if err := task.CheckFunctionName(function); err != nil {
 		return false, Refuse(err)
 	}
@@ -34,7 +34,7 @@ func (s *Services) pause(ctx context.Context, function string, paused bool) (was
 	return was, nil
 }
 
-func (s *Services) DrainWorker(_ context.Context, req *pb.DrainWorkerRequest) (*pb.DrainWorkerResponse, error) {
+func (s *Admin) DrainWorker(_ context.Context, req *pb.DrainWorkerRequest) (*pb.DrainWorkerResponse, error) {
 	if err := task.CheckWorkerID(req.GetWorkerId()); err != nil {
 		return nil, Refuse(err)
 	}

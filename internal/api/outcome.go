@@ -27,7 +27,7 @@ func (a *Answer) Size() int {
 }
 
 // Fill writes an answer into a message, which must be empty.
-func (s *Services) Fill(to *pb.StreamOutcome, a *Answer) {
+func (s *Tasks) Fill(to *pb.StreamOutcome, a *Answer) {
 	to.Number, to.TaskId = a.Number, a.TaskID
 	if a.Err == nil {
 		a.Err = NoVerdict(&a.Outcome)
@@ -51,7 +51,7 @@ func (s *Services) Fill(to *pb.StreamOutcome, a *Answer) {
 	}
 }
 
-func (s *Services) outcome(a *Answer) *pb.StreamOutcome {
+func (s *Tasks) outcome(a *Answer) *pb.StreamOutcome {
 	o := &pb.StreamOutcome{}
 	s.Fill(o, a)
 	return o

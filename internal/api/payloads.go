@@ -28,7 +28,7 @@ var (
 // longer.
 const downloadTime = 12 * time.Hour
 
-func (s *Services) PrepareUpload(ctx context.Context, req *pb.PrepareUploadRequest) (*pb.PrepareUploadResponse, error) {
+func (s *Payloads) PrepareUpload(ctx context.Context, req *pb.PrepareUploadRequest) (*pb.PrepareUploadResponse, error) {
 	caller := admission.From(ctx)
 	r := payloads.Request{Principal: caller.Owner(), Limit: caller.BlobBytes(), TaskID: req.GetTaskId()}
 	if err := task.CheckFunction(req.GetFunction()); err != nil {
@@ -91,7 +91,7 @@ func described(req *pb.PrepareUploadRequest) (o blob.Object, err error) {
 	return o, nil
 }
 
-func (s *Services) CompleteUpload(ctx context.Context, req *pb.CompleteUploadRequest) (*pb.CompleteUploadResponse, error) {
+func (s *Payloads) CompleteUpload(ctx context.Context, req *pb.CompleteUploadRequest) (*pb.CompleteUploadResponse, error) {
 	u, err := task.ParseRef("ref", req.GetRef())
 	if err == nil && s.opt.Payloads == nil {
 		err = errNoBlobs
@@ -105,11 +105,11 @@ func (s *Services) CompleteUpload(ctx context.Context, req *pb.CompleteUploadReq
 	return &pb.CompleteUploadResponse{}, nil
 }
 
-func (s *Services) PrepareDownload(ctx context.Context, req *pb.PrepareDownloadRequest) (*pb.PrepareDownloadResponse, error) {
+func (s *Payloads) PrepareDownload(ctx context.Context, req *pb.PrepareDownloadRequest) (*pb.PrepareDownloadResponse, error) {
 	if err := task.CheckID(req.GetTaskId()); err != nil {
 		return nil, Refuse(err)
 	}
-	r, err := s.seen(ctx, req.GetTaskId())
+	r, err := seen(ctx, s.backend, req.GetTaskId())
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
@@ -127,7 +127,7 @@ func (s *Services) PrepareDownload(ctx context.Context, req *pb.PrepareDownloadR
 	return &pb.PrepareDownloadResponse{Download: d}, err
 }
 
-func (s *Services) download(ctx context.Context, b *task.Blob) (*pb.Download, error) {
+func (s *Payloads) download(ctx context.Context, b *task.Blob) (*pb.Download, error) {
 	if s.opt.Payloads == nil {
 		return nil, Refuse(errNoBlobs)
 	}
@@ -154,7 +154,7 @@ func blobToWire(b *task.Blob) *pb.Blob {
 }
 
 // blobError converts an error of the blob store.
-func (s *Services) blobError(ctx context.Context, err error) error {
+func (s *Payloads) blobError(ctx context.Context, err error) error {
 	if over := ctx.Err(); over != nil {
 		return failed(ctx, s.log.log, over)
 	}
@@ -169,7 +169,7 @@ func (s *Services) blobError(ctx context.Context, err error) error {
 
 // upload reads the reference to a payload, if there is one. It sets the task's Blob, and its
 // ID unless the client chose one.
-func (s *Services) upload(t *task.Task, ref string, id *string) (*task.Upload, error) {
+func (s *Payloads) upload(t *task.Task, ref string, id *string) (*task.Upload, error) {
 	if ref == "" {
 		return nil, nil
 	}
@@ -189,7 +189,7 @@ func (s *Services) upload(t *task.Task, ref string, id *string) (*task.Upload, e
 
 // accept checks that the payload of a task was uploaded; u is nil if it is not in the blob
 // store.
-func (s *Services) accept(ctx context.Context, t *task.Task, u *task.Upload) error {
+func (s *Payloads) accept(ctx context.Context, t *task.Task, u *task.Upload) error {
 	if u == nil {
 		return nil
 	}
@@ -212,7 +212,7 @@ const maxAccepts = 16
 
 // acceptAll is accept for the tasks of a batch. It returns the batch without those that it
 // has refused.
-func (s *Services) acceptAll(
+func (s *Payloads) acceptAll(
 	ctx context.Context, batch []dispatch.Enqueuing, places []*pb.Enqueued, uploads map[int]*task.Upload,
 ) ([]dispatch.Enqueuing, []*pb.Enqueued) {
 	refused := make([]error, len(batch))
@@ -242,7 +242,7 @@ func (s *Services) acceptAll(
 const maxCopies = 4
 
 // copied returns a payload or a result in the blob store, for a client that can't download it.
-func (s *Services) copied(ctx context.Context, b *task.Blob) ([]byte, error) {
+func (s *Payloads) copied(ctx context.Context, b *task.Blob) ([]byte, error) {
 	if b.Size > int64(s.limits.MaxPayload) {
 		return nil, Refuse(errIsBlob)
 	}
@@ -263,7 +263,7 @@ func (s *Services) copied(ctx context.Context, b *task.Blob) ([]byte, error) {
 }
 
 // submitBlob puts a result in the blob store into the response, or says where it is.
-func (s *Services) submitBlob(ctx context.Context, resp *pb.SubmitResponse, b *task.Blob, download bool) (err error) {
+func (s *Payloads) submitBlob(ctx context.Context, resp *pb.SubmitResponse, b *task.Blob, download bool) (err error) {
 	if download {
 		resp.ResultDownload, err = s.download(ctx, b)
 	} else {
@@ -274,7 +274,7 @@ func (s *Services) submitBlob(ctx context.Context, resp *pb.SubmitResponse, b *t
 
 // UseUpload makes an upload the output of a worker's answer. If the worker may not use it, the
 // attempt fails.
-func (s *Services) UseUpload(ctx context.Context, r *dispatch.Result, ref string) {
+func (s *Payloads) UseUpload(ctx context.Context, r *dispatch.Result, ref string) {
 	if r.Failure != nil {
 		return
 	}
@@ -293,7 +293,7 @@ func (s *Services) UseUpload(ctx context.Context, r *dispatch.Result, ref string
 // maxKey is the longest key of an object, in bytes.
 const maxKey = 1024
 
-func (s *Services) ListBlobs(ctx context.Context, req *pb.ListBlobsRequest) (*pb.ListBlobsResponse, error) {
+func (s *Payloads) ListBlobs(ctx context.Context, req *pb.ListBlobsRequest) (*pb.ListBlobsResponse, error) {
 	limit, after, err := pageUpTo(req.GetPageSize(), req.GetPageToken(), maxKey)
 	if err != nil {
 		return nil, err
@@ -317,7 +317,7 @@ func (s *Services) ListBlobs(ctx context.Context, req *pb.ListBlobsRequest) (*pb
 	return resp, nil
 }
 
-func (s *Services) CollectBlobs(ctx context.Context, req *pb.CollectBlobsRequest) (*pb.CollectBlobsResponse, error) {
+func (s *Payloads) CollectBlobs(ctx context.Context, req *pb.CollectBlobsRequest) (*pb.CollectBlobsResponse, error) {
 	if s.opt.Payloads == nil {
 		return nil, Refuse(errNoBlobs)
 	}

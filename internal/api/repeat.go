@@ -15,7 +15,7 @@ import (
 // gone meanwhile, this one may be stored with it.
 
 // mayRepeat reports whether a task that got err may be the repeat of one in the other form.
-func (s *Services) mayRepeat(t *task.Task, err error) bool {
+func (s *Tasks) mayRepeat(t *task.Task, err error) bool {
 	return err != nil && s.opt.Payloads != nil && t.OwnID && errors.Is(err, dispatch.ErrIDConflict) &&
 		(t.Blob == nil || t.Blob.Size <= int64(s.limits.MaxPayload))
 }
@@ -29,13 +29,13 @@ func asUpload(t *task.Task) {
 
 // asOtherForm gives a task the fingerprint of its other form. For an upload, it reads the blob
 // store.
-func (s *Services) asOtherForm(ctx context.Context, t *task.Task) (err error) {
+func (s *Tasks) asOtherForm(ctx context.Context, t *task.Task) (err error) {
 	if t.Blob == nil {
 		asUpload(t)
 		return nil
 	}
 	other := *t
-	if other.Payload, err = s.copied(ctx, t.Blob); err != nil {
+	if other.Payload, err = s.blobs.copied(ctx, t.Blob); err != nil {
 		return err
 	}
 	other.Blob = nil
@@ -44,7 +44,7 @@ func (s *Services) asOtherForm(ctx context.Context, t *task.Task) (err error) {
 }
 
 // enqueue is Backend.Enqueue that also recognizes repeats in the other form.
-func (s *Services) enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
+func (s *Tasks) enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
 	s.backend.Enqueue(ctx, batch)
 	var again []dispatch.Enqueuing
 	var places []int
@@ -66,7 +66,7 @@ func (s *Services) enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
 
 // JoinUploaded submits a task with its payload again if the Backend has refused it as a conflict:
 // it may be the repeat of an upload. The batch has that one task. It does not block.
-func (s *Services) JoinUploaded(w dispatch.Waiter, one []dispatch.Submission) {
+func (s *Tasks) JoinUploaded(w dispatch.Waiter, one []dispatch.Submission) {
 	if b := &one[0]; s.mayRepeat(&b.Task, b.Err) {
 		asUpload(&b.Task)
 		b.Err = nil

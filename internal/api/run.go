@@ -19,7 +19,7 @@ const defaultRunWait = 25 * time.Second
 
 // RunTask enqueues a task and waits for its outcome. If the task exists already, it only
 // waits.
-func (s *Services) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.RunTaskResponse, error) {
+func (s *Tasks) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.RunTaskResponse, error) {
 	wait, err := waitSpan("wait", req.GetWait(), defaultRunWait)
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func (s *Services) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.Run
 	in := enqueuing{limits: &s.limits, now: time.Now()}
 	t, upload, err := s.enqueued(ctx, &in, cmp.Or(req.GetTask(), &pb.EnqueueTask{}))
 	if err == nil {
-		err = s.accept(ctx, &t, upload)
+		err = s.blobs.accept(ctx, &t, upload)
 	}
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (s *Services) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.Run
 	}
 	resp := &pb.RunTaskResponse{Task: viewed(ctx, r, pb.TaskView_TASK_VIEW_BASIC), Done: r.State.Terminal(), Existed: b.Existed}
 	if b := r.Outcome.Blob; b != nil && !resp.Task.ContentWithheld && b.Size <= int64(s.limits.MaxPayload) { // a larger one is only in the blob store
-		resp.Task.Result, err = s.copied(ctx, b)
+		resp.Task.Result, err = s.blobs.copied(ctx, b)
 	}
 	return resp, err
 }
@@ -72,7 +72,7 @@ func waitSpan(field string, d *durationpb.Duration, usual time.Duration) (time.D
 // await returns a task once it has its outcome, or in its current state after wait or
 // shortly before the deadline of ctx. If the balancer is stopping, it returns ErrDraining
 // in place of an unfinished task, so that clients do not repeat the call at once.
-func (s *Services) await(ctx context.Context, id string, wait time.Duration) (*task.Record, error) {
+func (s *Tasks) await(ctx context.Context, id string, wait time.Duration) (*task.Record, error) {
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, beforeDeadline(time.Until(end)))
 	}

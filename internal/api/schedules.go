@@ -18,8 +18,8 @@ import (
 	"reparto/internal/wire/feature"
 )
 
-// Scheduler returns the scheduler. The owner of the Services must run it.
-func (s *Services) Scheduler() *scheduler.Scheduler { return s.scheduler }
+// Scheduler returns the scheduler. The owner of the Schedules must run it.
+func (s *Schedules) Scheduler() *scheduler.Scheduler { return s.scheduler }
 
 // maySchedule checks the ID of a schedule, and the caller's right to manage it.
 func maySchedule(ctx context.Context, id string) error {
@@ -49,7 +49,7 @@ func mayOverride(ctx context.Context, of *schedule.Schedule, o schedule.Overlap)
 	return admission.From(ctx).MayChange(of.Owner)
 }
 
-func (s *Services) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) (*pb.PutScheduleResponse, error) {
+func (s *Schedules) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) (*pb.PutScheduleResponse, error) {
 	if err := maySchedule(ctx, req.GetSchedule().GetScheduleId()); err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (s *Services) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest) 
 	return &pb.PutScheduleResponse{Schedule: s.scheduleToWire(ctx, stored)}, nil
 }
 
-func (s *Services) GetSchedule(ctx context.Context, req *pb.GetScheduleRequest) (*pb.GetScheduleResponse, error) {
+func (s *Schedules) GetSchedule(ctx context.Context, req *pb.GetScheduleRequest) (*pb.GetScheduleResponse, error) {
 	id := req.GetScheduleId()
 	if err := cmp.Or(schedule.CheckID(id), admission.From(ctx).MayReadSchedule(id)); err != nil {
 		return nil, Refuse(err)
@@ -87,7 +87,7 @@ func (s *Services) GetSchedule(ctx context.Context, req *pb.GetScheduleRequest) 
 	return &pb.GetScheduleResponse{Schedule: s.scheduleToWire(ctx, stored)}, nil
 }
 
-func (s *Services) ListSchedules(ctx context.Context, req *pb.ListSchedulesRequest) (*pb.ListSchedulesResponse, error) {
+func (s *Schedules) ListSchedules(ctx context.Context, req *pb.ListSchedulesRequest) (*pb.ListSchedulesResponse, error) {
 	limit, after, err := page(req.GetPageSize(), req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *Services) ListSchedules(ctx context.Context, req *pb.ListSchedulesReque
 	return resp, nil
 }
 
-func (s *Services) DeleteSchedule(ctx context.Context, req *pb.DeleteScheduleRequest) (*pb.DeleteScheduleResponse, error) {
+func (s *Schedules) DeleteSchedule(ctx context.Context, req *pb.DeleteScheduleRequest) (*pb.DeleteScheduleResponse, error) {
 	if err := maySchedule(ctx, req.GetScheduleId()); err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (s *Services) DeleteSchedule(ctx context.Context, req *pb.DeleteScheduleReq
 }
 
 // changeSchedule is Scheduler.Change for a caller that may manage the schedule.
-func (s *Services) changeSchedule(ctx context.Context, id string, change func(*schedule.Schedule) error) (*schedule.Schedule, error) {
+func (s *Schedules) changeSchedule(ctx context.Context, id string, change func(*schedule.Schedule) error) (*schedule.Schedule, error) {
 	if err := maySchedule(ctx, id); err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (s *Services) changeSchedule(ctx context.Context, id string, change func(*s
 	return stored, nil
 }
 
-func (s *Services) PauseSchedule(ctx context.Context, req *pb.PauseScheduleRequest) (*pb.PauseScheduleResponse, error) {
+func (s *Schedules) PauseSchedule(ctx context.Context, req *pb.PauseScheduleRequest) (*pb.PauseScheduleResponse, error) {
 	if err := task.CheckText("note", req.GetNote(), schedule.MaxNote); err != nil {
 		return nil, Refuse(err)
 	}
@@ -149,7 +149,7 @@ func (s *Services) PauseSchedule(ctx context.Context, req *pb.PauseScheduleReque
 	return &pb.PauseScheduleResponse{Schedule: s.scheduleToWire(ctx, stored)}, nil
 }
 
-func (s *Services) ResumeSchedule(ctx context.Context, req *pb.ResumeScheduleRequest) (*pb.ResumeScheduleResponse, error) {
+func (s *Schedules) ResumeSchedule(ctx context.Context, req *pb.ResumeScheduleRequest) (*pb.ResumeScheduleResponse, error) {
 	if err := task.CheckText("note", req.GetNote(), schedule.MaxNote); err != nil {
 		return nil, Refuse(err)
 	}
@@ -169,7 +169,7 @@ func (s *Services) ResumeSchedule(ctx context.Context, req *pb.ResumeScheduleReq
 	return &pb.ResumeScheduleResponse{Schedule: s.scheduleToWire(ctx, stored)}, nil
 }
 
-func (s *Services) TriggerSchedule(ctx context.Context, req *pb.TriggerScheduleRequest) (*pb.TriggerScheduleResponse, error) {
+func (s *Schedules) TriggerSchedule(ctx context.Context, req *pb.TriggerScheduleRequest) (*pb.TriggerScheduleResponse, error) {
 	if err := cmp.Or(checkEnum("overlap", req.GetOverlap()), task.CheckText("request_id", req.GetRequestId(), schedule.MaxRequestID)); err != nil {
 		return nil, Refuse(err)
 	}
@@ -187,7 +187,7 @@ func (s *Services) TriggerSchedule(ctx context.Context, req *pb.TriggerScheduleR
 	return &pb.TriggerScheduleResponse{Run: runToWire(stored, stored.Current(run))}, nil
 }
 
-func (s *Services) BackfillSchedule(ctx context.Context, req *pb.BackfillScheduleRequest) (*pb.BackfillScheduleResponse, error) {
+func (s *Schedules) BackfillSchedule(ctx context.Context, req *pb.BackfillScheduleRequest) (*pb.BackfillScheduleResponse, error) {
 	var f scheduleFields
 	period := schedule.Period{From: f.instant("from_time", req.GetFromTime()), To: f.instant("to_time", req.GetToTime())}
 	if err := cmp.Or(f.err, checkEnum("overlap", req.GetOverlap())); err != nil {
@@ -206,7 +206,7 @@ func (s *Services) BackfillSchedule(ctx context.Context, req *pb.BackfillSchedul
 	return &pb.BackfillScheduleResponse{Runs: int32(runs)}, nil
 }
 
-func (s *Services) PreviewSchedule(_ context.Context, req *pb.PreviewScheduleRequest) (*pb.PreviewScheduleResponse, error) {
+func (s *Schedules) PreviewSchedule(_ context.Context, req *pb.PreviewScheduleRequest) (*pb.PreviewScheduleResponse, error) {
 	var f scheduleFields
 	from, count := f.instant("from_time", req.GetFromTime()), int(cmp.Or(req.GetCount(), nextTimes))
 	ticks, err := f.timing(req.GetSchedule(), s.scheduler.Zone).Ticks(s.scheduler.Zone)

@@ -14,7 +14,7 @@ import (
 // comes from.
 type Setting struct{ Name, Value, Source string }
 
-func (s *Services) GetSettings(context.Context, *pb.GetSettingsRequest) (*pb.GetSettingsResponse, error) {
+func (s *Admin) GetSettings(context.Context, *pb.GetSettingsRequest) (*pb.GetSettingsResponse, error) {
 	resp := &pb.GetSettingsResponse{}
 	if s.opt.Settings != nil {
 		for _, v := range s.opt.Settings() {

@@ -29,7 +29,7 @@ func (c *call) Done(finished []dispatch.Finished) {
 	c.done <- struct{}{}
 }
 
-func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+func (s *Tasks) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	now := time.Now()
 	timeout, err := duration("timeout", req.GetTimeout())
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.Submi
 	c := s.calls.Get().(*call)
 	defer s.release(c)
 	t := &c.batch[0].Task
-	upload, err := s.upload(t, req.GetPayloadRef(), &req.TaskId)
+	upload, err := s.blobs.upload(t, req.GetPayloadRef(), &req.TaskId)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.Submi
 	if err := admit(ctx, now, t); err != nil {
 		return nil, err
 	}
-	if err := s.accept(ctx, t, upload); err != nil {
+	if err := s.blobs.accept(ctx, t, upload); err != nil {
 		return nil, err
 	}
 	if err := s.submitAndWait(ctx, c, linger); err != nil {
@@ -74,13 +74,13 @@ func (s *Services) Submit(ctx context.Context, req *pb.SubmitRequest) (*pb.Submi
 	}
 	resp := submitResponse(c.id, &c.o, req.OptionalText != nil)
 	if c.o.Blob != nil {
-		err = s.submitBlob(ctx, resp, c.o.Blob, req.GetDownloadResult())
+		err = s.blobs.submitBlob(ctx, resp, c.o.Blob, req.GetDownloadResult())
 	}
 	return resp, err
 }
 
 // submitAndWait submits the task of c and waits until c has a verdict.
-func (s *Services) submitAndWait(ctx context.Context, c *call, linger time.Duration) error {
+func (s *Tasks) submitAndWait(ctx context.Context, c *call, linger time.Duration) error {
 	t := &c.batch[0].Task
 	caller := admission.From(ctx)
 	if err := caller.Hold(len(t.Payload)); err != nil {
@@ -132,7 +132,7 @@ func admit(ctx context.Context, now time.Time, t *task.Task) error {
 	return Refuse(err)
 }
 
-func (s *Services) release(c *call) {
+func (s *Tasks) release(c *call) {
 	c.batch[0] = dispatch.Submission{}
 	c.id, c.o = "", task.Outcome{}
 	s.calls.Put(c)

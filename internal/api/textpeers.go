@@ -28,9 +28,9 @@ const (
 )
 
 // TextPeers returns how many addresses use the text protocol, and their tasks.
-func (s *Services) TextPeers() textpeers.Counts { return s.text.Counts(time.Now()) }
+func (s *Admin) TextPeers() textpeers.Counts { return s.text.Counts(time.Now()) }
 
-func (s *Services) ReportTextPeers(ctx context.Context, req *pb.ReportTextPeersRequest) (*pb.ReportTextPeersResponse, error) {
+func (s *Admin) ReportTextPeers(ctx context.Context, req *pb.ReportTextPeersRequest) (*pb.ReportTextPeersResponse, error) {
 	r, err := textReportOf(req)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (s *Services) ReportTextPeers(ctx context.Context, req *pb.ReportTextPeersR
 	return &pb.ReportTextPeersResponse{}, nil
 }
 
-func (s *Services) ListTextPeers(_ context.Context, req *pb.ListTextPeersRequest) (*pb.ListTextPeersResponse, error) {
+func (s *Admin) ListTextPeers(_ context.Context, req *pb.ListTextPeersRequest) (*pb.ListTextPeersResponse, error) {
 	limit, token, err := pageUpTo(req.GetPageSize(), req.GetPageToken(), task.MaxIDLen+2*maxTextAddress+8)
 	if err != nil {
 		return nil, err

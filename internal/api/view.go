@@ -56,12 +56,12 @@ func withhold(who *admission.Caller, t *pb.Task) {
 
 // copyBlobs puts the payload and the result into t if they are in the blob store, for a client
 // that can't download them.
-func (s *Services) copyBlobs(ctx context.Context, t *pb.Task, r *task.Record, view pb.TaskView) (err error) {
+func (s *Tasks) copyBlobs(ctx context.Context, t *pb.Task, r *task.Record, view pb.TaskView) (err error) {
 	if t.ContentWithheld {
 		return nil
 	}
 	if r.Outcome.Blob != nil && r.State.Terminal() {
-		if t.Result, err = s.copied(ctx, r.Outcome.Blob); err != nil {
+		if t.Result, err = s.blobs.copied(ctx, r.Outcome.Blob); err != nil {
 			return err
 		}
 		if !hasPayload(view, t, 0) {
@@ -71,7 +71,7 @@ func (s *Services) copyBlobs(ctx context.Context, t *pb.Task, r *task.Record, vi
 	if r.Blob == nil || !hasPayload(view, t, r.Blob.Size) {
 		return nil
 	}
-	t.Payload, err = s.copied(ctx, r.Blob)
+	t.Payload, err = s.blobs.copied(ctx, r.Blob)
 	if view != pb.TaskView_TASK_VIEW_FULL { // the result must not depend on a payload that was not asked for
 		return nil
 	}

@@ -30,7 +30,7 @@ const (
 // Watch sends the changes of tasks, as the contract describes for WatchTasks. It returns
 // nil once all tasks that the request names have finished. Otherwise it blocks until ctx
 // ends or send fails. It calls send from one goroutine; send may block.
-func (s *Services) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(*pb.WatchTasksResponse) error) error {
+func (s *Tasks) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(*pb.WatchTasksResponse) error) error {
 	if err := checkWatch(req); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func checkWatch(req *pb.WatchTasksRequest) error {
 // watch is one call of Watch. Its seq is a time in microseconds: the client has every
 // change before it.
 type watch struct {
-	s       *Services
+	s       *Tasks
 	who     *admission.Caller
 	changes changes
 	send    func(*pb.WatchTasksResponse) error
@@ -193,7 +193,7 @@ func (w *watch) sendNamed(ctx context.Context, ids []string) error {
 		if _, twice := w.named[id]; twice {
 			continue
 		}
-		r, err := w.s.seen(ctx, id)
+		r, err := seen(ctx, w.s.backend, id)
 		switch {
 		case errors.Is(err, dispatch.ErrTaskNotFound):
 			w.note(id, stage{})

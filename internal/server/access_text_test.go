@@ -120,7 +120,7 @@ func TestTextPorts_SubmitOnly_StillReportPeers(t *testing.T) {
 		}
 		<-tick.C
 	}
-	if c := w.s.rpc.Services().TextPeers(); c.Clients.Open != 1 || c.Clients.Tasks != 1 || c.Workers.Tasks != 0 {
+	if c := w.s.services.TextPeers(); c.Clients.Open != 1 || c.Clients.Tasks != 1 || c.Workers.Tasks != 0 {
 		t.Errorf("counts %+v", c)
 	}
 }

@@ -81,7 +81,7 @@ func (s *Server) openBlobs(ctx context.Context, o *dispatch.Options) error {
 		s.metrics.WatchBlobs(s.blobs.Counts)
 	}
 	s.blobs.handler, _ = store.(http.Handler)
-	o.Blobs, s.o.RPC.Payloads = s.blobs.Payloads, s.blobs.Payloads
+	o.Blobs, s.o.API.Payloads = s.blobs.Payloads, s.blobs.Payloads
 	return nil
 }
 

@@ -100,7 +100,7 @@ func (httpConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Cal
 func TestAnotherBorder_EveryUnaryCall_IsAdmittedAsOverGRPC(t *testing.T) {
 	w := newTown(t, textBoth)
 	w.steady()
-	server := httptest.NewServer(httpBorder(w.s.rpc.Services()))
+	server := httptest.NewServer(httpBorder(w.s.services))
 	defer server.Close()
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
 	web := *w

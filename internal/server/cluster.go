@@ -43,21 +43,21 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	}
 	o.StoreName = redact.URL(location)
 	p, err := postgres.Open(ctx, location, postgres.Options{
-		Node: c.Node, Cluster: cmp.Or(c.Name, "reparto"), Address: s.reachable(), Build: s.o.RPC.Version,
+		Node: c.Node, Cluster: cmp.Or(c.Name, "reparto"), Address: s.reachable(), Build: s.o.API.Version,
 		Connections: c.Connections, Migrate: !c.KeepTables, Lease: c.Lease, Log: s.o.Log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	closeStore = func() error { return p.Close(cmp.Or(o.StoreLimit, 10*time.Second)) }
-	refresh := func() { s.rpc.Services().Scheduler().Refresh() }
+	refresh := func() { s.services.Scheduler().Refresh() }
 	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, Log: s.o.Log}); err != nil {
 		_ = closeStore()
 		return nil, err
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
-	s.o.RPC.ClusterLoad, s.o.RPC.Features = s.cluster.Load, s.cluster.Features
-	s.o.RPC.Scheduler.Delay = s.tickDelay
+	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, s.cluster.Features
+	s.o.API.Scheduler.Delay = s.tickDelay
 	if s.metrics != nil {
 		s.metrics.WatchCluster(metrics.Cluster{Sharing: s.cluster.Sharing, Connections: p.Connections})
 	}

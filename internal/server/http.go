@@ -54,7 +54,7 @@ func (s *Server) listenHTTP() (err error) {
 		}
 		return fmt.Errorf("HTTP: %w", err)
 	}
-	s.metrics = metrics.New(metrics.Build{Version: s.o.RPC.Version, Commit: s.o.Commit, GoVersion: runtime.Version()})
+	s.metrics = metrics.New(metrics.Build{Version: s.o.API.Version, Commit: s.o.Commit, GoVersion: runtime.Version()})
 	unary, stream := s.metrics.Interceptors()
 	s.o.RPC.UnaryInterceptors = append(unary, s.o.RPC.UnaryInterceptors...)
 	s.o.RPC.StreamInterceptors = append(stream, s.o.RPC.StreamInterceptors...)
@@ -68,7 +68,7 @@ func (s *Server) serveHTTP(failed chan<- error) (end func()) {
 		return func() {}
 	}
 	s.o.Log.Info("listening for HTTP", "address", s.web.Addr().String())
-	l := admission.LimitAddresses(s.web, s.o.RPC.AddressLimits.Connections, s.o.Log)
+	l := admission.LimitAddresses(s.web, s.o.API.AddressLimits.Connections, s.o.Log)
 	if s.o.HTTP.TLS {
 		l = tls.NewListener(l, s.o.TLS.HTTPConfig())
 	}
@@ -102,15 +102,15 @@ func (s *Server) serveHTTP(failed chan<- error) (end func()) {
 	}
 }
 
-// openBorder creates the HTTP border, which needs the services of the gRPC border.
+// openBorder creates the HTTP border.
 func (s *Server) openBorder() {
 	if s.web == nil {
 		return
 	}
 	o := &s.o.HTTP
-	s.http = httpport.New(s.rpc.Services(), httpport.Options{
+	s.http = httpport.New(s.services, httpport.Options{
 		Origins: o.Origins, Hosts: o.Hosts, CheckHost: s.auth == nil, RequireCertificate: o.TLS && s.o.TLS.RequiresCertificate(),
-		MaxBodies: s.o.RPC.MaxEnqueueBytes, // which follows the memory of the machine
+		MaxBodies: s.o.API.MaxEnqueueBytes, // which follows the memory of the machine
 		Observe:   s.metrics.HTTPRequest, Log: s.o.Log,
 	})
 }

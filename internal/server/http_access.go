@@ -41,7 +41,7 @@ func (s *Server) permit(right admission.Right, page http.Handler) http.Handler {
 
 func (s *Server) admit(right admission.Right, r *http.Request) (context.Context, *admission.Caller, error) {
 	shown := httpport.CallerOf(r).Credentials()
-	return s.rpc.Services().Admission().Admit(r.Context(), admission.Request{Credentials: shown, Remote: r.RemoteAddr, Right: right})
+	return s.services.Admission().Admit(r.Context(), admission.Request{Credentials: shown, Remote: r.RemoteAddr, Right: right})
 }
 
 // httpErrors logs errors of net/http, such as failed handshakes, under one message.

@@ -139,7 +139,7 @@ func (s *Server) nodes() (all []dispatch.NodeInfo) {
 		return all
 	}
 	if !slices.ContainsFunc(all, func(n dispatch.NodeInfo) bool { return n.Self }) {
-		all = append(all, dispatch.NodeInfo{Name: s.o.Cluster.Node, Address: s.reachable(), Build: s.o.RPC.Version, Self: true, LastBeat: -1})
+		all = append(all, dispatch.NodeInfo{Name: s.o.Cluster.Node, Address: s.reachable(), Build: s.o.API.Version, Self: true, LastBeat: -1})
 	}
 	for _, p := range s.link.Peers() {
 		i := slices.IndexFunc(all, func(n dispatch.NodeInfo) bool { return n.Name == p.Name && !n.Self && n.Link == nil })

@@ -1,6 +1,6 @@
 package server
 
-// Reload applies the limits of o: those in Dispatch.Balance except Aging, and RPC's
+// Reload applies the limits of o: those in Dispatch.Balance except Aging, and API's
 // limits on principals and addresses except the number of connections. Existing tasks and
 // calls stay, even if they exceed the new limits. If o.Dispatch is invalid, nothing
 // changes. Reload may be called while the Server runs, and does not block.
@@ -8,6 +8,6 @@ func (s *Server) Reload(o Options) error {
 	if err := s.dispatch.SetLimits(o.Dispatch); err != nil {
 		return err
 	}
-	s.rpc.SetLimits(o.RPC.PrincipalLimits, o.RPC.AddressLimits)
+	s.services.SetLimits(o.API.PrincipalLimits, o.API.AddressLimits)
 	return nil
 }

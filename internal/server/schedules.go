@@ -31,7 +31,7 @@ func ReadSchedules(ctx context.Context, path string) ([]byte, error) {
 // openSchedules passes the file of schedules to the scheduler.
 func (s *Server) openSchedules(ctx context.Context) (err error) {
 	if s.metrics != nil {
-		s.metrics.WatchSchedules(s.rpc.Services().Scheduler().Stats)
+		s.metrics.WatchSchedules(s.services.Scheduler().Stats)
 	}
 	switch {
 	case s.o.Schedules != "":
@@ -39,7 +39,7 @@ func (s *Server) openSchedules(ctx context.Context) (err error) {
 			err = s.setSchedules(s.scheduleFile)
 		}
 	case s.cluster == nil: // otherwise another balancer may have a file
-		err = s.rpc.Services().SetScheduleFile(nil)
+		err = s.services.SetScheduleFile(nil)
 	}
 	if err != nil {
 		return fmt.Errorf("schedules: %w", err)
@@ -50,7 +50,7 @@ func (s *Server) openSchedules(ctx context.Context) (err error) {
 func (s *Server) setSchedules(text []byte) error {
 	all, err := schedulefile.Parse(text)
 	if err == nil {
-		err = s.rpc.Services().SetScheduleFile(all)
+		err = s.services.SetScheduleFile(all)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.o.Schedules, err)
@@ -65,7 +65,7 @@ const schedulesInterval = 300 * time.Millisecond
 func (s *Server) runSchedules(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { s.rpc.Services().Scheduler().Run(ctx) })
+	running.Go(func() { s.services.Scheduler().Run(ctx) })
 	if !smallfile.Again(s.o.Schedules) { // there is none, or it is a pipe
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"reparto/internal/api"
 	"reparto/internal/api/auth"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/httpport"
@@ -21,6 +22,7 @@ import (
 	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/listen"
+	"reparto/internal/host/rawsocket"
 	"reparto/internal/host/secure"
 	"reparto/internal/server/metrics"
 	"reparto/internal/store/file"
@@ -44,9 +46,10 @@ type Options struct {
 	// Disk configures a store on disk. Its fields Log and CloseLimit are overwritten, and
 	// OnDamage too if there is an HTTP port.
 	Disk file.Options
-	// Dispatch and RPC configure the dispatcher and the gRPC border. Fields that the
-	// other options determine, such as Log, are overwritten.
+	// Dispatch, API and RPC configure the dispatcher, the calls and the gRPC border. Fields
+	// that the other options determine, such as Log, are overwritten.
 	Dispatch dispatch.Options
+	API      api.Options
 	RPC      grpcport.Options
 	// Legacy configures the text protocol, which is off if no address is set. Fields that
 	// the other options determine, such as Log, are overwritten.
@@ -90,6 +93,7 @@ type Options struct {
 type Server struct {
 	o        Options
 	dispatch *dispatch.Dispatcher
+	services *api.Services
 	rpc      *grpcport.Server
 	auth     *auth.Directory // nil if callers are not identified
 	listener net.Listener
@@ -125,10 +129,9 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	if o.DrainTimeout < 0 {
 		return nil, fmt.Errorf("drain timeout %v: want more than 0", o.DrainTimeout)
 	}
-	o.Dispatch.Log, o.RPC.Log, o.Legacy.Log = o.Log, o.Log, o.Log
+	o.Dispatch.Log, o.API.Log, o.RPC.Log, o.Legacy.Log = o.Log, o.Log, o.Log, o.Log
 	o.Legacy.DrainTimeout = o.DrainTimeout
 	o.Legacy.HandshakeTimeout, o.RPC.HandshakeLimit = o.HandshakeLimit, o.HandshakeLimit
-	o.RPC.BypassScheduler, o.Legacy.BypassScheduler = o.BypassScheduler, o.BypassScheduler
 	o.RPC.Credentials = o.TLS.Credentials()
 	if o.LegacyTLS {
 		o.Legacy.TLS = o.TLS.Config()
@@ -149,6 +152,9 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 			return nil, errors.Join(err, s.listener.Close())
 		}
 	}
+	if o.BypassScheduler {
+		s.bypassScheduler()
+	}
 	if err := s.listenHTTP(); err != nil {
 		return nil, errors.Join(err, s.closePorts())
 	}
@@ -164,6 +170,14 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	return s, nil
 }
 
+// bypassScheduler wraps the listeners of the gRPC and text ports.
+func (s *Server) bypassScheduler() {
+	s.listener = rawsocket.Listener(s.listener)
+	if s.legacy != nil {
+		s.legacy.WrapListeners(rawsocket.Listener)
+	}
+}
+
 // openAuth opens the file of principals.
 func (s *Server) openAuth() (err error) {
 	if s.o.Auth == "" {
@@ -174,7 +188,7 @@ func (s *Server) openAuth() (err error) {
 		return err
 	}
 	name := cmp.Or(s.o.LegacyPrincipal, "text")
-	s.o.RPC.Auth, s.o.RPC.LocalPrincipal = s.auth, name
+	s.o.API.Directory, s.o.API.LocalPrincipal = s.auth, name
 	if s.o.servesText() && s.auth.Principal(name) == nil {
 		s.o.Log.Warn("the principal of the text ports is not in the file: programs that speak the text protocol are refused", "principal", name, "file", s.o.Auth)
 	}
@@ -185,7 +199,7 @@ func (s *Server) openAuth() (err error) {
 // effect within a second.
 const authInterval = 200 * time.Millisecond
 
-// open opens the store and starts the dispatcher and the gRPC border.
+// open opens the store and starts the dispatcher, the services and their borders.
 func (s *Server) open(ctx context.Context) (err error) {
 	o := s.o.Dispatch
 	o.FileLimits = s.functions.limits
@@ -217,11 +231,12 @@ func (s *Server) open(ctx context.Context) (err error) {
 		s.dispatch.Close()
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}
-	s.o.RPC.Nodes, s.o.RPC.LinkError = s.nodes, s.LinkError
-	s.rpc = grpcport.NewServer(backend, s.o.RPC)
+	s.o.API.Nodes, s.o.API.LinkError = s.nodes, s.LinkError
+	s.services = api.New(backend, s.o.API)
+	s.rpc = grpcport.NewServer(s.services, s.o.RPC)
 	s.openBorder()
 	if s.metrics != nil {
-		s.metrics.Watch(s.dispatch, s.rpc.Services())
+		s.metrics.Watch(s.dispatch, s.services)
 	}
 	s.border.Store(s.rpc)
 	return nil
@@ -298,6 +313,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	defer endHTTP()
 	if s.auth != nil {
 		serving.Go(func() { _ = s.auth.Run(outlive) }) // only returns an error when outlive ends
+		serving.Go(func() { s.services.Run(outlive) })
 	}
 	serving.Go(func() { s.watchFunctions(outlive) })
 	if s.cluster != nil {
@@ -348,7 +364,7 @@ func (s *Server) runLegacy(ctx context.Context, failed chan<- error) (wait func(
 	}
 	var done sync.WaitGroup
 	done.Go(func() {
-		if err := s.legacy.ServeFor(ctx, inprocess.New(s.rpc.Services().Local())); err != nil {
+		if err := s.legacy.ServeFor(ctx, inprocess.New(s.services.Local())); err != nil {
 			failed <- err
 		}
 	})

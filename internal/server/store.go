@@ -46,7 +46,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 			return nil, fmt.Errorf("%w: %w", ErrStore, err)
 		}
 		o.Store, o.StoreFull, o.Survives = f, f.Full, func() bool { return true }
-		s.o.RPC.Checkpoint = f.Checkpoint
+		s.o.API.Checkpoint = f.Checkpoint
 		return f.Close, nil
 	case "postgres", "postgresql":
 		o.Survives = s.alone

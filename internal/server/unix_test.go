@@ -26,7 +26,7 @@ func TestServer_UnixSockets_ServeEachPort(t *testing.T) {
 	at := func(name string) string { return "unix:" + dir + "/" + name }
 	o := Options{Address: at("grpc"), HTTP: HTTP{Address: at("http")}, Legacy: textport.Options{ClientAddress: at("clients"), WorkerAddress: at("workers"), AckGap: -1}}
 	o.RPC = grpcport.Options{MaxStreams: 100}
-	o.RPC.AddressLimits.Connections, o.RPC.AddressLimits.Streams = 1, 1 // these are for the network
+	o.API.AddressLimits.Connections, o.API.AddressLimits.Streams = 1, 1 // these are for the network
 	s, err := Listen(o)
 	if err != nil {
 		t.Fatal(err)

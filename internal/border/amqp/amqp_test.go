@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
@@ -57,7 +58,7 @@ func (b *balancer) start() {
 		b.t.Fatal(err)
 	}
 	b.address = l.Addr().String()
-	s := grpcport.NewServer(d, grpcport.Options{})
+	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	b.stop = sync.OnceFunc(func() {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
@@ -19,7 +20,7 @@ import (
 )
 
 func TestListWorkers_Registered_ReturnsState(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.register(&pb.Register{WorkerId: "w1", Functions: []string{"sum", "echo"}, Slots: 3,
 		Labels: map[string]string{"zone": "a"}, Build: "v1"})
 	got := submitting(h, &pb.SubmitRequest{Function: "sum", TaskId: "mine"})
@@ -57,7 +58,7 @@ func TestListWorkers_Registered_ReturnsState(t *testing.T) {
 }
 
 func TestListings_SmallPageSize_ReturnEachEntryOnce(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	var want []string
 	for i := range 7 {
 		id := fmt.Sprintf("w%d", i)
@@ -102,7 +103,7 @@ func TestListings_SmallPageSize_ReturnEachEntryOnce(t *testing.T) {
 }
 
 func TestListings_InvalidPage_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	size := refused{codes.InvalidArgument, "PAGE_SIZE", "page_size", false}
 	token := refused{codes.InvalidArgument, "PAGE_TOKEN", "page_token", false}
 	for _, c := range []struct {
@@ -118,7 +119,7 @@ func TestListings_InvalidPage_IsRefused(t *testing.T) {
 }
 
 func TestListFunctions_QueuedAndRunning_AreCounted(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 2, "sum")
 	got := submitting(h, &pb.SubmitRequest{Function: "sum"})
 	w.answer(w.task(), "x")
@@ -145,7 +146,7 @@ func TestListFunctions_QueuedAndRunning_AreCounted(t *testing.T) {
 }
 
 func TestGetServerInfo_ReturnsLimitsAndCounts(t *testing.T) {
-	h := serve(t, dispatch.Options{Heartbeat: 7 * time.Second, Balance: balance.Options{MaxQueuedTasks: 123}}, Options{Version: "v9"})
+	h := serve(t, dispatch.Options{Heartbeat: 7 * time.Second, Balance: balance.Options{MaxQueuedTasks: 123}}, api.Options{Version: "v9"})
 	h.worker("w1", 1, "sum")
 	got, err := h.admin.GetServerInfo(h.ctx, &pb.GetServerInfoRequest{})
 	if err != nil || got.Uptime.AsDuration() <= 0 {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire"
 )
@@ -31,9 +32,9 @@ func benchmarkStreams(b *testing.B, frames int) {
 		b.Fatal(err)
 	}
 	defer d.Close()
-	s := NewServer(d, Options{})
+	s := NewServer(api.New(d, api.Options{}), Options{})
 	defer s.Close()
-	tasks := &taskService{Services: s.services, backend: d, limits: d.Limits(), opt: s.opt, events: &s.events}
+	tasks := &taskService{Tasks: s.services.Tasks, backend: d, limits: d.Limits(), opt: s.opt, events: &s.events}
 	workers := &workService{services: s.services, backend: d, opt: s.opt, events: &s.events, ack: &pb.Ack{}}
 
 	var running sync.WaitGroup

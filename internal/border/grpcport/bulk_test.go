@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -37,7 +38,7 @@ func failedTasks(t *testing.T, n int) *memory.Store {
 }
 
 func TestRetryTasks_OverTenThousand_ContinueInTheNextCall(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: failedTasks(t, 10_500)}, Options{})
+	h := serve(t, dispatch.Options{Store: failedTasks(t, 10_500)}, api.Options{})
 	retry := func(dry bool, want ...int64) {
 		t.Helper()
 		req := &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Reason: "X"}, DryRun: dry}
@@ -69,7 +70,7 @@ func TestRetryTasks_OverTenThousand_ContinueInTheNextCall(t *testing.T) {
 }
 
 func TestListFailureReasons_ManyTasks_AreGrouped(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: failedTasks(t, 2500)}, Options{})
+	h := serve(t, dispatch.Options{Store: failedTasks(t, 2500)}, api.Options{})
 	resp, err := h.tasks.ListFailureReasons(h.ctx, &pb.ListFailureReasonsRequest{})
 	if err != nil || len(resp.Reasons) != 2 || resp.NextPageToken != "" {
 		t.Fatalf("got %v, %v", resp, err)
@@ -92,7 +93,7 @@ func invalidField(name string) refused {
 }
 
 func TestTaskFilter_Invalid_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	for _, c := range []struct {
 		field string
 		f     *pb.TaskFilter
@@ -127,7 +128,7 @@ func TestWatchTasks_CallerWithoutRightToPayloads_GetsNoResult(t *testing.T) {
 	r := storetest.Full("done", task.Succeeded)
 	r.Outcome.Failure, r.ForgetAt = nil, time.Now().Add(time.Hour)
 	storetest.Write(t, store, storetest.New(r))
-	h := serve(t, dispatch.Options{Store: store}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: store}, api.Options{Directory: d})
 	for name, result := range map[string]string{"shop": "result", "auditor": "result", "watcher": ""} {
 		stream, err := h.tasks.WatchTasks(as(h.ctx, name), &pb.WatchTasksRequest{TaskIds: []string{"done"}})
 		var got *pb.Task
@@ -146,7 +147,7 @@ func TestWatchTasks_CallerWithoutRightToPayloads_GetsNoResult(t *testing.T) {
 // sees the tasks of others, but can't change them.
 func TestBulkCalls_CallerWithoutRight_ChangeOnlyItsOwnTasks(t *testing.T) {
 	d, as := principals(t, map[string]string{"other": `submit: ["*"]`, "watcher": `submit: [f], observe: true`, "boss": `administer: true`})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	for _, name := range []string{"other", "watcher"} {
 		resp, err := h.tasks.Enqueue(as(h.ctx, name), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "of-" + name, Payload: []byte(name)}}})
 		if err != nil || resp.Results[0].Error != nil {
@@ -188,7 +189,7 @@ func TestListTasks_ContentInBlobStore_IsNotDescribed(t *testing.T) {
 	r.ForgetAt, r.Payload, r.Blob = time.Now().Add(time.Hour), nil, &task.Blob{Key: "k", Size: 1, SHA256: [32]byte{1}}
 	r.Outcome.Failure, r.Outcome.Result, r.Outcome.Blob = nil, nil, r.Blob
 	storetest.Write(t, store, storetest.New(r))
-	h := serve(t, dispatch.Options{Store: store}, Options{})
+	h := serve(t, dispatch.Options{Store: store}, api.Options{})
 	resp, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{})
 	if err != nil || len(resp.Tasks) != 1 || resp.Tasks[0].PayloadBlob != nil || resp.Tasks[0].ResultBlob != nil {
 		t.Errorf("got %v, %v", resp, err)

@@ -8,12 +8,13 @@ import (
 	"google.golang.org/grpc/codes"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
 func TestCreateCheckpoint_ReturnsDirectoryOrReason(t *testing.T) {
 	var fails error
-	h := serve(t, dispatch.Options{}, Options{Checkpoint: func(context.Context) (string, error) { return "/data/checkpoints/1", fails }})
+	h := serve(t, dispatch.Options{}, api.Options{Checkpoint: func(context.Context) (string, error) { return "/data/checkpoints/1", fails }})
 	resp, err := h.admin.CreateCheckpoint(h.ctx, &pb.CreateCheckpointRequest{})
 	if err != nil || resp.GetDirectory() != "/data/checkpoints/1" {
 		t.Errorf("got %v, %v", resp, err)
@@ -24,7 +25,7 @@ func TestCreateCheckpoint_ReturnsDirectoryOrReason(t *testing.T) {
 }
 
 func TestCreateCheckpoint_StoreInMemory_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	_, err := h.admin.CreateCheckpoint(h.ctx, &pb.CreateCheckpointRequest{})
 	wants(t, err, refused{codes.FailedPrecondition, "NO_CHECKPOINTS", "", false})
 }

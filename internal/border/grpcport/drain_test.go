@@ -14,6 +14,7 @@ import (
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -84,7 +85,7 @@ func (c *rawClient) answered() (n int) {
 // no open call, so they see a GOAWAY seconds later.
 func TestDrain_IdleConnection_IsNotAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := serve(t, dispatch.Options{}, Options{})
+		h := serve(t, dispatch.Options{}, api.Options{})
 		c := newRawClient(t, h, 1<<16)
 		c.call("/grpc.health.v1.Health/Check")
 		c.answered()
@@ -101,7 +102,7 @@ func TestDrain_IdleConnection_IsNotAwaited(t *testing.T) {
 // TestDrain_AnswerReadSlowly_IsAwaited: the handler has already returned.
 func TestDrain_AnswerReadSlowly_IsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := serve(t, dispatch.Options{}, Options{})
+		h := serve(t, dispatch.Options{}, api.Options{})
 		c := newRawClient(t, h, 0)
 		c.call("/reparto.v1.AdminService/GetServerInfo")
 		synctest.Wait() // the handler has returned
@@ -141,7 +142,7 @@ func TestDrain_StreamsThatOnlyWait_EndAtOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := serve(t, dispatch.Options{}, Options{})
+				h := serve(t, dispatch.Options{}, api.Options{})
 				next, err := open(h)
 				if err != nil {
 					t.Fatal(err)

@@ -144,7 +144,7 @@ func (k slowStore) WaitTask(ctx context.Context, _ string) (*task.Record, error)
 
 func TestWaitTask_TaskEndsDuringRead_ReturnsOutcome(t *testing.T) {
 	k := &shelf{records: map[string]*task.Record{"a": {Task: task.Task{ID: "a"}, State: task.Queued}}}
-	h := serveInside(t, dispatch.Options{}, Options{}, func(d *dispatch.Dispatcher) api.Backend { k.Dispatcher = d; return slowStore{k} })
+	h := serveInside(t, dispatch.Options{}, api.Options{}, func(d *dispatch.Dispatcher) api.Backend { k.Dispatcher = d; return slowStore{k} })
 	r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(time.Millisecond)})
 	if err != nil || r.Done || r.Task.TaskId != "a" {
 		t.Errorf("%v, %v: want the task as it is", r, err)

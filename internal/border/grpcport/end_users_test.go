@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -70,7 +71,7 @@ issuers:
 // limits do not concern the others.
 func TestEndUsers_OfOneApp_AreSeparate(t *testing.T) {
 	d, as := endUsers(t)
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	alice, bob := as(h.ctx, "alice"), as(h.ctx, "bob")
 	enqueue := func(ctx context.Context, id string) string {
 		t.Helper()
@@ -115,7 +116,7 @@ func TestEndUsers_OfOneApp_AreSeparate(t *testing.T) {
 // all tasks but not their content.
 func TestWatchTasks_Observer_GetsNoResults(t *testing.T) {
 	d, as := principals(t, map[string]string{"shop": `submit: [f]`, "ops": `observe: true`, "scaler": `work: [f]`})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	h.ctx = as(h.ctx, "scaler")
 	h.worker("w", 1, "f").work(echo)
 	r, err := h.tasks.RunTask(as(t.Context(), "shop"), &pb.RunTaskRequest{Task: &pb.EnqueueTask{Function: "f", TaskId: "a", Payload: []byte("secret")}})

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
@@ -84,7 +85,7 @@ func TestWork_EachEnd_HasItsReason(t *testing.T) {
 			if c.want == dispatch.EndSilent {
 				o.Heartbeat = 10 * time.Millisecond
 			}
-			h := serve(t, o, Options{})
+			h := serve(t, o, api.Options{})
 			ctx, cancel := context.WithCancel(h.ctx)
 			defer cancel()
 			stream, err := h.work.Work(ctx)
@@ -138,7 +139,7 @@ func TestWork_PrincipalGone_IsRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h := serve(t, dispatch.Options{}, Options{Auth: dir, LocalPrincipal: "p"})
+			h := serve(t, dispatch.Options{}, api.Options{Directory: dir, LocalPrincipal: "p"})
 			watching := make(chan struct{})
 			ctx, cancel := context.WithCancel(h.ctx)
 			go func() {
@@ -164,7 +165,7 @@ func TestWork_PrincipalGone_IsRefused(t *testing.T) {
 }
 
 func TestListFunctions_LostAttempts_AreCounted(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	ctx, cancel := context.WithCancel(h.ctx)
 	defer cancel()
 	stream, err := h.work.Work(ctx)

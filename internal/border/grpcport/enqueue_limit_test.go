@@ -28,7 +28,7 @@ func (d *slowDisk) Enqueue(ctx context.Context, _ []dispatch.Enqueuing) {
 func TestEnqueue_BytesInFlightAtLimit_IsRefused(t *testing.T) {
 	disk := &slowDisk{begun: make(chan struct{}), written: make(chan struct{})}
 	const limit = 10_000
-	h := serveInside(t, dispatch.Options{}, Options{MaxEnqueueBytes: limit}, func(d *dispatch.Dispatcher) api.Backend {
+	h := serveInside(t, dispatch.Options{}, api.Options{MaxEnqueueBytes: limit}, func(d *dispatch.Dispatcher) api.Backend {
 		disk.Dispatcher = d
 		return disk
 	})

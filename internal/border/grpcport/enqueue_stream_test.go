@@ -32,7 +32,7 @@ func (h *house) enqueueStream(batches ...[]*pb.EnqueueTask) pb.TaskService_Enque
 }
 
 func TestEnqueueStream_SeveralBatches_StoresEachTaskAsSent(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	a := &pb.EnqueueTask{Function: "f", TaskId: "a", Payload: []byte("1"), Metadata: map[string]string{"k": "v"}}
 	b := &pb.EnqueueTask{Function: "g", TaskId: "b"}
 	stream := h.enqueueStream([]*pb.EnqueueTask{a, {Function: "?"}}, []*pb.EnqueueTask{b, a})
@@ -55,14 +55,14 @@ func TestEnqueueStream_SeveralBatches_StoresEachTaskAsSent(t *testing.T) {
 }
 
 func TestEnqueueStream_EmptyBatch_EndsTheStream(t *testing.T) {
-	_, err := serve(t, dispatch.Options{}, Options{}).enqueueStream(nil).Recv()
+	_, err := serve(t, dispatch.Options{}, api.Options{}).enqueueStream(nil).Recv()
 	wants(t, err, refused{code: codes.InvalidArgument, reason: "TASKS", field: "tasks"})
 }
 
 func TestEnqueueStream_Drain_AnswersTheCurrentBatchOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &slowDisk{begun: make(chan struct{}), written: make(chan struct{})}
-		h := serveInside(t, dispatch.Options{}, Options{}, func(d *dispatch.Dispatcher) api.Backend {
+		h := serveInside(t, dispatch.Options{}, api.Options{}, func(d *dispatch.Dispatcher) api.Backend {
 			disk.Dispatcher = d
 			return disk
 		})
@@ -88,7 +88,7 @@ func TestEnqueueStream_Drain_AnswersTheCurrentBatchOnly(t *testing.T) {
 
 func TestEnqueueStream_ClientDoesNotRead_IsEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := serve(t, dispatch.Options{SendLimit: time.Second}, Options{})
+		h := serve(t, dispatch.Options{SendLimit: time.Second}, api.Options{})
 		invalid := slices.Repeat([]*pb.EnqueueTask{{}}, 1000) // each gets a long error
 		stream := h.enqueueStream(slices.Repeat([][]*pb.EnqueueTask{invalid}, 300)...)
 		_ = stream.CloseSend()

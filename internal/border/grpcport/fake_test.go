@@ -48,20 +48,36 @@ type house struct {
 }
 
 // serve starts a house that is closed when the test ends.
-func serve(t testing.TB, do dispatch.Options, o Options) *house {
+func serve(t testing.TB, do dispatch.Options, o api.Options) *house {
 	t.Helper()
-	return serveInside(t, do, o, func(d *dispatch.Dispatcher) api.Backend { return d })
+	return servePort(t, do, o, Options{})
 }
 
-func serveInside(t testing.TB, do dispatch.Options, o Options, wrap func(*dispatch.Dispatcher) api.Backend) *house {
+// servePort is serve with options for the Server.
+func servePort(t testing.TB, do dispatch.Options, o api.Options, port Options) *house {
+	t.Helper()
+	return openHouse(t, do, port, func(d *dispatch.Dispatcher) *api.Services { return api.New(d, o) })
+}
+
+// serveInside is serve with a decorator of the dispatcher.
+func serveInside(t testing.TB, do dispatch.Options, o api.Options, wrap func(*dispatch.Dispatcher) api.Backend) *house {
+	t.Helper()
+	return openHouse(t, do, Options{}, func(d *dispatch.Dispatcher) *api.Services { return api.New(wrap(d), o) })
+}
+
+func openHouse(t testing.TB, do dispatch.Options, port Options, newServices func(*dispatch.Dispatcher) *api.Services) *house {
 	t.Helper()
 	d, err := dispatch.Open(do)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
-	h := &house{t: t, ctx: ctx, d: d, s: NewServer(wrap(d), o), lis: bufconn.Listen(1 << 20)}
+	services := newServices(d)
+	port.Log = services.Options().Log
+	h := &house{t: t, ctx: ctx, d: d, s: NewServer(services, port), lis: bufconn.Listen(1 << 20)}
 	var served sync.WaitGroup
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	served.Go(func() { services.Run(running) })
 	served.Go(func() {
 		if err := h.s.Serve(h.lis); err != nil {
 			t.Errorf("Serve: %v", err)
@@ -75,6 +91,7 @@ func serveInside(t testing.TB, do dispatch.Options, o Options, wrap func(*dispat
 		}
 		cancel()
 		h.s.Close()
+		stop()
 		served.Wait()
 		d.Close()
 	})

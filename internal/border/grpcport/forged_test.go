@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
@@ -16,7 +17,7 @@ func TestWork_ForgedResult_IsIgnored(t *testing.T) {
 	d, as := principals(t, map[string]string{
 		"client": `submit: [f]`, "farm": `work: [f]`, "thief": `work: [f]`, "other": `work: [g]`,
 	})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	register := func(principal, function string, running ...*pb.RunningTask) (w *worker, leave func()) {
 		t.Helper()
 		ctx, cancel := context.WithCancel(as(h.ctx, principal))

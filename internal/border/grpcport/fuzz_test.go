@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
@@ -126,9 +127,9 @@ func (s *script) submitFrame() *pb.SubmitStreamRequest {
 // fuzzHouse has limits low enough for short inputs to reach.
 func fuzzHouse(f *testing.F) (*house, *testkit.Output) {
 	log := &testkit.Output{}
-	h := serve(f, dispatch.Options{MaxPayload: 64, Balance: balance.Options{
+	h := servePort(f, dispatch.Options{MaxPayload: 64, Balance: balance.Options{
 		MaxQueuedTasks: 16, Backoff: time.Millisecond, KeepFor: time.Millisecond,
-	}}, Options{MaxInFlight: 6, Log: log.Logger(slog.LevelError)})
+	}}, api.Options{Log: log.Logger(slog.LevelError)}, Options{MaxInFlight: 6})
 	h.ctx = f.Context() // the fuzzer limits the time of a run
 	return h, log
 }

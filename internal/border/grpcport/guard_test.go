@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
@@ -21,7 +22,7 @@ import (
 // TestTasks_OfAnotherPrincipal_AreNotFound: for other principals, a task looks the same as a missing one.
 func TestTasks_OfAnotherPrincipal_AreNotFound(t *testing.T) {
 	d, as := principals(t, map[string]string{"owner": `submit: ["*"]`, "other": `submit: ["*"]`, "boss": `administer: true`})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	resp, err := h.tasks.Enqueue(as(h.ctx, "owner"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "mine"}}})
 	if err != nil || resp.Results[0].Error != nil {
 		t.Fatal(err, resp)
@@ -54,7 +55,7 @@ func TestTasks_OfAnotherPrincipal_AreNotFound(t *testing.T) {
 // worker.
 func TestRegister_WorkerIDOfAnotherPrincipal_IsRefused(t *testing.T) {
 	d, as := principals(t, map[string]string{"farm": `work: ["*"]`, "thief": `work: ["*"]`})
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	register := func(name string) error {
 		stream, err := h.work.Work(as(h.ctx, name))
 		if err != nil {
@@ -77,7 +78,7 @@ func TestRegister_WorkerIDOfAnotherPrincipal_IsRefused(t *testing.T) {
 // run.
 func TestSubmitStream_ForbiddenTask_IsRefusedAlone(t *testing.T) {
 	d, as := principals(t, map[string]string{"p": `submit: ["a.*"]`})
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	stream, err := h.tasks.SubmitStream(as(h.ctx, "p"))
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +115,7 @@ func TestStreams_ExpiredToken_End(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	stream, err := h.tasks.SubmitStream(metadata.AppendToOutgoingContext(h.ctx, "authorization", "Bearer "+token))
 	for err == nil {
 		_, err = stream.Recv()

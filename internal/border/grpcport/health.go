@@ -21,7 +21,7 @@ const maxServiceName = 256
 type healthService struct {
 	*health.Server
 	services *api.Services
-	backend  api.Backend
+	backend  api.Methods
 	draining <-chan struct{}
 }
 

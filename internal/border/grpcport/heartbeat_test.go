@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -14,7 +15,7 @@ import (
 func TestSubmitStream_TasksInFlight_GetsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = time.Second
-		h := serve(t, dispatch.Options{Heartbeat: interval}, Options{})
+		h := serve(t, dispatch.Options{Heartbeat: interval}, api.Options{})
 		c := h.client()
 		if got := c.limits.GetHeartbeatIntervalMs(); got != interval.Milliseconds() {
 			t.Errorf("an interval of %d ms is announced", got)

@@ -38,7 +38,7 @@ func (h *house) ask(t *pb.StreamTask) *pb.StreamOutcome {
 // TestLocal_InvalidTask_IsRefusedAsOverGRPC: local tasks are refused with the same messages as
 // over gRPC.
 func TestLocal_InvalidTask_IsRefusedAsOverGRPC(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 10}, Options{})
+	h := serve(t, dispatch.Options{MaxPayload: 10}, api.Options{})
 	c := h.client()
 	for i, task := range []*pb.StreamTask{
 		{Function: ""}, {Function: "a b"}, {Function: "sum", Payload: make([]byte, 11)},
@@ -57,7 +57,7 @@ func TestLocal_InvalidTask_IsRefusedAsOverGRPC(t *testing.T) {
 }
 
 func TestLocal_CallerGone_CancelsTask(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	h.client() // waits until the server is running
 	ctx, cancel := context.WithCancel(h.ctx)
 	told := make(chan *pb.StreamOutcome, 2)
@@ -78,7 +78,7 @@ func TestLocal_CallerGone_CancelsTask(t *testing.T) {
 // TestLocal_Outcome_IsNotKept: local callers generate new IDs and never repeat a
 // Submit. Keeping each outcome for a minute would fill the memory of a busy text port.
 func TestLocal_Outcome_IsNotKept(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w", 1, "sum")
 	told := make(chan *pb.StreamOutcome, 1)
 	h.local(h.ctx).Submit(&pb.StreamTask{Function: "sum", TaskId: "text-1"}, func(o *pb.StreamOutcome) { told <- o })
@@ -98,7 +98,7 @@ func TestLocal_Outcome_IsNotKept(t *testing.T) {
 // no longer count.
 func TestLocal_Principal_HasItsLimitsAndRights(t *testing.T) {
 	d, _ := principals(t, map[string]string{"text": `submit: [sum], work: [sum], limits: {tasks_per_second: 0.001, burst: 2, streams: 1}`})
-	h := serve(t, dispatch.Options{}, Options{Auth: d, LocalPrincipal: "text"})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d, LocalPrincipal: "text"})
 	if _, err := h.tasks.GetTask(h.ctx, &pb.GetTaskRequest{}); err == nil { // waits until the server is running
 		t.Fatal("nobody in particular may ask")
 	}

@@ -12,13 +12,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
 
 func TestLog_Tasks_HaveALineEach(t *testing.T) {
 	log := &testkit.Output{}
-	h := serve(t, dispatch.Options{Log: log.Logger(slog.LevelDebug)}, Options{Log: log.Logger(slog.LevelDebug)})
+	h := serve(t, dispatch.Options{Log: log.Logger(slog.LevelDebug)}, api.Options{Log: log.Logger(slog.LevelDebug)})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
 	a := w.task()
@@ -49,7 +50,7 @@ func TestLog_Tasks_HaveALineEach(t *testing.T) {
 // TestLog_ClientConnects_OneLine: a connection is logged once as a client's, at its first task.
 func TestLog_ClientConnects_OneLine(t *testing.T) {
 	log := &testkit.Output{}
-	h := serve(t, dispatch.Options{}, Options{Log: log.Logger(slog.LevelDebug)})
+	h := serve(t, dispatch.Options{}, api.Options{Log: log.Logger(slog.LevelDebug)})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
@@ -97,7 +98,7 @@ func TestWork_OversizeResult_FailsItsTaskAlone(t *testing.T) {
 		"again and again": {2, 12, []int{2, 5, 8}, 8},
 	} {
 		t.Run(what, func(t *testing.T) {
-			h := serve(t, dispatch.Options{MaxPayload: 1000}, Options{MaxMessage: 4000})
+			h := serve(t, dispatch.Options{MaxPayload: 1000}, api.Options{MaxMessage: 4000})
 			client := h.client()
 			for i := range c.tasks {
 				client.submit(streamTask(uint64(i), "f", fmt.Sprint(i)))

@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
@@ -92,7 +93,7 @@ func TestHealth_StoreFails_EnqueueIsNotServing(t *testing.T) {
 			t.Errorf("the health of all is %v, of TaskService %v: both go on", all, tasks)
 		}
 	}
-	if got := says(serve(t, dispatch.Options{}, Options{}), enqueueHealth); got != down {
+	if got := says(serve(t, dispatch.Options{}, api.Options{}), enqueueHealth); got != down {
 		t.Errorf("without a store the health of Enqueue is %v", got)
 	}
 }
@@ -100,7 +101,7 @@ func TestHealth_StoreFails_EnqueueIsNotServing(t *testing.T) {
 // TestPause_TasksThatAWorkerHas_GoOn: a pause affects only later assignments. Tasks that
 // a worker already has, even prefetched ones, are neither cancelled nor requeued.
 func TestPause_TasksThatAWorkerHas_GoOn(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 2, "f") // one slot to run a task, and one to prefetch
 	running := submitting(h, &pb.SubmitRequest{Function: "f", Payload: []byte("running")})
 	first := w.task()
@@ -135,7 +136,7 @@ func TestPause_TasksThatAWorkerHas_GoOn(t *testing.T) {
 }
 
 func TestHealth_LongServiceName_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	want := refused{codes.InvalidArgument, "SERVICE", "service", false}
 	req := &healthpb.HealthCheckRequest{Service: strings.Repeat("x", maxServiceName+1)}
 	_, err := healthpb.NewHealthClient(h.conn).Check(h.ctx, req)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/blob"
 	"reparto/internal/blob/blobtest"
 	"reparto/internal/blob/file"
@@ -30,7 +31,7 @@ func TestPayloadRef_OfAnEndUser_IsForThisUser(t *testing.T) {
 	t.Cleanup(func() { web.Close(); _ = store.Close() })
 	p := payloads.New(store, payloads.Options{})
 	d, as := endUsers(t)
-	h := serve(t, dispatch.Options{Store: memory.New(), Blobs: p}, Options{Auth: d, Payloads: p})
+	h := serve(t, dispatch.Options{Store: memory.New(), Blobs: p}, api.Options{Directory: d, Payloads: p})
 
 	const content = "a picture"
 	digest := sha256.Sum256([]byte(content))

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
@@ -57,7 +58,7 @@ func TestQuota_TasksPerSecond_RefusesBeyondTheBurst(t *testing.T) {
 	d, as := principals(t, map[string]string{
 		"fast": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 3}`, "other": `submit: ["*"]`,
 	})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	ctx := as(h.ctx, "fast")
 	enqueue := func(ctx context.Context, n int) []*pb.Enqueued {
 		t.Helper()
@@ -113,7 +114,7 @@ func TestQuota_StreamOverItsLimits_IsReadSlowly(t *testing.T) {
 	d, as := principals(t, map[string]string{
 		"rate": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 1}`, "tasks": `submit: ["*"], limits: {tasks_in_flight: 1}`,
 	})
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	for _, name := range []string{"rate", "tasks"} {
 		stream, err := h.tasks.SubmitStream(as(h.ctx, name))
 		if err == nil {
@@ -143,7 +144,7 @@ func TestQuota_StreamOverItsLimits_IsReadSlowly(t *testing.T) {
 
 func TestQuota_Streams_AreLimited(t *testing.T) {
 	d, as := principals(t, map[string]string{"p": `submit: ["*"], limits: {streams: 2}`, "q": `submit: ["*"]`})
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	open := func(name string) (context.CancelFunc, error) {
 		ctx, cancel := context.WithCancel(as(h.ctx, name))
 		stream, err := h.tasks.SubmitStream(ctx)
@@ -186,7 +187,7 @@ func TestQuota_Streams_AreLimited(t *testing.T) {
 
 func TestQuota_TasksWithoutOutcome_AreLimited(t *testing.T) {
 	d, as := principals(t, map[string]string{"p": `submit: ["*"], limits: {tasks_in_flight: 1}`, "usual": `submit: ["*"]`})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d, PrincipalLimits: admission.Limits{TasksInFlight: 2}})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d, PrincipalLimits: admission.Limits{TasksInFlight: 2}})
 	for name, most := range map[string]int{"p": 1, "usual": 2} {
 		req := &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f"}, {Function: "f"}, {Function: "f"}}}
 		resp, err := h.tasks.Enqueue(as(h.ctx, name), req)
@@ -225,7 +226,7 @@ func (h *house) tcp() func() *grpc.ClientConn {
 // it.
 func TestQuota_ConnectionsOfPrincipal_AreLimited(t *testing.T) {
 	d, as := principals(t, map[string]string{"p": `submit: ["*"], limits: {connections: 1}`})
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	dial := h.tcp()
 	one, two := dial(), dial()
 	ctx, cancel := context.WithCancel(as(h.ctx, "p"))
@@ -251,7 +252,7 @@ func TestQuota_ConnectionsOfPrincipal_AreLimited(t *testing.T) {
 // TestQuota_Address_LimitsUnidentifiedCallers: address limits apply even if callers are not identified; health checks
 // are exempt.
 func TestQuota_Address_LimitsUnidentifiedCallers(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{AddressLimits: admission.Limits{Streams: 1, TasksPerSecond: 0.001, Burst: 1}})
+	h := serve(t, dispatch.Options{}, api.Options{AddressLimits: admission.Limits{Streams: 1, TasksPerSecond: 0.001, Burst: 1}})
 	conn := h.tcp()()
 	tasks := pb.NewTaskServiceClient(conn)
 	stream, err := tasks.SubmitStream(h.ctx)
@@ -278,7 +279,7 @@ func TestQuota_Address_LimitsUnidentifiedCallers(t *testing.T) {
 // TestQuota_TasksOfAddress_CountTogether: tasks of unary calls and streams count together until each has
 // its outcome, or its stream breaks.
 func TestQuota_TasksOfAddress_CountTogether(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{AddressLimits: admission.Limits{TasksInFlight: 2, QueuedBytes: 100}})
+	h := serve(t, dispatch.Options{}, api.Options{AddressLimits: admission.Limits{TasksInFlight: 2, QueuedBytes: 100}})
 	tasks := pb.NewTaskServiceClient(h.tcp()())
 	ctx, cancel := context.WithCancel(h.ctx)
 	stream, err := tasks.SubmitStream(ctx)
@@ -332,7 +333,7 @@ func TestQuota_TasksOfAddress_CountTogether(t *testing.T) {
 // tasks in flight.
 func TestQuota_ChangedLimits_ApplyToLaterCalls(t *testing.T) {
 	d, as := principals(t, map[string]string{"p": `submit: ["*"]`})
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{Auth: d})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	ctx := as(h.ctx, "p")
 	enqueue := func() string {
 		t.Helper()
@@ -345,15 +346,15 @@ func TestQuota_ChangedLimits_ApplyToLaterCalls(t *testing.T) {
 	if got := enqueue(); got != "" {
 		t.Fatal(got)
 	}
-	h.s.SetLimits(admission.Limits{TasksInFlight: 1}, admission.Limits{})
+	h.s.services.SetLimits(admission.Limits{TasksInFlight: 1}, admission.Limits{})
 	if got := enqueue(); got != "QUEUE_FULL" {
 		t.Errorf("%q with one task of one allowed", got)
 	}
-	h.s.SetLimits(admission.Limits{TasksPerSecond: 0.001, Burst: 1}, admission.Limits{})
+	h.s.services.SetLimits(admission.Limits{TasksPerSecond: 0.001, Burst: 1}, admission.Limits{})
 	if got := []string{enqueue(), enqueue()}; got[0] != "" || got[1] != "RATE_LIMIT" {
 		t.Errorf("%q with a burst of one", got)
 	}
-	h.s.SetLimits(admission.Limits{}, admission.Limits{})
+	h.s.services.SetLimits(admission.Limits{}, admission.Limits{})
 	if got := enqueue(); got != "" {
 		t.Errorf("%q with all limits taken back", got)
 	}

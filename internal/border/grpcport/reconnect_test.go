@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
@@ -19,7 +20,7 @@ import (
 // TestRunTask_ConnectionCut_SameCallGoesOn: a phone loses its connection while a worker
 // runs its task, and repeats the call.
 func TestRunTask_ConnectionCut_SameCallGoesOn(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	w := h.worker("w", 2, "f")
 	req := &pb.RunTaskRequest{Task: &pb.EnqueueTask{Function: "f", TaskId: "order-8", Payload: []byte("in")}}
 	conn, cut := h.dial(), make(chan error, 1)
@@ -50,7 +51,7 @@ func TestRunTask_ConnectionCut_SameCallGoesOn(t *testing.T) {
 // TestSubmit_Linger_SurvivesABrokenConnection: a submitted task runs once although its
 // client comes back on another connection.
 func TestSubmit_Linger_SurvivesABrokenConnection(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w", 4, "f")
 	for name, submit := range map[string]func(pb.TaskServiceClient){
 		"Submit": func(tasks pb.TaskServiceClient) {
@@ -141,7 +142,7 @@ const succeeded = pb.TaskState_TASK_STATE_SUCCEEDED
 // task and a restart of the balancer.
 func TestWatchTasks_ClientWasOffline_MissesNoOutcome(t *testing.T) {
 	store := memory.New()
-	h := serve(t, dispatch.Options{Store: store}, Options{})
+	h := serve(t, dispatch.Options{Store: store}, api.Options{})
 	w := h.worker("w", 1, "f")
 	client := h.watch(&pb.WatchTasksRequest{All: true})
 	h.enqueue(&pb.EnqueueTask{Function: "f", TaskId: "a"})
@@ -159,7 +160,7 @@ func TestWatchTasks_ClientWasOffline_MissesNoOutcome(t *testing.T) {
 	h.d.Close()
 	h.s.Close()
 
-	h = serve(t, dispatch.Options{Store: store}, Options{})
+	h = serve(t, dispatch.Options{Store: store}, api.Options{})
 	back := h.watch(&pb.WatchTasksRequest{All: true, AfterSeq: client.seq})
 	got := map[string]string{}
 	for range 2 {
@@ -176,7 +177,7 @@ func TestWatchTasks_ClientWasOffline_MissesNoOutcome(t *testing.T) {
 // TestWatchTasks_NamedTasks_EndsWithTheLastOutcome: tasks that have finished, or that do
 // not exist, are reported at once.
 func TestWatchTasks_NamedTasks_EndsWithTheLastOutcome(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	w := h.worker("w", 1, "f")
 	h.enqueue(&pb.EnqueueTask{Function: "f", TaskId: "a"})
 	w.answer(w.task(), "out-a")
@@ -201,7 +202,7 @@ func TestWatchTasks_NamedTasks_EndsWithTheLastOutcome(t *testing.T) {
 }
 
 func TestDrain_OpenWatchesAndPolls_EndWithTheReason(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	client := h.watch(&pb.WatchTasksRequest{All: true})
 	poll := make(chan error, 1)
 	go func() {
@@ -221,7 +222,7 @@ func TestDrain_OpenWatchesAndPolls_EndWithTheReason(t *testing.T) {
 // TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed: the balancer ends the stream
 // of that one, and all others get the outcome.
 func TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New(), SendLimit: 200 * time.Millisecond}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New(), SendLimit: 200 * time.Millisecond}, api.Options{})
 	h.enqueue(&pb.EnqueueTask{Function: "last", TaskId: "last"})
 	clients := make([]*watcher, 1999)
 	for i := range clients {
@@ -249,7 +250,7 @@ func TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed(t *testing.T) {
 }
 
 func TestWatchTasks_InvalidRequest_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New()}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	for _, c := range []struct {
 		req   *pb.WatchTasksRequest
 		field string

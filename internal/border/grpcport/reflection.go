@@ -18,7 +18,7 @@ import (
 
 // attach registers a worker, and its descriptors for as long as the session lasts.
 func (s *workService) attach(r dispatch.Registration, encoded []byte) (dispatch.Session, error) {
-	if len(encoded) == 0 || s.opt.NoMethods {
+	if len(encoded) == 0 || s.services.Options().NoMethods {
 		ses, err := s.backend.Attach(r)
 		return ses, api.Refuse(err)
 	}

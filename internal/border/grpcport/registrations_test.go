@@ -11,11 +11,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
 func TestRegister_SameRun_OnlyALaterAttemptReplaces(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	attempt := func(run string, n uint64) *pb.Register {
 		return &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}, RunId: run, Attempt: n}
 	}
@@ -82,7 +83,7 @@ func (s *lastingSession) Ended() <-chan struct{} { return s.ended }
 func (s *lastingSession) Detach(error)           { close(s.ended) }
 
 func TestSubmitStream_EmptyFrame_IsAnswered(t *testing.T) {
-	c := serve(t, dispatch.Options{}, Options{}).client()
+	c := serve(t, dispatch.Options{}, api.Options{}).client()
 	c.send(&pb.SubmitStreamRequest{})
 	if f, err := c.stream.Recv(); err != nil || len(f.Outcomes) > 0 || !c.limits.AnswersHeartbeats {
 		t.Errorf("%v, %v; limits: %v", f, err, c.limits)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -62,7 +63,7 @@ func (h *house) explains(id string) *pb.ExplainTaskResponse {
 // TestDurableTask_EachStep_IsVisible follows a task from the client's call to the worker and back,
 // and queries it at each step.
 func TestDurableTask_EachStep_IsVisible(t *testing.T) {
-	h := serve(t, dispatch.Options{Store: memory.New(), StoreName: "memory:"}, Options{})
+	h := serve(t, dispatch.Options{Store: memory.New(), StoreName: "memory:"}, api.Options{})
 	if _, err := h.admin.PauseFunction(h.ctx, &pb.PauseFunctionRequest{Function: "f"}); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +129,7 @@ func TestDurableTask_EachStep_IsVisible(t *testing.T) {
 // TestStore_Fails_OnlyItsCallsAreRefused: calls that need the disk are refused, and the others still work.
 func TestStore_Fails_OnlyItsCallsAreRefused(t *testing.T) {
 	store := &breakable{Store: memory.New()}
-	h := serve(t, dispatch.Options{Store: store}, Options{})
+	h := serve(t, dispatch.Options{Store: store}, api.Options{})
 	h.worker("w1", 4, "f").work(echo)
 	id := h.enqueue(&pb.EnqueueTask{Function: "f", Payload: []byte("x")})
 	if r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: id}); err != nil || string(r.Task.Result) != "x" {
@@ -161,7 +162,7 @@ func TestStore_Fails_OnlyItsCallsAreRefused(t *testing.T) {
 // tasks, and none of them runs again.
 func TestRestart_WorkerClaims_NothingRunsAgain(t *testing.T) {
 	store := memory.New()
-	before := serve(t, dispatch.Options{Store: store}, Options{})
+	before := serve(t, dispatch.Options{Store: store}, api.Options{})
 	w := before.worker("w1", 2, "f")
 	var claims []*pb.RunningTask
 	for i := range 2 {
@@ -172,7 +173,7 @@ func TestRestart_WorkerClaims_NothingRunsAgain(t *testing.T) {
 	before.d.Close() // first, so that the ending stream does not requeue tasks
 	before.s.Close()
 
-	after := serve(t, dispatch.Options{Store: store}, Options{})
+	after := serve(t, dispatch.Options{Store: store}, api.Options{})
 	if x := after.explains("t0"); x.WorkerId != "w1" || x.RunAt == nil || x.RunningFor != nil {
 		t.Errorf("a task that waits for its worker: %v", x)
 	}
@@ -190,7 +191,7 @@ func TestRestart_WorkerClaims_NothingRunsAgain(t *testing.T) {
 }
 
 func TestEnqueue_WithoutStore_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "a"}}})
 	if err != nil || resp.Results[0].Error.GetReason() != "STORE_UNAVAILABLE" {
 		t.Errorf("%v, %v", resp, err)

@@ -1,7 +1,7 @@
 // Package grpcport is the gRPC border. It serves the unary calls of internal/api over gRPC and
 // adds the streaming calls.
 //
-//	s := rpc.NewServer(dispatcher, grpcport.Options{})
+//	s := grpcport.NewServer(api.New(services, api.Options{}), grpcport.Options{})
 //	go s.Serve(listener)
 //	…
 //	s.Drain(ctx) // refuse new tasks, finish running ones
@@ -67,19 +67,16 @@ type Server struct {
 	backend  api.Backend
 	events   lifecycle
 	opt      Options
-	unfollow context.CancelFunc // stops services.Run
-	intake   *intake.Gate       // nil without an IntakeLimit
+	intake   *intake.Gate // nil without an IntakeLimit
 }
 
 // NewServer returns a Server that is not listening yet. The caller must call Close.
-func NewServer(b api.Backend, o Options) *Server {
+func NewServer(services *api.Services, o Options) *Server {
+	b, shared := services.Backend(), services.Options()
 	l := b.Limits()
-	o = o.withDefaults(l.MaxPayload)
-	s := &Server{services: api.New(b, o.services()), backend: b, health: health.NewServer(), opt: o}
+	o = o.withDefaults()
+	s := &Server{services: services, backend: b, health: health.NewServer(), opt: o}
 	s.events.draining, s.events.log = make(chan struct{}), o.Log
-	var ctx context.Context
-	ctx, s.unfollow = context.WithCancel(context.Background()) // lasts until Close
-	s.events.streams.Go(func() { s.services.Run(ctx) })
 	if o.IntakeLimit > 0 {
 		s.intake = intake.Open(intake.Options{Limit: o.IntakeLimit, Window: o.Window, Log: o.Log})
 		if o.Credentials != nil {
@@ -88,22 +85,22 @@ func NewServer(b api.Backend, o Options) *Server {
 	}
 	s.streams = watchStreams(func() { s.grpc = grpc.NewServer(s.options(o)...) })
 	info, register := b.Info(), registrar{s.grpc}
-	pb.RegisterTaskServiceServer(register, &taskService{Services: s.services, backend: b, limits: l, opt: o, events: &s.events, serverID: info.ID})
+	pb.RegisterTaskServiceServer(register, &taskService{Tasks: services.Tasks, backend: b, limits: l, maxMessage: shared.MaxMessage, opt: o, events: &s.events, serverID: info.ID})
 	ack := &pb.Ack{
 		HeartbeatIntervalMs: l.Heartbeat.Milliseconds(), ServerId: info.ID,
 		ReconnectWindowMs: l.ReconnectWindow.Milliseconds(), ClaimWindowMs: l.ClaimWindow.Milliseconds(),
 		Limits: &pb.WorkerLimits{
-			MaxPayloadBytes: int64(l.MaxPayload), MaxMessageBytes: int64(o.MaxMessage), MaxFrameTasks: dispatch.MaxFrameTasks,
+			MaxPayloadBytes: int64(l.MaxPayload), MaxMessageBytes: int64(shared.MaxMessage), MaxFrameTasks: dispatch.MaxFrameTasks,
 		},
 	}
-	if o.Payloads != nil {
-		ack.Limits.MinBlobBytes = o.Payloads.Min()
+	if shared.Payloads != nil {
+		ack.Limits.MinBlobBytes = shared.Payloads.Min()
 	}
 	described := descriptors.NewRegistry(o.MaxDescriptorBytes)
 	pb.RegisterWorkerServiceServer(register, &workService{services: s.services, backend: b, opt: o, events: &s.events, ack: ack, described: described})
-	pb.RegisterAdminServiceServer(register, s.services)
-	pb.RegisterPayloadServiceServer(register, s.services)
-	pb.RegisterScheduleServiceServer(register, s.services)
+	pb.RegisterAdminServiceServer(register, services.Admin)
+	pb.RegisterPayloadServiceServer(register, services.Payloads)
+	pb.RegisterScheduleServiceServer(register, services.Schedules)
 	healthpb.RegisterHealthServer(register, healthService{s.health, s.services, b, s.events.draining})
 	for name := range s.grpc.GetServiceInfo() {
 		s.health.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)
@@ -115,9 +112,6 @@ func NewServer(b api.Backend, o Options) *Server {
 	}
 	return s
 }
-
-// Services returns the unary calls of the Server, for other borders.
-func (s *Server) Services() *api.Services { return s.services }
 
 // enqueueHealth is the service name for health checks of whether Enqueue can write.
 const enqueueHealth = "reparto.v1.TaskService/Enqueue"
@@ -134,26 +128,20 @@ func (s *Server) StoreHealth(ok bool) {
 	s.health.SetServingStatus(enqueueHealth, status)
 }
 
-// SetLimits calls SetLimits of the Services. The limit on connections per address does
-// not change.
-func (s *Server) SetLimits(principal, address admission.Limits) {
-	address.Connections = s.opt.AddressLimits.Connections
-	s.services.SetLimits(principal, address)
-}
-
 // maxHeaders is the maximum size of a call's headers, in bytes. That is ample for a
 // token; all other data travels in messages.
 const maxHeaders = 64 << 10
 
 // options returns gRPC options tuned for many small messages.
 func (s *Server) options(o Options) []grpc.ServerOption {
+	shared := s.services.Options()
 	onPanic := recovery.WithRecoveryHandlerContext(func(ctx context.Context, p any) error {
 		return api.Panicked(ctx, o.Log, p)
 	})
 	unary := []grpc.UnaryServerInterceptor{recovery.UnaryServerInterceptor(onPanic)}
 	stream := []grpc.StreamServerInterceptor{recovery.StreamServerInterceptor(onPanic)}
 	options := []grpc.ServerOption{
-		grpc.MaxRecvMsgSize(o.MaxMessage),
+		grpc.MaxRecvMsgSize(shared.MaxMessage),
 		grpc.MaxHeaderListSize(maxHeaders),
 		grpc.ForceServerCodecV2(wire.Codec{Share: true}), // payloads are never modified
 		experimental.BufferPool(wire.Buffers),
@@ -169,7 +157,7 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 	}
 	if s.intake != nil {
 		//lint:ignore SA1019 its successor is global, and the limit belongs to one server
-		options = append(options, grpc.RPCDecompressor(s.intake.Gzip(o.MaxMessage)))
+		options = append(options, grpc.RPCDecompressor(s.intake.Gzip(shared.MaxMessage)))
 	}
 	if o.Credentials != nil {
 		options = append(options, grpc.Creds(o.Credentials))
@@ -186,7 +174,7 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 		options = append(options, grpc.StatsHandler(connStats{}))
 	}
 	unary, stream = append(unary, o.UnaryInterceptors...), append(stream, o.StreamInterceptors...)
-	if !o.NoMethods {
+	if !shared.NoMethods {
 		serve := s.methodHandler(unary)
 		options = append(options, grpc.UnknownServiceHandler(serve))
 		stream = append([]grpc.StreamServerInterceptor{divertMethods(serve)}, stream...)
@@ -198,10 +186,7 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 // Serve accepts connections until Close and then returns nil. It may be called for
 // several listeners, each in its own goroutine.
 func (s *Server) Serve(l net.Listener) error {
-	if s.opt.BypassScheduler {
-		l = rawsocket.Listener(l)
-	}
-	l = admission.LimitAddresses(l, s.opt.AddressLimits.Connections, s.opt.Log)
+	l = admission.LimitAddresses(l, s.services.Options().AddressLimits.Connections, s.opt.Log)
 	if s.intake != nil && s.opt.Credentials == nil {
 		l = s.intake.Listener(l)
 	}
@@ -216,7 +201,6 @@ func (s *Server) Close() {
 	if s.intake != nil {
 		s.intake.Close()
 	}
-	s.unfollow()
 	s.events.streams.Wait()
 }
 

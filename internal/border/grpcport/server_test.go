@@ -58,7 +58,7 @@ func (b *buggy) panics() {
 func TestPanic_InACall_EndsItAlone(t *testing.T) {
 	log := &testkit.Output{}
 	in := &buggy{}
-	h := serveInside(t, dispatch.Options{}, Options{Log: log.Logger(slog.LevelDebug)}, in.wrap)
+	h := serveInside(t, dispatch.Options{}, api.Options{Log: log.Logger(slog.LevelDebug)}, in.wrap)
 	in.bad.Store(true)
 	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f"})
 	wants(t, err, refused{codes.Internal, "INTERNAL", "", false})
@@ -79,7 +79,7 @@ func TestPanic_InACall_EndsItAlone(t *testing.T) {
 }
 
 func TestHealth_EachService_IsServing(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	hc := healthpb.NewHealthClient(h.conn)
 	for _, service := range []string{"", "reparto.v1.TaskService", "reparto.v1.WorkerService", "reparto.v1.AdminService"} {
 		r, err := hc.Check(h.ctx, &healthpb.HealthCheckRequest{Service: service})
@@ -90,7 +90,7 @@ func TestHealth_EachService_IsServing(t *testing.T) {
 }
 
 func TestReflection_ListsServices(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	stream, err := reflectionpb.NewServerReflectionClient(h.conn).ServerReflectionInfo(h.ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestReflection_ListsServices(t *testing.T) {
 }
 
 func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
-	h := serve(t, dispatch.Options{ReconnectAfter: 1234 * time.Millisecond}, Options{})
+	h := serve(t, dispatch.Options{ReconnectAfter: 1234 * time.Millisecond}, api.Options{})
 	watch, err := healthpb.NewHealthClient(h.conn).Watch(h.ctx, &healthpb.HealthCheckRequest{Service: "reparto.v1.TaskService"})
 	if err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
 }
 
 func TestDrain_HealthWatch_IsNotAwaited(t *testing.T) {
-	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, Options{})
+	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
 	if _, err := healthpb.NewHealthClient(h.conn).Watch(h.ctx, &healthpb.HealthCheckRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +187,7 @@ func TestDrain_HealthWatch_IsNotAwaited(t *testing.T) {
 }
 
 func TestDrain_ContextEnds_Returns(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
 	w.task()
@@ -205,7 +205,7 @@ func TestDrain_ContextEnds_Returns(t *testing.T) {
 
 func TestClose_OpenStreams_AreAwaited(t *testing.T) {
 	in := &counting{}
-	h := serveInside(t, dispatch.Options{}, Options{}, in.wrap)
+	h := serveInside(t, dispatch.Options{}, api.Options{}, in.wrap)
 	c, w := h.client(), h.worker("w1", 1, "f")
 	h.openWork() // does not register
 	c.submit(streamTask(1, "f", "x"))
@@ -233,13 +233,10 @@ func (c *counting) Abandon(w dispatch.Waiter, tickets ...dispatch.Ticket) {
 }
 
 func TestOptions_BelowZero_AreDefaults(t *testing.T) {
-	o := Options{MaxMessage: -1, MaxInFlight: -1, MaxOutbox: -1, RegisterLimit: -1, MinPing: -1, Workers: -1}.withDefaults(8 << 20)
-	if o.MaxMessage != 32<<20 || o.MaxInFlight != 65536 || o.MaxOutbox != 256<<20 || o.RegisterLimit != 10*time.Second ||
+	o := Options{MaxInFlight: -1, MaxOutbox: -1, RegisterLimit: -1, MinPing: -1, Workers: -1}.withDefaults()
+	if o.MaxInFlight != 65536 || o.MaxOutbox != 256<<20 || o.RegisterLimit != 10*time.Second ||
 		o.MinPing != 10*time.Second || o.Workers != 1024 || o.Log == nil {
 		t.Errorf("%+v", o)
-	}
-	if o = (Options{}).withDefaults(1); o.MaxMessage != 16<<20 {
-		t.Errorf("messages of %d for a small payload limit, want at least 16 MiB", o.MaxMessage)
 	}
 }
 
@@ -252,7 +249,7 @@ func pings(t *testing.T, minPing time.Duration, n int) string {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	s := NewServer(d, Options{MinPing: minPing})
+	s := NewServer(api.New(d, api.Options{}), Options{MinPing: minPing})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ type shelf struct {
 
 func serveShelf(t testing.TB, do dispatch.Options) (*house, *shelf) {
 	k := &shelf{records: map[string]*task.Record{}, paused: map[string]bool{}, changed: make(chan struct{}), refuses: map[string]error{}}
-	return serveInside(t, do, Options{}, func(d *dispatch.Dispatcher) api.Backend { k.Dispatcher = d; return k }), k
+	return serveInside(t, do, api.Options{}, func(d *dispatch.Dispatcher) api.Backend { k.Dispatcher = d; return k }), k
 }
 
 func (k *shelf) Info() dispatch.Info {

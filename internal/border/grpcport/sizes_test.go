@@ -143,7 +143,7 @@ func TestFrames_LargestAtTheDefaults_FitAStockLibrary(t *testing.T) {
 		t.Errorf("a frame with one task at the payload limit has %d bytes", size)
 	}
 
-	c := &clientStream{s: &taskService{Services: api.New(limited{}, api.Options{})}}
+	c := &clientStream{s: &taskService{Tasks: api.New(limited{}, api.Options{}).Tasks}}
 	one := api.Answer{Number: 1 << 63, TaskID: longestName("i"), Outcome: task.Outcome{Result: make([]byte, task.DefaultMaxPayload), WorkerID: longestName("w"), Attempt: 1 << 30}}
 	refused := api.Answer{Number: 1 << 63, TaskID: longestName("i"), Err: api.Refuse(task.CheckID(longestName("/")))}
 	failed := api.Answer{Number: 1 << 63, TaskID: longestName("i"), Outcome: task.Outcome{Failure: largestFailure(), WorkerID: longestName("w"), Attempt: 1 << 30}}
@@ -159,7 +159,7 @@ func TestFrames_LargestAtTheDefaults_FitAStockLibrary(t *testing.T) {
 }
 
 func TestTasks_LargestAtTheDefaults_PassThroughStockLibraries(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	small := grpc.MaxCallRecvMsgSize(stock)
 	stream, err := h.work.Work(h.ctx, small)
 	if err != nil {
@@ -261,7 +261,7 @@ func (*fleet) Functions(after string, limit int) (infos []dispatch.FunctionInfo)
 }
 
 func TestPages_LargestEntries_FitAStockLibrary(t *testing.T) {
-	h := serveInside(t, dispatch.Options{}, Options{}, newFleet)
+	h := serveInside(t, dispatch.Options{}, api.Options{}, newFleet)
 	ctx := t.Context() // it takes long under load
 	pages, n := pagesOf(t, func(token string, stock grpc.CallOption) (proto.Message, int, string, error) {
 		r, err := h.admin.ListWorkers(ctx, &pb.ListWorkersRequest{PageSize: maxPage, PageToken: token}, stock)

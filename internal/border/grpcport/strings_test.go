@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
@@ -332,7 +333,7 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 // TestStrings_OverlongFromAWorker_AreCut: strings of task results are cut, because
 // refusing them would break the stream and interrupt the worker's other tasks.
 func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	base := func() *pb.WorkRequest {
 		return &pb.WorkRequest{TaskResults: []*pb.TaskResult{{Failure: &pb.Failure{}}}, Progress: []*pb.Progress{{}}}
 	}

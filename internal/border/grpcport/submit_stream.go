@@ -51,14 +51,15 @@ type flight struct {
 	linger uint16 // how long the task goes on if the stream breaks, in seconds
 }
 
-// taskService adds the streaming calls to the Services.
+// taskService adds the streaming calls to api.Tasks.
 type taskService struct {
-	*api.Services
-	backend  api.Backend
-	limits   dispatch.Limits
-	opt      Options
-	events   *lifecycle
-	serverID string // identifies this run of the balancer
+	*api.Tasks
+	backend    api.Submitter
+	maxMessage int
+	limits     dispatch.Limits
+	opt        Options
+	events     *lifecycle
+	serverID   string // identifies this run of the balancer
 }
 
 func (s *taskService) SubmitStream(stream pb.TaskService_SubmitStreamServer) error {

@@ -20,7 +20,7 @@ import (
 )
 
 func TestSubmitStream_FirstFrame_HasLimits(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 1000, MaxTimeout: time.Hour}, Options{MaxMessage: 9999, MaxInFlight: 77})
+	h := servePort(t, dispatch.Options{MaxPayload: 1000, MaxTimeout: time.Hour}, api.Options{MaxMessage: 9999}, Options{MaxInFlight: 77})
 	want := &pb.ClientLimits{MaxPayloadBytes: 1000, MaxMessageBytes: 9999, MaxFrameTasks: 256, MaxInFlight: 77,
 		ServerId: h.d.ID(), MaxTimeoutMs: 3_600_000, HeartbeatIntervalMs: 10_000, AnswersHeartbeats: true, Features: feature.All.Names()}
 	if got := h.client().limits; !proto.Equal(got, want) {
@@ -29,7 +29,7 @@ func TestSubmitStream_FirstFrame_HasLimits(t *testing.T) {
 }
 
 func TestSubmitStream_ManyTasks_EachGetsItsOutcome(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	h.worker("w1", 8, "echo", "bad").work(func(a *pb.AssignTask) *pb.TaskResult {
 		if a.Function == "bad" {
 			return &pb.TaskResult{Failure: &pb.Failure{Reason: "BAD", Message: "very"}}
@@ -77,7 +77,7 @@ func TestSubmitStream_ManyTasks_EachGetsItsOutcome(t *testing.T) {
 }
 
 func TestSubmitStream_HalfClose_SendsOutcomesThenOK(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	c := h.client()
 	for i := range uint64(4) {
 		var frame []*pb.StreamTask
@@ -103,7 +103,7 @@ func TestSubmitStream_HalfClose_SendsOutcomesThenOK(t *testing.T) {
 }
 
 func TestSubmitStream_Empty_EndsWithOK(t *testing.T) {
-	c := serve(t, dispatch.Options{}, Options{}).client()
+	c := serve(t, dispatch.Options{}, api.Options{}).client()
 	c.send(&pb.SubmitStreamRequest{})
 	c.stream.CloseSend()
 	if err := c.end(); err != nil || len(c.got) > 0 {
@@ -116,7 +116,7 @@ func TestSubmitStream_NumberUsedTwice_EndsStream(t *testing.T) {
 		"in two frames": {{streamTask(1, "f", "")}, {streamTask(2, "f", ""), streamTask(1, "f", "")}},
 		"in one frame":  {{streamTask(1, "f", ""), streamTask(1, "f", "")}},
 	} {
-		h := serve(t, dispatch.Options{}, Options{})
+		h := serve(t, dispatch.Options{}, api.Options{})
 		c := h.client()
 		for _, f := range frames {
 			c.submit(f...)
@@ -127,7 +127,7 @@ func TestSubmitStream_NumberUsedTwice_EndsStream(t *testing.T) {
 }
 
 func TestSubmitStream_TooManyTasksInFrame_EndsStream(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	c := h.client()
 	frame := make([]*pb.StreamTask, dispatch.MaxFrameTasks+1)
 	for i := range frame {
@@ -142,7 +142,7 @@ func TestSubmitStream_TooManyTasksInFrame_EndsStream(t *testing.T) {
 }
 
 func TestSubmitStream_CancelByNumber_CancelsTask(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	c, w := h.client(), h.worker("w1", 1, "f")
 	c.submit(streamTask(1, "f", "a"), streamTask(2, "f", "b"))
 	a := w.task()
@@ -163,7 +163,7 @@ func TestSubmitStream_CancelByNumber_CancelsTask(t *testing.T) {
 }
 
 func TestSubmitStream_CancelInFrameOfTask_CancelsIt(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	c := h.client()
 	c.send(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{streamTask(1, "f", "")}, CancelNumbers: []uint64{1}})
 	if e := c.outcome(1).Error; e.GetReason() != "TASK_CANCELLED" {
@@ -173,7 +173,7 @@ func TestSubmitStream_CancelInFrameOfTask_CancelsIt(t *testing.T) {
 }
 
 func TestSubmitStream_Breaks_CancelsItsTasks(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	c, w := h.client(), h.worker("w1", 1, "f")
 	c.submit(streamTask(1, "f", "a"), streamTask(2, "f", "b"))
 	a := w.task()
@@ -187,7 +187,7 @@ func TestSubmitStream_Breaks_CancelsItsTasks(t *testing.T) {
 // TestSubmitStream_MaxInFlight_StopsReading: the server stops reading from a client that has reached
 // its limit on tasks in flight.
 func TestSubmitStream_MaxInFlight_StopsReading(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{MaxInFlight: 4})
+	h := servePort(t, dispatch.Options{}, api.Options{}, Options{MaxInFlight: 4})
 	c := h.client()
 	for i := range uint64(10) {
 		c.submit(streamTask(i, "f", fmt.Sprint(i)))
@@ -235,7 +235,7 @@ func TestSubmitStream_SlowReader_IsDisconnected(t *testing.T) {
 		}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			h := serve(t, dispatch.Options{SendLimit: time.Hour}, Options{MaxOutbox: 4 * c.size})
+			h := servePort(t, dispatch.Options{SendLimit: time.Hour}, api.Options{}, Options{MaxOutbox: 4 * c.size})
 			cl, w := h.client(), h.worker("w0", 1, "wait")
 			cl.submit(streamTask(1000, "wait", ""))
 			w.task()
@@ -276,7 +276,7 @@ func answers(n int, a api.Answer) []api.Answer {
 }
 
 func TestSubmitStream_ClientNeverReads_IsDisconnected(t *testing.T) {
-	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, Options{})
+	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
 	c, w := h.client(), h.worker("w0", 1, "wait")
 	c.submit(streamTask(1000, "wait", ""))
 	w.task()
@@ -291,7 +291,7 @@ func TestSubmitStream_ClientNeverReads_IsDisconnected(t *testing.T) {
 func TestPanic_InAStream_EndsItAlone(t *testing.T) {
 	log := &testkit.Output{}
 	in := &buggy{}
-	h := serveInside(t, dispatch.Options{}, Options{Log: log.Logger(slog.LevelDebug)}, in.wrap)
+	h := serveInside(t, dispatch.Options{}, api.Options{Log: log.Logger(slog.LevelDebug)}, in.wrap)
 	c := h.client()
 	in.bad.Store(true)
 	c.submit(streamTask(1, "f", ""))

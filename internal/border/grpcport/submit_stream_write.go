@@ -116,7 +116,7 @@ func (c *clientStream) fill(frame *pb.SubmitStreamResponse, answers []api.Answer
 
 func (s *taskService) clientLimits() *pb.ClientLimits {
 	return &pb.ClientLimits{
-		MaxPayloadBytes: int64(s.limits.MaxPayload), MaxMessageBytes: int64(s.opt.MaxMessage),
+		MaxPayloadBytes: int64(s.limits.MaxPayload), MaxMessageBytes: int64(s.maxMessage),
 		MaxFrameTasks: dispatch.MaxFrameTasks, MaxInFlight: int32(s.opt.MaxInFlight), ServerId: s.serverID, AnswersHeartbeats: true,
 		MaxTimeoutMs: s.limits.MaxTimeout.Milliseconds(), HeartbeatIntervalMs: s.limits.Heartbeat.Milliseconds(), Features: s.Features(),
 	}

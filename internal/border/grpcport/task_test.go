@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -19,7 +20,7 @@ import (
 )
 
 func TestSubmit_InvalidRequest_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 100}, Options{})
+	h := serve(t, dispatch.Options{MaxPayload: 100}, api.Options{})
 	for what, c := range map[string]struct {
 		req  *pb.SubmitRequest
 		want refused
@@ -58,7 +59,7 @@ func TestSubmit_InvalidRequest_IsRefused(t *testing.T) {
 }
 
 func TestSubmit_RequestAtLimits_IsAccepted(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 100}, Options{})
+	h := serve(t, dispatch.Options{MaxPayload: 100}, api.Options{})
 	h.worker("w1", 4, "f", strings.Repeat("f", 128)).work(echo)
 	for what, req := range map[string]*pb.SubmitRequest{
 		"payload":   {Function: "f", Payload: make([]byte, 100)},
@@ -76,7 +77,7 @@ func TestSubmit_RequestAtLimits_IsAccepted(t *testing.T) {
 }
 
 func TestSubmit_ReturnsOutcome(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "sum")
 	got := submitting(h, &pb.SubmitRequest{Function: "sum", TaskId: "mine", Payload: []byte("1,2"), Metadata: map[string]string{"k": "v"}, Timeout: durationpb.New(time.Hour)})
 	a := w.task()
@@ -97,7 +98,7 @@ func TestSubmit_ReturnsOutcome(t *testing.T) {
 }
 
 func TestWork_AttemptTimeout_IsInTheAssignment(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w, client := h.worker("w1", 4, "f"), h.client()
 	const minute = 60_000
 	for _, c := range []struct{ timeout, attempt, atMost int64 }{
@@ -115,7 +116,7 @@ func TestWork_AttemptTimeout_IsInTheAssignment(t *testing.T) {
 }
 
 func TestSubmit_WorkerFails_ReturnsFailureAsOutcome(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 10}, Options{})
+	h := serve(t, dispatch.Options{MaxPayload: 10}, api.Options{})
 	w := h.worker("w1", 1, "sum")
 	got := submitting(h, &pb.SubmitRequest{Function: "sum", OptionalText: &pb.SubmitRequest_Text{Text: "x"}, MaxAttempts: 1})
 	w.fail(w.task(), &pb.Failure{Message: "no number", Retry: true, RetryAfterMs: -5})
@@ -131,7 +132,7 @@ func TestSubmit_WorkerFails_ReturnsFailureAsOutcome(t *testing.T) {
 }
 
 func TestSubmit_Text_ReturnsText(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	for _, c := range []struct {
 		text   *string
@@ -164,7 +165,7 @@ func TestSubmit_Text_ReturnsText(t *testing.T) {
 }
 
 func TestSubmit_TimeoutPasses_TaskExpires(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Millisecond)})
 	if m := wants(t, err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "QUEUED" {
 		t.Errorf("metadata %v, want QUEUED", m)
@@ -181,7 +182,7 @@ func TestSubmit_TimeoutPasses_TaskExpires(t *testing.T) {
 }
 
 func TestSubmit_CallersDeadline_LimitsTask(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	ctx, cancel := context.WithTimeout(h.ctx, 50*time.Millisecond)
 	defer cancel()
 	_, err := h.tasks.Submit(ctx, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Hour)})
@@ -192,7 +193,7 @@ func TestSubmit_CallersDeadline_LimitsTask(t *testing.T) {
 }
 
 func TestSubmit_CallerGone_CancelsTask(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	ctx, cancel := context.WithCancel(h.ctx)
 	queued := h.submit(ctx, &pb.SubmitRequest{Function: "f"})
 	testkit.Eventually(h.t, "the task is queued", func() bool { return h.d.Info().Queued == 1 })
@@ -220,7 +221,7 @@ func TestSubmit_CallerGone_CancelsTask(t *testing.T) {
 }
 
 func TestSubmit_QueueFull_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{Balance: balance.Options{MaxQueuedTasks: 1}}, Options{})
+	h := serve(t, dispatch.Options{Balance: balance.Options{MaxQueuedTasks: 1}}, api.Options{})
 	submitting(h, &pb.SubmitRequest{Function: "f"})
 	testkit.Eventually(h.t, "the task is queued", func() bool { return h.d.Info().Queued == 1 })
 	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f"})
@@ -230,7 +231,7 @@ func TestSubmit_QueueFull_IsRefused(t *testing.T) {
 }
 
 func TestSubmit_MessageOverTransportLimit_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 1000}, Options{MaxMessage: 4000})
+	h := serve(t, dispatch.Options{MaxPayload: 1000}, api.Options{MaxMessage: 4000})
 	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: make([]byte, 3900)})
 	wants(t, err, refused{codes.InvalidArgument, "PAYLOAD_TOO_LARGE", "payload", false})
 	_, err = h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: make([]byte, 4000)})

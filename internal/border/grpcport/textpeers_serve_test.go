@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
@@ -30,7 +31,7 @@ const (
 )
 
 func TestTextPeers_Reported_AreListed(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	var peers []*pb.TextPeer
 	for i := range 500 {
 		peers = append(peers, textPeerOf(wireClient, fmt.Sprintf("10.0.%d.%d", i/256, i%256)), textPeerOf(wireWorker, fmt.Sprintf("fe80::%x%%eth0", i+1)))
@@ -76,7 +77,7 @@ func TestTextPeers_Reported_AreListed(t *testing.T) {
 }
 
 func TestReportTextPeers_Invalid_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	for field, spoil := range map[string]func(r *pb.ReportTextPeersRequest, p *pb.TextPeer){
 		"adapter_id":                   func(r *pb.ReportTextPeersRequest, _ *pb.TextPeer) { r.AdapterId = "" },
 		"run":                          func(r *pb.ReportTextPeersRequest, _ *pb.TextPeer) { r.Run = "a b" },
@@ -117,7 +118,7 @@ func TestReportTextPeers_Invalid_IsRefused(t *testing.T) {
 }
 
 func TestListTextPeers_InvalidPage_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	for _, token := range []string{"?", "YQ", "YQBiAGMAZA"} { // not base64; "a"; "a", "b", "c" and "d" separated by NULs
 		_, err := h.admin.ListTextPeers(h.ctx, &pb.ListTextPeersRequest{PageToken: token})
 		wants(t, err, refused{code: codes.InvalidArgument, reason: "PAGE_TOKEN", field: "page_token"})
@@ -130,7 +131,7 @@ func TestListTextPeers_InvalidPage_IsRefused(t *testing.T) {
 // under adapter IDs of its own.
 func TestReportTextPeers_Rights_AreChecked(t *testing.T) {
 	d, as := principals(t, map[string]string{"text": `submit: [sum]`, "farm": `work: [sum]`, "boss": `administer: true`})
-	h := serve(t, dispatch.Options{}, Options{Auth: d})
+	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	report := func(name, id string) error {
 		_, err := h.admin.ReportTextPeers(as(h.ctx, name), &pb.ReportTextPeersRequest{AdapterId: id, Run: "1"})
 		return err

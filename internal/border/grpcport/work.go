@@ -24,7 +24,7 @@ import (
 type workService struct {
 	pb.UnimplementedWorkerServiceServer
 	services  *api.Services
-	backend   api.Backend
+	backend   api.Workers
 	opt       Options
 	ack       *pb.Ack // the part that is the same in every Ack
 	events    *lifecycle
@@ -142,7 +142,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 			ses.Heard()
 		}
 		if tooLarge {
-			ses.MessageTooLarge(s.opt.MaxMessage)
+			ses.MessageTooLarge(s.services.Options().MaxMessage)
 			return api.Refuse(ses.Err())
 		}
 		if err != nil {

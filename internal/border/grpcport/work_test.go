@@ -11,13 +11,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
 
 func TestRegister_Ack_HasLimits(t *testing.T) {
-	h := serve(t, dispatch.Options{Heartbeat: 1500 * time.Millisecond, MaxPayload: 100}, Options{MaxMessage: 5000})
+	h := serve(t, dispatch.Options{Heartbeat: 1500 * time.Millisecond, MaxPayload: 100}, api.Options{MaxMessage: 5000})
 	got := h.worker("w1", 1, "sum").ack
 	want := &pb.Ack{WorkerId: "w1", SessionId: got.SessionId, HeartbeatIntervalMs: 1500, ServerId: h.d.ID(),
 		Limits: &pb.WorkerLimits{MaxPayloadBytes: 100, MaxMessageBytes: 5000, MaxFrameTasks: 256}, AcknowledgesResults: true, ReconnectWindowMs: 1000, ClaimWindowMs: 20_000}
@@ -30,7 +31,7 @@ func TestRegister_Ack_HasLimits(t *testing.T) {
 }
 
 func TestWork_FirstFrameWithoutRegister_EndsStream(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	reg := func() *pb.Register { return &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}} }
 	many := make([]string, task.MaxWorkerFuncs+1)
 	for i := range many {
@@ -76,7 +77,7 @@ func TestWork_FirstFrameWithoutRegister_EndsStream(t *testing.T) {
 }
 
 func TestRegister_Limits_AreChecked(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{RegisterLimit: 20 * time.Millisecond})
+	h := servePort(t, dispatch.Options{}, api.Options{}, Options{RegisterLimit: 20 * time.Millisecond})
 	err := h.openWork().end()
 	wants(t, err, refused{codes.DeadlineExceeded, "REGISTER_LIMIT", "", false})
 	if !strings.Contains(err.Error(), "20ms") {
@@ -85,7 +86,7 @@ func TestRegister_Limits_AreChecked(t *testing.T) {
 }
 
 func TestWork_SecondRegister_EndsStream(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}}})
 	wants(t, w.end(), refused{codes.InvalidArgument, "REGISTER", "register", false})
@@ -93,7 +94,7 @@ func TestWork_SecondRegister_EndsStream(t *testing.T) {
 }
 
 func TestWork_LargestFrameOfResults_IsAccepted(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 512, "f")
 	c := h.client()
 	for i := range uint64(2) {
@@ -133,7 +134,7 @@ func TestWork_LargestFrameOfResults_IsAccepted(t *testing.T) {
 }
 
 func TestWork_UnknownResult_IsIgnored(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
 	a := w.task()
@@ -148,7 +149,7 @@ func TestWork_UnknownResult_IsIgnored(t *testing.T) {
 }
 
 func TestRegister_SameWorkerID_ReplacesSession(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	old := h.worker("w1", 2, "f")
 	keep, drop := submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "keep"}), (<-chan submitted)(nil)
 	a := old.task()
@@ -177,7 +178,7 @@ func TestRegister_SameWorkerID_ReplacesSession(t *testing.T) {
 }
 
 func TestWork_ReconnectsWithClaim_KeepsTask(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
 	a := w.task()
@@ -195,7 +196,7 @@ func TestWork_ReconnectsWithClaim_KeepsTask(t *testing.T) {
 }
 
 func TestWork_StreamBreaks_TasksMove(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	first, other := h.worker("w1", 1, "f"), h.worker("w2", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
 	first.task()
@@ -211,7 +212,7 @@ func TestWork_StreamBreaks_TasksMove(t *testing.T) {
 }
 
 func TestWork_Heartbeats_KeepSession(t *testing.T) {
-	h := serve(t, dispatch.Options{Heartbeat: time.Second}, Options{})
+	h := serve(t, dispatch.Options{Heartbeat: time.Second}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	for range 2 { // no other frames are sent in either direction
 		f, err := w.stream.Recv()
@@ -223,14 +224,14 @@ func TestWork_Heartbeats_KeepSession(t *testing.T) {
 }
 
 func TestWork_SilentWorker_IsDisconnected(t *testing.T) {
-	h := serve(t, dispatch.Options{Heartbeat: 20 * time.Millisecond}, Options{})
+	h := serve(t, dispatch.Options{Heartbeat: 20 * time.Millisecond}, api.Options{})
 	w := h.worker("w1", 1, "f") // it reads, but never sends
 	wants(t, w.end(), refused{codes.Aborted, "WORKER_SILENT", "", true})
 	testkit.Eventually(h.t, "the session is gone", func() bool { return h.d.Info().Sessions == 0 })
 }
 
 func TestWork_Drain_IsAcknowledged(t *testing.T) {
-	h := serve(t, dispatch.Options{}, Options{})
+	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 2, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
 	a := w.task()
@@ -257,7 +258,7 @@ func TestWork_Drain_IsAcknowledged(t *testing.T) {
 // TestWork_WorkerNeverReads_OthersAreNotAffected: the assignments fill the worker's flow-control window, so
 // that a send to it blocks. Other workers are not affected, and its tasks move to them.
 func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
-	h := serve(t, dispatch.Options{SendLimit: time.Second}, Options{})
+	h := serve(t, dispatch.Options{SendLimit: time.Second}, api.Options{})
 	stuck := h.worker("stuck", many, "large")
 	c := h.client()
 	payload := strings.Repeat("x", large)
@@ -288,7 +289,7 @@ func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
 // client receives the reason.
 func TestWork_MaxPayload_RoutesAndFails(t *testing.T) {
 	for text, reason := range map[bool]string{true: task.ReasonPayloadTooLargeForText, false: task.ReasonPayloadTooLargeForWorker} {
-		h := serve(t, dispatch.Options{ClaimWindow: time.Millisecond}, Options{})
+		h := serve(t, dispatch.Options{ClaimWindow: time.Millisecond}, api.Options{})
 		small := h.register(&pb.Register{WorkerId: "small", Functions: []string{"f"}, Slots: 1, MaxPayloadBytes: 3, Text: text})
 		if got := <-h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("1234")}); got.err != nil || got.resp.GetFailure().GetReason() != reason {
 			t.Errorf("got %v, %v; want %s", got.resp, got.err, reason)

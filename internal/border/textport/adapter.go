@@ -45,6 +45,16 @@ func Listen(o Options) (*Adapter, error) {
 	return a, nil
 }
 
+// WrapListeners replaces the listener of each port with what wrap returns for it. Call it
+// before Serve.
+func (a *Adapter) WrapListeners(wrap func(net.Listener) net.Listener) {
+	for _, p := range []*port{a.clients, a.workers} {
+		if p != nil {
+			p.l = wrap(p.l)
+		}
+	}
+}
+
 // ClientAddr returns the address for text clients, or nil if that port is off.
 func (a *Adapter) ClientAddr() net.Addr { return a.clients.addr() }
 

@@ -27,9 +27,6 @@ type Options struct {
 	TLS *tls.Config
 	// HandshakeTimeout is the maximum duration of a TLS handshake. Default 10 s.
 	HandshakeTimeout time.Duration
-	// BypassScheduler makes connections use the system calls of internal/host/rawsocket. Linux
-	// only. Default: false.
-	BypassScheduler bool
 	// Function is the function of text tasks and text workers. Default "sum".
 	Function string
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"reparto/internal/host/listen"
-	"reparto/internal/host/rawsocket"
 )
 
 // port accepts connections at one address and keeps track of the open ones. A nil port
@@ -25,7 +24,6 @@ type port struct {
 	tls       *tls.Config // nil: no TLS
 	handshake time.Duration
 	keepAlive net.KeepAliveConfig
-	bypass    bool // see Options.BypassScheduler
 	// closed is closed with the port. It ends the pause after an error of Accept.
 	closed chan struct{}
 	once   sync.Once
@@ -52,7 +50,7 @@ func openPort(o Options, address, name string) (*port, error) {
 	return &port{
 		l: l, log: o.Log, name: name, max: o.MaxConnections, tls: o.TLS, handshake: o.HandshakeTimeout,
 		keepAlive: net.KeepAliveConfig{Enable: o.KeepAlive > 0, Idle: o.KeepAlive, Interval: o.KeepAlive, Count: 3},
-		bypass:    o.BypassScheduler, closed: make(chan struct{}), open: make(map[*reader]struct{}),
+		closed:    make(chan struct{}), open: make(map[*reader]struct{}),
 	}, nil
 }
 
@@ -102,6 +100,11 @@ func (p *port) serve(ctx context.Context, wg *sync.WaitGroup, open *atomic.Int64
 	})
 }
 
+// keepsAlive is a TCP connection, or a wrapper that embeds one.
+type keepsAlive interface {
+	SetKeepAliveConfig(net.KeepAliveConfig) error
+}
+
 // accept waits for the next connection; ok is false once the port is closed. It logs
 // any other error and tries again after a pause that grows to a second. Such errors are
 // temporary: usually there is no free file descriptor.
@@ -109,11 +112,8 @@ func (p *port) accept() (conn net.Conn, ok bool) {
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		conn, err := p.l.Accept()
 		if err == nil {
-			if tcp, ok := conn.(*net.TCPConn); ok {
+			if tcp, ok := conn.(keepsAlive); ok {
 				_ = tcp.SetKeepAliveConfig(p.keepAlive) // fails only if the peer has disconnected
-			}
-			if p.bypass {
-				return rawsocket.Conn(conn), true
 			}
 			return conn, true
 		}

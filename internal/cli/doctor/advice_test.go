@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"reparto/internal/border/grpcport"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/secure"
 	"reparto/internal/host/secure/securetest"
@@ -140,7 +140,7 @@ const idleFor = 4 * time.Second
 
 func freshBalancer(t *testing.T) *balancer {
 	t.Helper()
-	return serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	return serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 }
 
 // mended asserts that all checks pass.

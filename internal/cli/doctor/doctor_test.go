@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestDoctor_GoodConnection_FindsNoFault also compares the balancer's state before and after the examination.
 func TestDoctor_GoodConnection_FindsNoFault(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{Heartbeat: 500 * time.Millisecond})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{Heartbeat: 500 * time.Millisecond})
 	before := b.holds(t)
 	r := b.examine(t, Options{Idle: time.Second})
 	for _, check := range []string{
@@ -46,7 +47,7 @@ func TestDoctor_GoodConnection_FindsNoFault(t *testing.T) {
 }
 
 func TestDoctor_PartsTurnedOff_SendsNothingForThem(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	r := b.examine(t, Options{Largest: -1})
 	r.want(t, "idle", Skip, "--idle 90s")
 	r.want(t, "message", Skip, "not asked for")
@@ -56,7 +57,7 @@ func TestDoctor_PartsTurnedOff_SendsNothingForThem(t *testing.T) {
 }
 
 func TestDoctor_ContextEnds_Returns(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	o := b.options(Options{Idle: time.Hour, Largest: -1})
 	held := make(chan struct{})
@@ -101,14 +102,19 @@ func listenTCP(t *testing.T) net.Listener {
 }
 
 // serve starts a balancer and stops it when the test ends.
-func serve(t *testing.T, l net.Listener, o grpcport.Options, do dispatch.Options) *balancer {
+func serve(t *testing.T, l net.Listener, o api.Options, do dispatch.Options) *balancer {
+	t.Helper()
+	return servePort(t, l, grpcport.Options{}, o, do)
+}
+
+func servePort(t *testing.T, l net.Listener, port grpcport.Options, o api.Options, do dispatch.Options) *balancer {
 	t.Helper()
 	do.Store = memory.New()
 	d, err := dispatch.Open(do)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &balancer{d: d, s: grpcport.NewServer(d, o), lis: l, address: l.Addr().String()}
+	b := &balancer{d: d, s: grpcport.NewServer(api.New(d, o), port), lis: l, address: l.Addr().String()}
 	b.dial = dialer(l)
 	b.way = func(ctx context.Context, _, _ string) (net.Conn, error) { return b.dial(ctx) }
 	var serving sync.WaitGroup

@@ -7,14 +7,14 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
-	"reparto/internal/border/grpcport"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
 // inMemory serves a balancer inside synctest, where waiting for a minute takes no time.
 func inMemory(t *testing.T) *balancer {
 	t.Helper()
-	return serve(t, bufconn.Listen(1<<20), grpcport.Options{}, dispatch.Options{})
+	return serve(t, bufconn.Listen(1<<20), api.Options{}, dispatch.Options{})
 }
 
 func TestIdle_NothingCuts_IsFine(t *testing.T) {

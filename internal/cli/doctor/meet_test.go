@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"reparto/internal/api"
 	"reparto/internal/api/auth"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -32,7 +32,7 @@ func guarded(t *testing.T, rights string) (b *balancer, token string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return serve(t, listenTCP(t), grpcport.Options{Auth: who}, dispatch.Options{}), token
+	return serve(t, listenTCP(t), api.Options{Directory: who}, dispatch.Options{}), token
 }
 
 // bearer sends a token with each call.
@@ -104,7 +104,7 @@ func TestServer_OtherGRPCServer_IsReported(t *testing.T) {
 }
 
 func TestServer_StoreFails_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	b.s.StoreHealth(false)
 	r := b.examine(t, Options{Largest: -1})
 	r.want(t, "health", Warn, "nothing can be enqueued", "store")

@@ -3,12 +3,12 @@ package doctor
 import (
 	"testing"
 
-	"reparto/internal/border/grpcport"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
 func TestSize_ProxyLimitsMessages_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	before := b.holds(t)
 	b.relay(t, listenTCP(t), mostBytes(1<<20))
 	r := b.examine(t, Options{})
@@ -27,7 +27,7 @@ func TestSize_ProxyLimitsMessages_IsReported(t *testing.T) {
 }
 
 func TestSize_ProxyLimitsStream_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	b.relay(t, listenTCP(t), mostBytes(20<<20))
 	r := b.examine(t, Options{})
 	r.want(t, "message", OK, "16 MiB pass")
@@ -38,7 +38,7 @@ func TestSize_ProxyLimitsStream_IsReported(t *testing.T) {
 }
 
 func TestSize_BalancersOwnLimit_IsFine(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{MaxMessage: 100000}, dispatch.Options{MaxPayload: 50000})
+	b := serve(t, listenTCP(t), api.Options{MaxMessage: 100000}, dispatch.Options{MaxPayload: 50000})
 	r := b.examine(t, Options{Largest: 1 << 20})
 	r.want(t, "message", OK, "97.66 KiB pass")
 	r.want(t, "volume", OK, "195.3 KiB pass")

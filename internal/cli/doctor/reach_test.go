@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"reparto/internal/border/grpcport"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -32,7 +32,7 @@ func TestAddress_UnknownName_IsReported(t *testing.T) {
 }
 
 func TestAddress_OneOfSeveralDead_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	o := b.options(Options{})
 	way := o.Connect
 	o.Connect = func(ctx context.Context, network, address string) (net.Conn, error) {

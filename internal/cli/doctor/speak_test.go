@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"reparto/internal/border/grpcport"
+	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -127,7 +127,7 @@ func TestHTTP2_TextPort_IsReported(t *testing.T) {
 }
 
 func TestHTTP2_NoAnswer_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	b.before(t, listenTCP(t), func(client net.Conn) {
 		<-t.Context().Done()
 	})

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"reparto/internal/api"
 	"reparto/internal/api/admission"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 )
 
 func TestConnections_SeveralBalancers_AreReported(t *testing.T) {
-	one := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
-	other := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	one := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
+	other := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	var turn atomic.Int64
 	dialOther := other.dial
 	one.relay(t, listenTCP(t), func(client, server net.Conn) {
@@ -38,13 +38,13 @@ func TestConnections_SeveralBalancers_AreReported(t *testing.T) {
 }
 
 func TestConnections_Limit_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{AddressLimits: admission.Limits{Connections: 4}}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{AddressLimits: admission.Limits{Connections: 4}}, dispatch.Options{})
 	r := b.examine(t, Options{Largest: -1})
 	r.want(t, "spread", Fail, "of 12 calls failed", "a limit on connections")
 }
 
 func TestClock_Skew_IsReported(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	for off, said := range map[time.Duration]string{-5 * time.Second: "is 5s ahead of", time.Minute: "is 1m behind"} {
 		r := b.examine(t, Options{Largest: -1, Now: func() time.Time { return time.Now().Add(off) }})
 		r.want(t, "clock", Warn, said, "NTP")

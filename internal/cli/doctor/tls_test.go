@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/secure"
@@ -29,7 +30,7 @@ func trusting(t *testing.T, ca *securetest.CA, o secure.ClientOptions) credentia
 func serveTLS(t *testing.T, ca *securetest.CA, l securetest.Leaf) *balancer {
 	t.Helper()
 	pair := ca.Issue(l).TLS()
-	return serve(t, listenTCP(t), grpcport.Options{Credentials: credentials.NewServerTLSFromCert(&pair)}, dispatch.Options{})
+	return servePort(t, listenTCP(t), grpcport.Options{Credentials: credentials.NewServerTLSFromCert(&pair)}, api.Options{}, dispatch.Options{})
 }
 
 func TestCertificate_Valid_IsFine(t *testing.T) {
@@ -92,14 +93,14 @@ func TestCertificate_OtherCA_Fails(t *testing.T) {
 }
 
 func TestClientCertificate_ExpiresSoon_Warns(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	own := securetest.NewCA("alice").Cert // valid for a day
 	r := b.examine(t, Options{Certificate: own, Largest: -1})
 	r.want(t, "client-certificate", Warn, "the client certificate, CN=alice", "--tls-cert")
 }
 
 func TestTLS_PortWithoutTLS_Fails(t *testing.T) {
-	b := serve(t, listenTCP(t), grpcport.Options{}, dispatch.Options{})
+	b := serve(t, listenTCP(t), api.Options{}, dispatch.Options{})
 	r := b.examine(t, Options{Credentials: trusting(t, securetest.NewCA("CA"), secure.ClientOptions{})})
 	r.want(t, "tls", Fail, "does not speak TLS", "leave out --tls")
 }
@@ -131,7 +132,7 @@ func TestTLS_ClientCertificateRequired_Fails(t *testing.T) {
 	ca := securetest.NewCA("CA")
 	pair := ca.Issue(securetest.Leaf{}).TLS()
 	creds := credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool()})
-	b := serve(t, listenTCP(t), grpcport.Options{Credentials: creds}, dispatch.Options{})
+	b := servePort(t, listenTCP(t), grpcport.Options{Credentials: creds}, api.Options{}, dispatch.Options{})
 	r := b.examine(t, Options{Credentials: trusting(t, ca, secure.ClientOptions{})})
 	r.want(t, "http2", Fail, "wants a client certificate: give --tls-cert")
 }

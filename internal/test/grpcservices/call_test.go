@@ -24,7 +24,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/border/grpcport"
+	"reparto/internal/api"
 	"reparto/internal/server"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
@@ -268,10 +268,10 @@ var calls = map[string]func(*balancer){
 }
 
 func TestCall_MethodForgottenOrSwitchedOff_IsUnimplemented(t *testing.T) {
-	b := start(t, server.Options{RPC: grpcport.Options{RememberMethods: 1}})
+	b := start(t, server.Options{API: api.Options{RememberMethods: 1}})
 	b.withdraw()
 	b.wantError(b.call(b.ctx, do, "").err, codes.Unimplemented, "UNKNOWN_METHOD")
-	b = start(t, server.Options{RPC: grpcport.Options{NoMethods: true}})
+	b = start(t, server.Options{API: api.Options{NoMethods: true}})
 	b.serve(echo)
 	b.wantError(b.call(b.ctx, do, "").err, codes.Unimplemented, "")
 	if resp, _ := b.request("POST", do, ""); resp.StatusCode != 501 || b.health("test.A") != "NotFound" {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/server"
 	"reparto/internal/test/testkit"
@@ -100,7 +101,7 @@ var hostile = map[string]func(*balancer){
 
 func TestCompressedMessage_ExpandsAThousandTimes_StaysWithinTheLimits(t *testing.T) {
 	gzip, large := grpc.UseCompressor("gzip"), strings.Repeat("x", maxPayload/2)
-	b := start(t, server.Options{RPC: grpcport.Options{IntakeLimit: 1 << 30, MaxMessage: 2 * maxPayload}})
+	b := start(t, server.Options{RPC: grpcport.Options{IntakeLimit: 1 << 30}, API: api.Options{MaxMessage: 2 * maxPayload}})
 	b.serve(echo)
 	b.want(b.call(b.ctx, do, large, gzip), large)
 	b.wantError(b.call(b.ctx, do, strings.Repeat(large, 20), gzip).err, codes.ResourceExhausted, "")

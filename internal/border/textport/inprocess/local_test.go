@@ -39,14 +39,15 @@ func open(t testing.TB, do dispatch.Options, o textport.Options) *house {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpcport.NewServer(d, grpcport.Options{})
+	services := api.New(d, api.Options{})
+	s := grpcport.NewServer(services, grpcport.Options{})
 	o.ClientAddress, o.WorkerAddress, o.AckGap, o.DrainTimeout = "127.0.0.1:0", "127.0.0.1:0", -1, testkit.Patience
 	a, err := textport.Listen(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	h := &house{t: t, d: d, a: a, border: s.Services().Local(), quit: cancel, over: make(chan struct{})}
+	h := &house{t: t, d: d, a: a, border: services.Local(), quit: cancel, over: make(chan struct{})}
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer close(h.over)

@@ -128,7 +128,7 @@ func New(s Store, o Options) (*Cluster, error) {
 		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1)},
 		watches:   watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
 		follows:   follows{tasks: map[string]*followed{}, ready: make(chan struct{}, 1)},
-		questions: questions{open: map[uint64]chan<- *message{}},
+		questions: questions{handlers: map[string]handler{}, open: map[uint64]chan<- *message{}},
 		features:  features{beat: make(chan struct{}, 1)},
 	}, nil
 }

@@ -12,6 +12,8 @@ import (
 
 // questions holds the calls that wait for answers of other balancers.
 type questions struct {
+	handlers map[string]handler // by topic; fixed before Run
+
 	mu   sync.Mutex
 	open map[uint64]chan<- *message
 }

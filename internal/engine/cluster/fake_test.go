@@ -87,7 +87,7 @@ type balancer struct {
 }
 
 // startBalancer starts a balancer that is stopped at the end of the test.
-func startBalancer(t *testing.T, s *memory.Store, o Options) *balancer {
+func startBalancer(t *testing.T, s *memory.Store, o Options, beforeRun ...func(*Cluster)) *balancer {
 	t.Helper()
 	b := &balancer{store: &sharedStore{Store: s}}
 	c, err := New(b.store, o)
@@ -99,6 +99,9 @@ func startBalancer(t *testing.T, s *memory.Store, o Options) *balancer {
 		t.Fatal(err)
 	}
 	b.Backend = c.Join(d)
+	for _, f := range beforeRun {
+		f(c)
+	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	b.stop = stop
 	b.ended.Go(func() { b.err = c.Run(ctx) })

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"maps"
+	"sync"
 	"sync/atomic"
 
 	"reparto/internal/wire/feature"
@@ -13,6 +14,13 @@ import (
 type features struct {
 	lacking atomic.Uint64 // a feature.Set: what at least one live balancer lacks
 	beat    chan struct{} // wakes runFeatures
+	silent  sync.Map      // the live holders that discard questions about topics
+}
+
+// ignoresTopics reports whether a holder is known to be too old for any question about a topic.
+func (f *features) ignoresTopics(holder string) bool {
+	_, found := f.silent.Load(holder)
+	return found
 }
 
 // Features returns the features that all live balancers have. A balancer counts from its first
@@ -31,14 +39,23 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 		case <-c.features.beat:
 		}
 		live := c.liveHolders()
-		maps.DeleteFunc(answered, func(holder string, _ feature.Set) bool { return live[holder] == 0 })
+		maps.DeleteFunc(answered, func(holder string, _ feature.Set) bool {
+			if live[holder] == 0 {
+				c.features.silent.Delete(holder)
+			}
+			return live[holder] == 0
+		})
 		asked := map[uint32]string{}
 		for holder, journal := range live {
 			if _, ok := answered[holder]; !ok {
 				asked[journal] = holder
 			}
 		}
-		c.askLoads(ctx, asked, message{}, func(holder string, l *load) { answered[holder] = l.features() })
+		c.askLoads(ctx, asked, message{}, func(holder string, l *load) {
+			if answered[holder] = l.features(); !l.Topics {
+				c.features.silent.Store(holder, nil)
+			}
+		})
 		var lacking feature.Set
 		for _, has := range answered {
 			lacking |= c.opt.Features &^ has

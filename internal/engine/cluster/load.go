@@ -15,12 +15,13 @@ type load struct {
 	Totals    dispatch.Counts
 	Functions []dispatch.FunctionInfo `json:",omitempty"`
 	Features  []string                `json:",omitempty"`
+	Topics    bool                    `json:",omitempty"` // it answers questions about topics
 }
 
 // load returns the totals of this balancer, and at most limit functions after a name.
 func (c *Cluster) load(after string, limit int) *load {
 	info := c.local.Info()
-	l := &load{Balancer: info.ID, Totals: info.Counts, Features: c.opt.Features.Names()}
+	l := &load{Balancer: info.ID, Totals: info.Counts, Features: c.opt.Features.Names(), Topics: true}
 	if limit > 0 {
 		l.Functions = c.local.Functions(after, limit)
 	}

@@ -21,6 +21,8 @@ const (
 	finished                                      // message: the tasks IDs have finished
 	askLoad                                       // message: report the load, with Limit functions after After, to journal From
 	answerLoad                                    // message: the answer to Question
+	askTopic                                      // message: answer Query to journal From
+	answerTopic                                   // message: Query is the answer to Question
 )
 
 // message is the body of a task.Message. Which fields are set depends on the kind.
@@ -34,6 +36,7 @@ type message struct {
 	After    string               `json:",omitempty"`
 	Limit    int                  `json:",omitempty"`
 	Load     *load                `json:",omitempty"`
+	Query    *query               `json:",omitempty"`
 }
 
 // send stores a message for the holder of a journal.
@@ -150,7 +153,9 @@ func (c *Cluster) handle(ctx context.Context, received *task.Message) error {
 		return c.explainTo(ctx, &m)
 	case askLoad:
 		return c.send(ctx, m.From, answerLoad, message{From: received.Journal, Question: m.Question, Load: c.load(m.After, m.Limit)})
-	case answerExplanation, answerLoad:
+	case askTopic:
+		return c.answer(ctx, received.Journal, &m)
+	case answerExplanation, answerLoad, answerTopic:
 		c.questions.deliver(&m)
 	case watch:
 		c.watches.add(c.local, m.IDs, m.From)

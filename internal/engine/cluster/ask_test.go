@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/store/memory"
+)
+
+const halve = topic[int, int]("halve")
+
+func serveHalve(c *Cluster) {
+	halve.serve(c, func(_ context.Context, n int) (int, error) {
+		if n%2 != 0 {
+			return 0, errors.New("odd")
+		}
+		return n / 2, nil
+	})
+}
+
+func TestAsk_OneBalancer_ReturnsItsAnswerOrWhyThereIsNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		a, b, without := startBalancer(t, s, Options{}), startBalancer(t, s.Share(), Options{}, serveHalve), startBalancer(t, s.Share(), Options{})
+		time.Sleep(3 * time.Second)
+		if n, err := halve.ask(t.Context(), a.c, b.c.ownJournal(), 8); n != 4 || err != nil {
+			t.Errorf("8: %d, %v", n, err)
+		}
+		if _, err := halve.ask(t.Context(), a.c, b.c.ownJournal(), 7); err == nil || err.Error() != "odd" {
+			t.Errorf("7: %v", err)
+		}
+		if _, err := halve.ask(t.Context(), a.c, without.c.ownJournal(), 8); !errors.Is(err, errTooOld) {
+			t.Errorf("without a handler: %v", err)
+		}
+	})
+}
+
+func TestAskOthers_OneHangs_HasAReplyForEach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		a, _, hung := startBalancer(t, s, Options{}), startBalancer(t, s.Share(), Options{}, serveHalve), startBalancer(t, s.Share(), Options{}, serveHalve)
+		time.Sleep(3 * time.Second)
+		hung.end()
+		var answers, missing int
+		for _, r := range halve.askOthers(t.Context(), a.c, 8) {
+			if r.Err == nil && r.Answer == 4 {
+				answers++
+			} else if errors.Is(r.Err, errNoAnswer) {
+				missing++
+			}
+		}
+		if answers != 1 || missing != 1 {
+			t.Errorf("%d answers, %d missing", answers, missing)
+		}
+	})
+}

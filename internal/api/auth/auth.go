@@ -107,7 +107,7 @@ type Directory struct {
 	mu      sync.Mutex          // held while the state is replaced
 	fetches map[string]*fetched // by URL; entries are never removed
 
-	look lookout // used only by Run
+	files smallfile.Watcher // used only by Run
 }
 
 // state holds the rules in force at one time. Only its cache changes; the rest is
@@ -129,7 +129,7 @@ func Open(path string, o Options) (*Directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.look.seen = seen
+	d.files = smallfile.Watcher{Known: seen, Read: readFile}
 	for file := range seen { // they hold hashes and public keys: no secrets, but they control access
 		smallfile.CheckTrusted(o.Log, file)
 	}

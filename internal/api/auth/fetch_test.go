@@ -130,7 +130,7 @@ func TestFetch_Reload_KeepsKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Dir(d.path), "auth.yaml", strings.Replace(text, "name: shop", "name: store", 1))
+	write(t, filepath.Dir(d.path), "auth.yaml", strings.Replace(string(text), "name: shop", "name: store", 1))
 	d.lookAgain()
 	d.lookAgain()
 	expect(t, "after", principalOf(t, d, noon.Add(fetchPause), es), "store")

@@ -1,13 +1,13 @@
 package auth
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"time"
 
+	"reparto/internal/host/smallfile"
 	"reparto/internal/host/textfile"
 )
 
@@ -42,32 +42,17 @@ type issuer struct {
 	keys keySet
 }
 
-// snapshot is the content of files at one time, by path.
-type snapshot map[string]content
-
-// content is a file's text, or the error of reading it.
-type content struct{ text, err string }
-
-func (s snapshot) read(path string) {
-	text, err := readFile(path)
-	if err != nil {
-		s[path] = content{err: err.Error()}
-		return
-	}
-	s[path] = content{text: text}
-}
-
-func readFile(path string) (string, error) {
+func readFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if !info.Mode().IsRegular() { // opening a pipe may block, and the file is read again and again
-		return "", fmt.Errorf("%s: is no regular file", path)
+		return nil, fmt.Errorf("%s: is no regular file", path)
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
@@ -75,27 +60,27 @@ func readFile(path string) (string, error) {
 		err = fmt.Errorf("%s: is larger than %d bytes", path, maxFile)
 	}
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if text, err = textfile.Text(text); err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return string(text), nil
+	return text, nil
 }
 
 // reader builds rules from a file.
 type reader struct {
 	*rules
-	looked snapshot       // files read before; they are not read again
-	seen   snapshot       // all files that were used
-	lines  map[any]string // where a token, name or subject is first given
+	looked smallfile.Snapshot // files read before; they are not read again
+	seen   smallfile.Snapshot // all files that were used
+	lines  map[any]string     // where a token, name or subject is first given
 }
 
 // read reads the file and the files it names. A file in looked is not read again: its
 // content there is used. The returned snapshot, which is valid also after an error,
 // lets the caller detect later changes.
-func read(path string, looked snapshot) (*rules, snapshot, error) {
-	r := &reader{looked: looked, seen: snapshot{}, lines: map[any]string{}, rules: &rules{
+func read(path string, looked smallfile.Snapshot) (*rules, smallfile.Snapshot, error) {
+	r := &reader{looked: looked, seen: smallfile.Snapshot{}, lines: map[any]string{}, rules: &rules{
 		byName: map[string]*Principal{}, tokens: map[tokenHash]knownToken{}, names: map[san]*Principal{},
 		subjects: map[subject]*Principal{}, issuers: map[string]*issuer{}, anySubject: map[string]*Principal{},
 		sources: map[string]source{},
@@ -114,14 +99,10 @@ func read(path string, looked snapshot) (*rules, snapshot, error) {
 func (r *reader) text(path string) (string, error) {
 	c, ok := r.looked[path]
 	if !ok {
-		r.seen.read(path)
-		c = r.seen[path]
+		c = smallfile.ContentOf(readFile(path))
 	}
 	r.seen[path] = c
-	if c.err != "" {
-		return "", errors.New(c.err)
-	}
-	return c.text, nil
+	return c.Text, c.Err()
 }
 
 func (r *reader) file(root node) error {

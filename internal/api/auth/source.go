@@ -73,8 +73,9 @@ func (r *reader) source(url string, f map[string]node) (err error) {
 // do sends a request. It reads the token each time, because tokens are rotated.
 func (s source) do(client http.Client, req *http.Request) (*http.Response, error) {
 	if s.tokenFile != "" {
-		token, err := readFile(s.tokenFile)
-		if token = strings.TrimSpace(token); err == nil && token == "" {
+		text, err := readFile(s.tokenFile)
+		token := strings.TrimSpace(string(text))
+		if err == nil && token == "" {
 			err = errors.New(s.tokenFile + " is empty")
 		}
 		if err != nil {

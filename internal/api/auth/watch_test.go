@@ -115,10 +115,10 @@ func TestWatch_PartlyWrittenFile_IsNotApplied(t *testing.T) {
 func TestWatch_ChangedFile_TakesEffect(t *testing.T) {
 	w := watch(t, "principals: [{name: a}]\n")
 	w.write(t, "principals:\n- name: b\n- name: c\n")
-	if w.settled() != nil {
+	if w.files.Check() != nil {
 		t.Error("one look is enough")
 	}
-	found := w.settled()
+	found := w.files.Check()
 	w.write(t, "principals:\n- name: b\n")
 	w.take(found)
 	if w.Principal("b") == nil || w.Principal("c") == nil {
@@ -130,8 +130,8 @@ func TestWatch_ChangedFile_TakesEffect(t *testing.T) {
 	if err := os.Remove(w.dir + "/auth.yaml"); err != nil {
 		t.Fatal(err)
 	}
-	w.settled()
-	found = w.settled()
+	w.files.Check()
+	found = w.files.Check()
 	w.write(t, "principals: [{name: d}]\n")
 	w.take(found)
 	if w.Principal("d") != nil || w.logged("no such file") != 1 {

@@ -130,9 +130,7 @@ func benchmarkMany(b *testing.B, programs *testkit.Binaries, finish bool) {
 var smallTask = client.DurableTask{Function: "echo", Payload: []byte("123456789")}
 
 func startBalancer(b *testing.B, programs *testkit.Binaries, url string, withWorker bool) (*client.Client, *testkit.Process) {
-	cmd := exec.Command(programs.Path(b, "balancer"), "--grpc=127.0.0.1:0", "--http=", "--legacy-clients=", "--legacy-workers=", "--store", url)
-	balancer := testkit.Start(b, cmd)
-	address := balancer.WaitLine(`listening for gRPC.*address=(\S+)`)[1]
+	balancer, address := testkit.StartBalancer(b, programs.Path(b, "balancer"), "--http=", "--store", url)
 	if withWorker {
 		testkit.Start(b, exec.Command(programs.Path(b, "worker"), "--balancer", address, "--slots=1024"))
 	}

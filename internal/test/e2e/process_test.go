@@ -43,12 +43,17 @@ func start(t *testing.T, name string, args ...string) *testkit.Process {
 
 func startIn(t *testing.T, stdin io.Reader, name string, args ...string) *testkit.Process {
 	t.Helper()
-	if !filepath.IsAbs(name) {
-		name = binaries.Path(t, name)
-	}
-	cmd := exec.Command(name, args...)
+	cmd := exec.Command(pathOf(t, name), args...)
 	cmd.Stdin = stdin
 	return testkit.Start(t, cmd)
+}
+
+func pathOf(t *testing.T, program string) string {
+	t.Helper()
+	if filepath.IsAbs(program) {
+		return program
+	}
+	return binaries.Path(t, program)
 }
 
 // run runs a binary to its end and returns its standard output and exit code.
@@ -85,11 +90,8 @@ func startBalancerOf(t *testing.T, program, address string, args ...string) *bal
 	if !slices.Contains(args, "--legacy-clients") {
 		all = append(all, "--legacy-clients", "127.0.0.1:0", "--legacy-workers", "127.0.0.1:0")
 	}
-	if !slices.Contains(args, "--store") {
-		all = append(all, "--store", "memory:")
-	}
-	b := &balancer{t: t, Process: start(t, program, append(all, args...)...)}
-	b.grpc = b.WaitLine(`listening for gRPC.*address=(\S+)`)[1]
+	b := &balancer{t: t}
+	b.Process, b.grpc = testkit.StartBalancer(t, pathOf(t, program), append(all, args...)...)
 	if !slices.Contains(args, "--legacy-clients") {
 		b.clients = b.WaitLine(`listening for clients.*address=(\S+)`)[1]
 		b.workers = b.WaitLine(`listening for workers.*address=(\S+)`)[1]

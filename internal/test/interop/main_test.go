@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"testing"
 
 	"reparto/internal/test/testkit"
@@ -47,18 +46,14 @@ type balancer struct {
 func startBalancer(t *testing.T, args ...string) *balancer {
 	t.Helper()
 	address := testkit.FreePort(t)
-	b := &balancer{address: address, args: append([]string{"--grpc", address, "--legacy-clients", "", "--legacy-workers", ""}, args...)}
-	if !slices.Contains(args, "--store") {
-		b.args = append(b.args, "--store", "memory:")
-	}
+	b := &balancer{address: address, args: append([]string{"--grpc", address}, args...)}
 	b.start(t)
 	return b
 }
 
 func (b *balancer) start(t *testing.T) {
 	t.Helper()
-	b.Process = startOurs(t, "balancer", b.args...)
-	b.WaitLine("listening for gRPC")
+	b.Process, _ = testkit.StartBalancer(t, binaries.Path(t, "balancer"), b.args...)
 }
 
 // startWorker runs our worker, with its function sum, and waits until it is

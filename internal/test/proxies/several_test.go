@@ -24,8 +24,7 @@ func startBinary(t *testing.T, name string, args ...string) *testkit.Process {
 
 func startBalancerProcess(t *testing.T, address string) *testkit.Process {
 	t.Helper()
-	p := startBinary(t, "balancer", "--grpc", address, "--store", "memory:", "--legacy-clients", "", "--legacy-workers", "")
-	p.WaitLine("listening for gRPC")
+	p, _ := testkit.StartBalancer(t, binaries.Path(t, "balancer"), "--grpc", address)
 	return p
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"reparto/internal/api"
 	"reparto/internal/api/textpeers"
+	"reparto/internal/border/textport"
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -43,6 +44,7 @@ func (all) TextPeers() textpeers.Counts { return textpeers.Counts{} }
 func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	m := New(Build{})
 	m.Watch(all{}, all{})
+	m.WatchText(func() textport.Counters { return textport.Counters{} })
 	m.WatchLink(func() Link { return Link{} })
 	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} })
 	m.WatchBlobs(func() payloads.Counts { return payloads.Counts{} })

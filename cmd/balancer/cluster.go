@@ -14,21 +14,18 @@ import (
 func (o *settings) addClusterFlags(f *pflag.FlagSet) {
 	c := &o.Cluster
 	f.StringVar(&c.Node, "node", "", "with a postgres: store or --link: name of this balancer, which no other one has; the default is the name of the host")
-	f.StringVar(&c.Name, "cluster", "reparto", "with a postgres: store or --link: name of the group of balancers; others are refused or ignored")
-	f.DurationVar(&c.Lease, "lease", 15*time.Second, "with a postgres: store: how long a balancer that hangs may be silent before another one adopts its tasks; a third of it if its connection has ended too; the same for all balancers")
-	f.IntVar(&c.Connections, "pg-connections", 4, "with a postgres: store: connections to the database for reading; up to five more are for writing and for messages")
+	f.StringVar(&c.Name, "cluster", defaults.Cluster.Name, "with a postgres: store or --link: name of the group of balancers; others are refused or ignored")
+	f.DurationVar(&c.Lease, "lease", defaults.Cluster.Lease, "with a postgres: store: how long a balancer that hangs may be silent before another one adopts its tasks; a third of it if its connection has ended too; the same for all balancers")
+	f.IntVar(&c.Connections, "pg-connections", defaults.Cluster.Connections, "with a postgres: store: connections to the database for reading; up to five more are for writing and for messages")
 	f.StringVar(&o.Link.URL, "link", "", "exchange tasks with other balancers through RabbitMQ, at amqp://USER:PASSWORD@HOST/VHOST or amqps://…: tasks that wait here run where workers are free")
-	f.DurationVar(&o.Link.Grace, "link-grace", 30*time.Second, "with --link: how long tasks stay with another balancer that can't be reached, before they are assigned again")
-	f.DurationVar(&o.Dispatch.Balance.HandoverAfter, "handover-after", 5*time.Millisecond, "with --link: how long a task waits for a worker of this balancer before another balancer may take it")
+	f.DurationVar(&o.Link.Grace, "link-grace", defaults.Link.Grace, "with --link: how long tasks stay with another balancer that can't be reached, before they are assigned again")
+	f.DurationVar(&o.Dispatch.Balance.HandoverAfter, "handover-after", defaults.Dispatch.Balance.HandoverAfter, "with --link: how long a task waits for a worker of this balancer before another balancer may take it")
 	f.StringVar(&o.migrate, "migrate", "auto", "with a postgres: store: auto creates the tables, or changes those of an older version; never leaves them as they are")
 }
 
 // checkCluster validates the flags of addClusterFlags.
 func (o *settings) checkCluster() (err error) {
 	c := &o.Cluster
-	if o.Dispatch.Balance.HandoverAfter == 0 {
-		o.Dispatch.Balance.HandoverAfter = -1 // 0 means no time here, but the default in balance.Options
-	}
 	if o.Link.Grace < time.Second {
 		return cli.Usagef("--link-grace is %v; give at least 1s", o.Link.Grace)
 	}

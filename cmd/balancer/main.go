@@ -24,7 +24,6 @@ import (
 	"reparto/internal/host/secure"
 	"reparto/internal/server"
 	"reparto/internal/server/trace"
-	"reparto/internal/store/file"
 )
 
 func main() { os.Exit(cli.Main(run)) }
@@ -129,20 +128,10 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 	if err := cli.CheckNoneNegative(flags); err != nil {
 		return err
 	}
-	for _, window := range []*time.Duration{&o.Dispatch.ReconnectWindow, &o.Dispatch.ExpiryGrace} {
-		if *window == 0 {
-			*window = -1 // 0 means none here, but the default in dispatch.Options
-		}
+	if share := o.Dispatch.Balance.SubmitShare; share > 100 {
+		return cli.Usagef("--submit-share is %d; give 0 to 100 percent", share)
 	}
-	if o.Dispatch.Balance.FitWait == 0 {
-		o.Dispatch.Balance.FitWait = -1
-	}
-	switch share := &o.Dispatch.Balance.SubmitShare; {
-	case *share == 0:
-		*share = -1
-	case *share > 100:
-		return cli.Usagef("--submit-share is %d; give 0 to 100 percent", *share)
-	}
+	o.keepZeros()
 	if err := o.checkCluster(); err != nil {
 		return err
 	}
@@ -162,9 +151,7 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 		return cli.Usagef("--http-metrics is %q; give monitor or open", o.metrics)
 	}
 	o.API.NoMethods = !o.methods
-	o.API.RememberMethods, o.RPC.MaxDescriptorBytes = cmp.Or(o.API.RememberMethods, -1), max(o.RPC.MaxDescriptorBytes, 1) // 0 is the default there
 	o.HTTP.Optional = !flags.Changed("http")
-	o.Disk.MinFree = max(o.Disk.MinFree, 1) // 0 means no limit here, but the default in o.Disk
 	if o.Disk.StopFree > o.Disk.MinFree {
 		return cli.Usagef("--store-stop-free is %d; give at most --store-min-free, %d", o.Disk.StopFree, o.Disk.MinFree)
 	}
@@ -175,6 +162,16 @@ func (o *settings) check(flags *pflag.FlagSet) error {
 		return err
 	}
 	return o.Check(o.tls.Enabled())
+}
+
+// keepZeros converts the flags for which 0 means none. In the options, 0 means the default.
+func (o *settings) keepZeros() {
+	d, b := &o.Dispatch, &o.Dispatch.Balance
+	for _, wait := range []*time.Duration{&d.ReconnectWindow, &d.ExpiryGrace, &b.FitWait, &b.HandoverAfter, &o.API.RememberMethods} {
+		*wait = cmp.Or(*wait, -1)
+	}
+	b.SubmitShare = cmp.Or(b.SubmitShare, -1)
+	o.RPC.MaxDescriptorBytes, o.Disk.MinFree = max(o.RPC.MaxDescriptorBytes, 1), max(o.Disk.MinFree, 1)
 }
 
 // serve runs s until the command's context ends, and meanwhile watches the TLS files and
@@ -217,6 +214,9 @@ var reloadable = []string{
 	"address-streams", "address-tasks", "address-bytes", "address-rate", "address-burst",
 }
 
+// defaults are the values of the flags that are not given.
+var defaults = server.DefaultOptions()
+
 // addFlags defines all flags of the balancer. Sizes are in bytes.
 func (o *settings) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
@@ -236,7 +236,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.Insecure, "insecure", false, "allow ports without TLS where other machines can connect")
 	o.Legacy.AddFlags(f)
 	f.BoolVar(&o.LegacyTLS, "legacy-tls", false, "the text ports speak TLS too, with the same certificate and CA")
-	f.DurationVar(&o.Legacy.TaskTimeout, "legacy-timeout", 24*time.Hour, "how long a text client's task may take in all, up to 24h")
+	f.DurationVar(&o.Legacy.TaskTimeout, "legacy-timeout", defaults.Legacy.TaskTimeout, "how long a text client's task may take in all, up to 24h")
 	f.StringVar(&o.HTTP.Address, "http", cli.DefaultHTTP, "where to listen for HTTP (docs/guides/http.md): tasks by curl and browsers, /metrics, /healthz, /readyz; HOST:PORT, unix:PATH, or '' for no HTTP")
 	f.StringSliceVar(&o.HTTP.Origins, "http-origin", nil, "web origins whose pages may make calls, such as https://app.example.com; by default only pages of the HTTP port itself")
 	f.StringSliceVar(&o.HTTP.Hosts, "http-host", nil, "without --auth: further host names by which clients reach the HTTP port")
@@ -247,12 +247,12 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.BypassScheduler, "bypass-scheduler", false, "read and write sockets by direct system calls, which takes less CPU time with many short tasks, but can delay other goroutines; Linux only")
 	f.BoolVar(&o.RPC.Channelz, "channelz", false, "serve grpc.channelz.v1, which shows connections and sockets, to administrators")
 	f.BoolVar(&o.methods, "rpc", true, "pass calls to gRPC services on to the workers that offer them (docs/guides/services.md)")
-	f.DurationVar(&o.API.RememberMethods, "rpc-remember", 5*time.Minute, "how long calls to a method still wait for a worker after the last one has left; 0: not at all")
-	f.IntVar(&o.RPC.MaxDescriptorBytes, "rpc-descriptor-bytes", 16<<20, "bytes of workers' descriptors that are kept for reflection; 0: none")
-	f.IntVar(&o.Dispatch.Balance.MaxMeasured, "metrics-functions", 100, "how many functions have metrics of their own; the others share _other")
+	f.DurationVar(&o.API.RememberMethods, "rpc-remember", defaults.API.RememberMethods, "how long calls to a method still wait for a worker after the last one has left; 0: not at all")
+	f.IntVar(&o.RPC.MaxDescriptorBytes, "rpc-descriptor-bytes", defaults.RPC.MaxDescriptorBytes, "bytes of workers' descriptors that are kept for reflection; 0: none")
+	f.IntVar(&o.Dispatch.Balance.MaxMeasured, "metrics-functions", defaults.Dispatch.Balance.MaxMeasured, "how many functions have metrics of their own; the others share _other")
 	f.StringVar(&o.Auth, "auth", "", "YAML file with the rights of each principal (see docs/operate/auth.md), read again when it changes; without it, everyone may do everything")
-	f.StringVar(&o.LegacyPrincipal, "legacy-principal", "text", "with --auth: the principal that the text ports act for")
-	f.DurationVar(&o.DrainTimeout, "drain-timeout", 30*time.Second, "how long running tasks may take after SIGTERM; those that survive a restart are not waited for")
+	f.StringVar(&o.LegacyPrincipal, "legacy-principal", defaults.LegacyPrincipal, "with --auth: the principal that the text ports act for")
+	f.DurationVar(&o.DrainTimeout, "drain-timeout", defaults.DrainTimeout, "how long running tasks may take after SIGTERM; those that survive a restart are not waited for")
 	o.ready.AddFlag(f)
 
 	o.addMemoryFlags(f)
@@ -261,36 +261,36 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	o.addClusterFlags(f)
 	o.addBlobFlags(f)
 	o.addScheduleFlags(f, config)
-	f.Int64Var(&o.Disk.MinFree, "store-min-free", file.DefaultMinFree, "free bytes on the disk below which new durable tasks are refused; existing ones continue")
+	f.Int64Var(&o.Disk.MinFree, "store-min-free", defaults.Disk.MinFree, "free bytes on the disk below which new durable tasks are refused; existing ones continue")
 	f.Int64Var(&o.Disk.StopFree, "store-stop-free", 0, "free bytes on the disk below which no durable task starts and results wait; tasks are still deleted; 0 is a quarter of --store-min-free")
-	f.DurationVar(&d.StoreLimit, "store-limit", 5*time.Second, "how long one write to the store may take before the store counts as failing, and how long a stop waits for it")
-	f.DurationVar(&d.StoreCheck, "store-check", 2*time.Second, "how often an idle store is checked by a small write")
-	f.IntVar(&o.Disk.Checkpoints, "checkpoints", 2, "checkpoints of the store that are kept; making another removes the oldest (see 'client store checkpoint')")
-	f.DurationVar(&o.Disk.CheckpointLimit, "checkpoint-limit", time.Minute, "how long making a checkpoint may take")
-	f.DurationVar(&d.ReadLimit, "store-read-limit", 10*time.Second, "how long reading a durable task's payload may take before the task goes back to its queue")
+	f.DurationVar(&d.StoreLimit, "store-limit", defaults.Dispatch.StoreLimit, "how long one write to the store may take before the store counts as failing, and how long a stop waits for it")
+	f.DurationVar(&d.StoreCheck, "store-check", defaults.Dispatch.StoreCheck, "how often an idle store is checked by a small write")
+	f.IntVar(&o.Disk.Checkpoints, "checkpoints", defaults.Disk.Checkpoints, "checkpoints of the store that are kept; making another removes the oldest (see 'client store checkpoint')")
+	f.DurationVar(&o.Disk.CheckpointLimit, "checkpoint-limit", defaults.Disk.CheckpointLimit, "how long making a checkpoint may take")
+	f.DurationVar(&d.ReadLimit, "store-read-limit", defaults.Dispatch.ReadLimit, "how long reading a durable task's payload may take before the task goes back to its queue")
 	f.IntVar(&d.MaxReads, "store-reads", 0, "payloads that are read from the store at a time; 0: by --memory, up to 32")
-	f.DurationVar(&d.DefaultTTL, "default-ttl", 7*24*time.Hour, "time limit of a durable task that sets none")
-	f.DurationVar(&d.MaxTTL, "max-ttl", 366*24*time.Hour, "longest time limit that a durable task may set, and how far ahead it may be scheduled")
-	f.DurationVar(&d.DefaultRetention, "default-retention", 24*time.Hour, "how long the outcome of a durable task is kept if the task sets no time")
-	f.DurationVar(&d.MaxRetention, "max-retention", 366*24*time.Hour, "longest retention that a durable task may set")
-	f.DurationVar(&d.ClaimWindow, "claim-window", 20*time.Second, "how long a task that was running when the balancer stopped waits for its worker to reconnect")
+	f.DurationVar(&d.DefaultTTL, "default-ttl", defaults.Dispatch.DefaultTTL, "time limit of a durable task that sets none")
+	f.DurationVar(&d.MaxTTL, "max-ttl", defaults.Dispatch.MaxTTL, "longest time limit that a durable task may set, and how far ahead it may be scheduled")
+	f.DurationVar(&d.DefaultRetention, "default-retention", defaults.Dispatch.DefaultRetention, "how long the outcome of a durable task is kept if the task sets no time")
+	f.DurationVar(&d.MaxRetention, "max-retention", defaults.Dispatch.MaxRetention, "longest retention that a durable task may set")
+	f.DurationVar(&d.ClaimWindow, "claim-window", defaults.Dispatch.ClaimWindow, "how long a task that was running when the balancer stopped waits for its worker to reconnect")
 	f.DurationVar(&d.WorkerWait, "worker-wait", 11*time.Second, "how long after the start a task that fails fast still waits for a worker to reconnect; at most 2s with a new store; 0: not at all")
-	f.DurationVar(&d.ExpiryGrace, "expiry-grace", time.Minute, "how long a durable task may still run if it expired while no balancer was running; 0: not at all")
-	f.DurationVar(&d.DefaultTimeout, "default-timeout", 5*time.Minute, "time limit of a submitted task that sets none")
-	f.DurationVar(&d.MaxTimeout, "max-timeout", 24*time.Hour, "longest time limit that a submitted task may set")
-	f.IntVar(&d.MaxPayload, "max-payload", task.DefaultMaxPayload, "bytes in a payload or result")
+	f.DurationVar(&d.ExpiryGrace, "expiry-grace", defaults.Dispatch.ExpiryGrace, "how long a durable task may still run if it expired while no balancer was running; 0: not at all")
+	f.DurationVar(&d.DefaultTimeout, "default-timeout", defaults.Dispatch.DefaultTimeout, "time limit of a submitted task that sets none")
+	f.DurationVar(&d.MaxTimeout, "max-timeout", defaults.Dispatch.MaxTimeout, "longest time limit that a submitted task may set")
+	f.IntVar(&d.MaxPayload, "max-payload", defaults.Dispatch.MaxPayload, "bytes in a payload or result")
 	f.IntVar(&o.API.MaxMessage, "max-message", 0, "largest message from a peer, in bytes; a larger one ends its call or stream; 0 is 4 times --max-payload, and at least 16 MiB")
-	f.IntVar(&d.DefaultMaxAttempts, "max-attempts", 3, "attempts of a task that fails and asks for a retry, if it sets no number")
-	f.DurationVar(&d.Heartbeat, "heartbeat", 10*time.Second, "interval of heartbeats on the streams of workers and clients; a worker that misses three is lost")
-	f.DurationVar(&d.SendLimit, "send-limit", 10*time.Second, "how long a peer may leave sent data unread")
+	f.IntVar(&d.DefaultMaxAttempts, "max-attempts", defaults.Dispatch.DefaultMaxAttempts, "attempts of a task that fails and asks for a retry, if it sets no number")
+	f.DurationVar(&d.Heartbeat, "heartbeat", defaults.Dispatch.Heartbeat, "interval of heartbeats on the streams of workers and clients; a worker that misses three is lost")
+	f.DurationVar(&d.SendLimit, "send-limit", defaults.Dispatch.SendLimit, "how long a peer may leave sent data unread")
 	b := &d.Balance
-	f.DurationVar(&d.ReconnectWindow, "reconnect-window", time.Second, "how long the tasks of a worker whose connection broke wait for it to reconnect; 0: not at all")
-	f.IntVar(&b.MaxLost, "max-lost", 3, "lost workers after which a submitted task has failed")
-	f.IntVar(&b.MaxLostDurable, "max-lost-durable", 10, "lost workers after which a durable task has failed")
-	f.IntVar(&b.MaxQueuedTasks, "max-queued-tasks", 1_000_000, "queued tasks in total")
-	f.IntVar(&b.MaxFunctionQueuedTasks, "max-function-queued-tasks", 100_000, "queued tasks of one function")
+	f.DurationVar(&d.ReconnectWindow, "reconnect-window", defaults.Dispatch.ReconnectWindow, "how long the tasks of a worker whose connection broke wait for it to reconnect; 0: not at all")
+	f.IntVar(&b.MaxLost, "max-lost", defaults.Dispatch.Balance.MaxLost, "lost workers after which a submitted task has failed")
+	f.IntVar(&b.MaxLostDurable, "max-lost-durable", defaults.Dispatch.Balance.MaxLostDurable, "lost workers after which a durable task has failed")
+	f.IntVar(&b.MaxQueuedTasks, "max-queued-tasks", defaults.Dispatch.Balance.MaxQueuedTasks, "queued tasks in total")
+	f.IntVar(&b.MaxFunctionQueuedTasks, "max-function-queued-tasks", defaults.Dispatch.Balance.MaxFunctionQueuedTasks, "queued tasks of one function")
 	f.IntVar(&b.MaxFunctionQueuedBytes, "max-function-queued-bytes", 0, "bytes of queued tasks of one function; 0: by --memory, up to 256 MiB")
-	f.IntVar(&b.MaxKeys, "max-function-keys", 100_000, "keys of one function that are in use at a time")
+	f.IntVar(&b.MaxKeys, "max-function-keys", defaults.Dispatch.Balance.MaxKeys, "keys of one function that are in use at a time")
 	f.StringVar(&o.Functions, "functions", "", "YAML `FILE` with limits per function and per key (see docs/guides/limits.md), read again when it changes")
 	cli.PreferVariable(f, "functions", "REPARTO_FUNCTIONS_FILE")
 	config.Include("auth", server.CheckAuth)
@@ -298,16 +298,16 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.IntVar(&b.MaxBytes, "max-bytes", 0, "bytes of all queued and running tasks; 0: by --memory, up to 1 GiB")
 	f.IntVar(&b.MaxDurableTasks, "max-durable-tasks", 0, "durable tasks without an outcome; 0: by --memory, up to 2,000,000")
 	f.IntVar(&b.MaxResident, "max-resident", 0, "bytes of durable tasks' payloads in memory; others are read from disk when they are assigned; 0: by --memory, up to 32 MiB")
-	f.DurationVar(&b.FitWait, "fit-wait", 5*time.Second, "how long a task too large for all workers waits for one that accepts it, since the last left; 0: not at all")
-	f.IntVar(&b.SubmitShare, "submit-share", 50, "percentage of assignments for submitted tasks while durable ones wait too; 0: the oldest task goes first")
-	f.DurationVar(&b.Aging, "priority-aging", time.Minute, "the waiting time that makes up for one step of priority")
-	f.DurationVar(&b.Backoff, "backoff", 100*time.Millisecond, "wait before the next attempt after the first that failed; it doubles with each further one")
-	f.DurationVar(&b.MaxBackoff, "max-backoff", 10*time.Second, "longest such wait")
-	f.DurationVar(&b.KeepFor, "keep-outcomes", time.Minute, "how long the outcome of a submitted task is kept if the client chose its id")
+	f.DurationVar(&b.FitWait, "fit-wait", defaults.Dispatch.Balance.FitWait, "how long a task too large for all workers waits for one that accepts it, since the last left; 0: not at all")
+	f.IntVar(&b.SubmitShare, "submit-share", defaults.Dispatch.Balance.SubmitShare, "percentage of assignments for submitted tasks while durable ones wait too; 0: the oldest task goes first")
+	f.DurationVar(&b.Aging, "priority-aging", defaults.Dispatch.Balance.Aging, "the waiting time that makes up for one step of priority")
+	f.DurationVar(&b.Backoff, "backoff", defaults.Dispatch.Balance.Backoff, "wait before the next attempt after the first that failed; it doubles with each further one")
+	f.DurationVar(&b.MaxBackoff, "max-backoff", defaults.Dispatch.Balance.MaxBackoff, "longest such wait")
+	f.DurationVar(&b.KeepFor, "keep-outcomes", defaults.Dispatch.Balance.KeepFor, "how long the outcome of a submitted task is kept if the client chose its id")
 	f.IntVar(&b.MaxKeptBytes, "max-kept-bytes", 0, "bytes of the outcomes that --keep-outcomes keeps; beyond it, the oldest are dropped; 0: by --memory, up to 64 MiB")
-	f.IntVar(&o.RPC.MaxInFlight, "max-in-flight", 65536, "tasks without an outcome on one client stream")
+	f.IntVar(&o.RPC.MaxInFlight, "max-in-flight", defaults.RPC.MaxInFlight, "tasks without an outcome on one client stream")
 	f.IntVar(&o.RPC.MaxOutbox, "max-outbox", 0, "bytes of outcomes that may wait for a client that reads slowly; 0: by --memory, up to 256 MiB")
-	f.DurationVar(&o.API.TextPeersFor, "text-peers-for", 7*24*time.Hour, "how long addresses that used the text protocol are listed by 'client legacy' after they were last seen")
+	f.DurationVar(&o.API.TextPeersFor, "text-peers-for", defaults.API.TextPeersFor, "how long addresses that used the text protocol are listed by 'client legacy' after they were last seen")
 	addLimits(f, &o.API)
 	f.IntVar(&o.RPC.MaxStreams, "max-streams", 0, "calls that one connection may have open; 0: by --memory, up to 16,384")
 	o.log = cli.AddLogFlags(f, slog.LevelInfo)

@@ -43,8 +43,8 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	}
 	o.StoreName = redact.URL(location)
 	p, err := postgres.Open(ctx, location, postgres.Options{
-		Node: c.Node, Cluster: cmp.Or(c.Name, "reparto"), Address: s.reachable(), Build: s.o.API.Version,
-		Connections: c.Connections, Migrate: !c.KeepTables, Lease: c.Lease, Log: s.o.Log,
+		Node: c.Node, Cluster: c.Name, Address: s.reachable(), Build: s.o.API.Version,
+		Connections: c.Connections, Migrate: !c.KeepTables, Lease: cmp.Or(c.Lease, cluster.DefaultLease), Log: s.o.Log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)

@@ -17,6 +17,7 @@ import (
 	"reparto/internal/engine/link/rabbit"
 	"reparto/internal/host/redact"
 	"reparto/internal/server/metrics"
+	"reparto/internal/store/postgres"
 )
 
 // Link configures the exchange of tasks with other balancers.
@@ -67,7 +68,7 @@ func (s *Server) openLink() error {
 	if c.Node == "" {
 		return errors.New("a balancer that exchanges tasks with others needs a name")
 	}
-	t, err := rabbit.Open(s.o.Link.URL, rabbit.Options{Cluster: cmp.Or(c.Name, "reparto"), Node: c.Node, Log: s.o.Log})
+	t, err := rabbit.Open(s.o.Link.URL, rabbit.Options{Cluster: cmp.Or(c.Name, postgres.DefaultCluster), Node: c.Node, Log: s.o.Log})
 	if err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func Listen(o Options) (*Server, error) { return openServer(context.Background()
 // hangs.
 func openServer(ctx context.Context, o Options) (*Server, error) {
 	if o.DrainTimeout == 0 {
-		o.DrainTimeout = 30 * time.Second
+		o.DrainTimeout = defaultDrainTimeout
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -187,7 +187,7 @@ func (s *Server) openAuth() (err error) {
 	if err != nil {
 		return err
 	}
-	name := cmp.Or(s.o.LegacyPrincipal, "text")
+	name := cmp.Or(s.o.LegacyPrincipal, defaultLegacyPrincipal)
 	s.o.API.Directory, s.o.API.LocalPrincipal = s.auth, name
 	if s.o.servesText() && s.auth.Principal(name) == nil {
 		s.o.Log.Warn("the principal of the text ports is not in the file: programs that speak the text protocol are refused", "principal", name, "file", s.o.Auth)

@@ -163,6 +163,7 @@ func (o Options) validate() (Options, error) {
 	if !functionName(o.Function) {
 		errs = append(errs, fmt.Errorf("the function %q is not 1 to 128 of letters, digits and ._/-, or begins with _, which is reserved for the balancer", o.Function))
 	}
+	d := DefaultOptions()
 	whole := func(name string, v *int, def, least int) {
 		if *v == 0 {
 			*v = def
@@ -171,7 +172,7 @@ func (o Options) validate() (Options, error) {
 			errs = append(errs, fmt.Errorf("%s is %d; at least %d is needed", name, *v, least))
 		}
 	}
-	whole("MaxLine", &o.MaxLine, 1<<20, 64)
+	whole("MaxLine", &o.MaxLine, d.MaxLine, 64)
 	for _, limit := range []struct {
 		name string
 		v    *int
@@ -180,12 +181,12 @@ func (o Options) validate() (Options, error) {
 			*limit.v = -1
 			continue
 		}
-		whole(limit.name, limit.v, 1024, leastMaxMessage)
+		whole(limit.name, limit.v, defaultMaxMessage, leastMaxMessage)
 	}
-	whole("MaxConnections", &o.MaxConnections, 10_000, 1)
-	whole("MaxInFlight", &o.MaxInFlight, 1024, 1)
-	whole("MaxPeers", &o.MaxPeers, mostPeers, 1)
-	whole("MaxInFlightBytes", &o.MaxInFlightBytes, 16<<20, 1)
+	whole("MaxConnections", &o.MaxConnections, d.MaxConnections, 1)
+	whole("MaxInFlight", &o.MaxInFlight, d.MaxInFlight, 1)
+	whole("MaxPeers", &o.MaxPeers, d.MaxPeers, 1)
+	whole("MaxInFlightBytes", &o.MaxInFlightBytes, d.MaxInFlightBytes, 1)
 	span := func(name string, v *time.Duration, def time.Duration, mayBeNone bool) {
 		switch {
 		case *v == 0:
@@ -196,18 +197,18 @@ func (o Options) validate() (Options, error) {
 			errs = append(errs, fmt.Errorf("%s is %v; at least 1ms is needed", name, *v))
 		}
 	}
-	span("Quiet", &o.Quiet, 50*time.Millisecond, false)
-	span("AckGap", &o.AckGap, 100*time.Millisecond, true)
-	span("ResultGap", &o.ResultGap, time.Millisecond, true)
-	span("MessageTimeout", &o.MessageTimeout, 10*time.Second, false)
-	span("HandshakeTimeout", &o.HandshakeTimeout, 10*time.Second, false)
-	span("WriteTimeout", &o.WriteTimeout, 10*time.Second, false)
-	span("KeepAlive", &o.KeepAlive, 15*time.Second, true)
-	span("TaskTimeout", &o.TaskTimeout, 24*time.Hour, false)
-	span("ConnectTimeout", &o.ConnectTimeout, 20*time.Second, false)
-	span("ReportInterval", &o.ReportInterval, 10*time.Second, true)
+	span("Quiet", &o.Quiet, d.Quiet, false)
+	span("AckGap", &o.AckGap, d.AckGap, true)
+	span("ResultGap", &o.ResultGap, d.ResultGap, true)
+	span("MessageTimeout", &o.MessageTimeout, d.MessageTimeout, false)
+	span("HandshakeTimeout", &o.HandshakeTimeout, d.HandshakeTimeout, false)
+	span("WriteTimeout", &o.WriteTimeout, d.WriteTimeout, false)
+	span("KeepAlive", &o.KeepAlive, d.KeepAlive, true)
+	span("TaskTimeout", &o.TaskTimeout, d.TaskTimeout, false)
+	span("ConnectTimeout", &o.ConnectTimeout, d.ConnectTimeout, false)
+	span("ReportInterval", &o.ReportInterval, d.ReportInterval, true)
 	span("WorkerTaskTimeout", &o.WorkerTaskTimeout, 0, false)
-	span("DrainTimeout", &o.DrainTimeout, 30*time.Second, true)
+	span("DrainTimeout", &o.DrainTimeout, d.DrainTimeout, true)
 	if o.TaskTimeout > 24*time.Hour {
 		errs = append(errs, fmt.Errorf("TaskTimeout is %v; the balancer takes at most 24h", o.TaskTimeout))
 	}
@@ -242,4 +243,31 @@ func (o *Options) workerMaxPayload() int {
 // functionName reports whether the balancer accepts s as a function.
 func functionName(s string) bool {
 	return s != "" && s[0] != '_' && len(s) <= 128 && string(appendClean(nil, []byte(s), "._/-", len(s))) == s
+}
+
+// defaultMaxMessage is how many bytes the programs of the text protocol read at once.
+const defaultMaxMessage = 1024
+
+// DefaultOptions returns the default of each number and duration.
+func DefaultOptions() Options {
+	return Options{
+		WorkerMaxMessage: defaultMaxMessage,
+		ClientMaxMessage: defaultMaxMessage,
+		MaxLine:          1 << 20,
+		MaxConnections:   10_000,
+		MaxInFlight:      1024,
+		MaxPeers:         mostPeers,
+		MaxInFlightBytes: 16 << 20,
+		Quiet:            50 * time.Millisecond,
+		AckGap:           100 * time.Millisecond,
+		ResultGap:        time.Millisecond,
+		MessageTimeout:   10 * time.Second,
+		HandshakeTimeout: 10 * time.Second,
+		WriteTimeout:     10 * time.Second,
+		KeepAlive:        15 * time.Second,
+		TaskTimeout:      24 * time.Hour,
+		ConnectTimeout:   20 * time.Second,
+		ReportInterval:   10 * time.Second,
+		DrainTimeout:     30 * time.Second,
+	}
 }

@@ -105,10 +105,13 @@ type Cluster struct {
 	counts   dispatch.Sharing // without what follows from the other fields
 }
 
+// DefaultLease is the default of Options.Lease.
+const DefaultLease = 15 * time.Second
+
 // New returns a Cluster on a store. Call Join, then Run.
 func New(s Store, o Options) (*Cluster, error) {
 	if o.Lease == 0 {
-		o.Lease = 15 * time.Second
+		o.Lease = DefaultLease
 	}
 	if o.AnswerLimit == 0 {
 		o.AnswerLimit = 5 * time.Second

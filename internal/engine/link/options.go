@@ -29,9 +29,12 @@ type Options struct {
 	Log *slog.Logger
 }
 
+// DefaultGrace is the default of Options.Grace.
+const DefaultGrace = 30 * time.Second
+
 func (o Options) withDefaults() Options {
 	if o.Grace == 0 {
-		o.Grace = 30 * time.Second
+		o.Grace = DefaultGrace
 	}
 	if o.Silence == 0 {
 		o.Silence = maxSilence

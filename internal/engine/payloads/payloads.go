@@ -63,13 +63,19 @@ type Payloads struct {
 	collecting sync.Mutex // held during Collect
 }
 
+// Defaults of Options.
+const (
+	DefaultMin = 256 << 10
+	DefaultMax = 5 << 30
+)
+
 // New returns the Payloads in a store, which the caller closes.
 func New(store blob.Store, o Options) *Payloads {
 	if o.Min == 0 {
-		o.Min = 256 << 10
+		o.Min = DefaultMin
 	}
 	if o.Max == 0 {
-		o.Max = 5 << 30
+		o.Max = DefaultMax
 	}
 	if o.Keep == 0 {
 		o.Keep = 25 * time.Hour

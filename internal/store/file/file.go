@@ -37,6 +37,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
+// Defaults of Options.
+const (
+	DefaultCheckpoints     = 2
+	DefaultCheckpointLimit = time.Minute
+)
+
 // Options of a Store. The zero value works.
 type Options struct {
 	// MinFree is the free disk space, in bytes, that must remain after a new task is
@@ -60,9 +66,10 @@ type Options struct {
 	// Memory is the memory, in bytes, for the database's cache and for data not yet
 	// written to its tables. 0 means 128 MiB.
 	Memory int
-	// Checkpoints is the number of checkpoints to keep. 0 means 2.
+	// Checkpoints is the number of checkpoints to keep. 0 means DefaultCheckpoints.
 	Checkpoints int
-	// CheckpointLimit is how long Checkpoint waits for the disk. 0 means 1 minute.
+	// CheckpointLimit is how long Checkpoint waits for the disk. 0 means
+	// DefaultCheckpointLimit.
 	CheckpointLimit time.Duration
 	// ReadOnly opens an existing store of this format or an older one without changing
 	// it. Write and Checkpoint fail.
@@ -157,10 +164,10 @@ func Open(ctx context.Context, dir string, o Options) (*Store, error) {
 		o.Memory = 128 << 20
 	}
 	if o.Checkpoints == 0 {
-		o.Checkpoints = 2
+		o.Checkpoints = DefaultCheckpoints
 	}
 	if o.CheckpointLimit == 0 {
-		o.CheckpointLimit = time.Minute
+		o.CheckpointLimit = DefaultCheckpointLimit
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -20,7 +20,7 @@ const unfinishedCopy = "(unfinished copy)"
 // process is killed before that; then call Create again. The caller must call Complete or
 // Discard.
 func Create(ctx context.Context, location string, o Options) (*Filling, error) {
-	o.Cluster, o.Migrate = cmp.Or(o.Cluster, defaultCluster), true
+	o.Cluster, o.Migrate = cmp.Or(o.Cluster, DefaultCluster), true
 	server, err := newServer(location)
 	if err != nil {
 		return nil, err

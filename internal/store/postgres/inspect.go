@@ -73,7 +73,7 @@ func Inspect(ctx context.Context, location, cluster string) (*Inspection, error)
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	i := &Inspection{Settings: map[string]string{}}
-	err = s.inspect(ctx, conn, i, cmp.Or(cluster, defaultCluster))
+	err = s.inspect(ctx, conn, i, cmp.Or(cluster, DefaultCluster))
 	if err == nil {
 		i.Sessions = s.CheckSessions(ctx, conn)
 	}

@@ -48,12 +48,16 @@ type Options struct {
 	Log *slog.Logger
 }
 
-const defaultCluster = "reparto"
+// Defaults of Options.
+const (
+	DefaultCluster     = "reparto"
+	DefaultConnections = 4
+)
 
 func (o Options) withDefaults() Options {
-	o.Cluster = cmp.Or(o.Cluster, defaultCluster)
+	o.Cluster = cmp.Or(o.Cluster, DefaultCluster)
 	if o.Connections <= 0 {
-		o.Connections = 4
+		o.Connections = DefaultConnections
 	}
 	if o.Lease <= 0 {
 		o.Lease = 15 * time.Second

@@ -63,7 +63,7 @@ func Migrate(ctx context.Context, location, cluster string) (from, to int, err e
 	if err != nil {
 		return 0, 0, err
 	}
-	from, to, err = v.upgrade(ctx, cmp.Or(cluster, defaultCluster))
+	from, to, err = v.upgrade(ctx, cmp.Or(cluster, DefaultCluster))
 	return from, to, v.explain(ctx, "change the tables", err)
 }
 

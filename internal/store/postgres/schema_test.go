@@ -84,7 +84,7 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	defer conn.Close(t.Context())
 	later := append(slices.Clone(steps), step{"ALTER TABLE reparto.task ADD note text", 1})
 	for range 2 { // the second time has nothing to do
-		if _, to, err = migrate(t.Context(), conn, defaultCluster, later); err != nil || to != len(later) {
+		if _, to, err = migrate(t.Context(), conn, DefaultCluster, later); err != nil || to != len(later) {
 			t.Fatalf("migrated to %d, error %v", to, err)
 		}
 	}
@@ -95,10 +95,10 @@ func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
 	storetest.Want(t, s, "new", storetest.Full("new", task.Queued))
 
 	failing := append(slices.Clone(later), step{"CREATE TABLE reparto.half (); SELECT 1/0", 1})
-	if _, _, err := migrate(t.Context(), conn, defaultCluster, failing); err == nil {
+	if _, _, err := migrate(t.Context(), conn, DefaultCluster, failing); err == nil {
 		t.Error("a failing step was ignored")
 	}
-	if has, _, _, err := version(t.Context(), conn, defaultCluster); err != nil || has != len(later) {
+	if has, _, _, err := version(t.Context(), conn, DefaultCluster); err != nil || has != len(later) {
 		t.Errorf("after a failing step the tables have version %d, want %d; error %v", has, len(later), err)
 	}
 }

@@ -41,7 +41,7 @@ func ask(t *testing.T, conn *pgx.Conn, query string) (value string) {
 func versionOne(t *testing.T) (url string, s *Store) {
 	t.Helper()
 	url = servers.SharedPostgres(t).Database(t)
-	if _, _, err := migrate(t.Context(), session(t, url), defaultCluster, steps[:1]); err != nil {
+	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:1]); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Open(t.Context(), url, Options{Node: "old"})
@@ -140,7 +140,7 @@ func TestMigrate_TableInUse_DoesNotQueueForItsLock(t *testing.T) {
 	if _, err := session(t, url).Exec(t.Context(), "BEGIN; SELECT FROM reparto.outcome"); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := migrate(t.Context(), session(t, url), defaultCluster, steps); !isCode(err, lockTimeout) {
+	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps); !isCode(err, lockTimeout) {
 		t.Errorf("got %v, want the end of the wait for a lock", err)
 	}
 }

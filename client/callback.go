@@ -19,16 +19,11 @@ type Callback struct {
 	Metadata map[string]string `json:"metadata"`
 }
 
-// wire returns nil for the zero Callback.
-func (c Callback) wire() *pb.Callback {
+// check refuses text that gRPC can't send, which would fail the other tasks of a request.
+func (c Callback) check(taskID string) error {
 	if c.Function == "" && len(c.Metadata) == 0 {
 		return nil
 	}
-	return &pb.Callback{Function: c.Function, Metadata: c.Metadata}
-}
-
-// check refuses text that gRPC can't send, which would fail the other tasks of a request.
-func (c Callback) check(taskID string) error {
 	t := Task{ID: taskID, Function: c.Function}
 	if t.check() != nil {
 		return t.invalid(reason.OnFinishFunction, "the callback's function is not UTF-8")

@@ -2,14 +2,11 @@ package client
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 	"reparto/internal/wire/spans"
 )
 
@@ -190,53 +187,25 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	if err := (&Task{Function: t.Function, ID: t.ID, Key: t.Key, Metadata: t.Metadata}).check(); err != nil {
 		return nil, err
 	}
-	callback := t.OnFinish.wire()
-	if callback != nil {
-		if err := t.OnFinish.check(t.ID); err != nil {
-			return nil, err
-		}
+	if err := t.OnFinish.check(t.ID); err != nil {
+		return nil, err
 	}
 	k := c.batches.spare()
 	k.ended = ctx.Done()
 	w := &k.wire
-	w.Function, w.Payload, w.TaskId, w.Metadata = t.Function, t.Payload, t.ID, t.Metadata
-	w.Key, w.RunAt, w.Delay = t.Key, optionalTime(t.RunAt), optionalDuration(t.Delay)
-	w.Priority, w.MaxAttempts, w.AttemptTimeout = clamp(t.Priority), clamp(t.MaxAttempts), optionalDuration(t.AttemptTimeout)
-	w.ExpireTime, w.TimeToLive, w.Retention = optionalTime(t.ExpireAt), optionalDuration(t.TTL), optionalDuration(t.Retention)
+	(*convert.Durable[Backoff, Callback])(t).Enqueue(w)
 	if t.ID == "" {
 		w.TaskId, w.FreshId = newID(), true
 	}
 	if c.opt.tracer != nil {
 		k.span, w.Metadata = spans.Send(ctx, c.opt.tracer, producing, "enqueue", w.Function, w.TaskId, w.Metadata)
 	}
-	if b := t.Backoff; b != (Backoff{}) {
-		w.Backoff = &pb.Backoff{Initial: optionalDuration(b.Initial), Multiplier: b.Multiplier, Maximum: optionalDuration(b.Maximum), Jitter: b.Jitter}
-	}
 	k.size = 2*taskOverhead + len(w.Payload) + len(w.Function) + len(w.TaskId) + len(w.Key)
-	if w.OnFinish = callback; callback != nil {
-		k.size += proto.Size(callback) + entryOverhead
+	if w.OnFinish != nil {
+		k.size += proto.Size(w.OnFinish) + entryOverhead
 	}
 	for key, v := range w.Metadata {
 		k.size += len(key) + len(v) + entryOverhead
 	}
 	return k, nil
-}
-
-// clamp converts n so that a value out of range stays out of range, and the balancer
-// rejects it.
-func clamp(n int) int32 { return int32(min(max(n, math.MinInt32), math.MaxInt32)) }
-
-// optionalDuration converts a duration for the wire; 0 means that it is not set.
-func optionalDuration(d time.Duration) *durationpb.Duration {
-	if d == 0 {
-		return nil
-	}
-	return durationpb.New(d)
-}
-
-func optionalTime(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }

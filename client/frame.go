@@ -8,6 +8,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 )
 
 // Limits of a frame. A task larger than maxFrameBytes has a frame of its own.
@@ -136,32 +137,16 @@ func (k *call) size() int64 {
 
 func (s *session) convert(to *pb.StreamTask, k *call, now time.Time) {
 	t := &k.task
-	to.Number, to.Function, to.Payload, to.TaskId, to.Metadata = k.number, t.Function, t.Payload, t.ID, t.Metadata
-	to.AttemptTimeoutMs, to.FailFast = millis(t.AttemptTimeout), t.FailFast
-	to.MaxAttempts, to.Priority = clamp(t.MaxAttempts), clamp(t.Priority)
-	to.LingerMs, to.Key = millis(t.Linger), t.Key
-	to.TimeoutMs = millis(t.Timeout) // the balancer checks the caller's own value
+	to.Number = k.number
+	(*convert.Task)(t).Stream(to)
 	if k.deadline.IsZero() {
 		return
 	}
-	left := max(millis(k.deadline.Sub(now)), 1)
+	left := max(convert.Millis(k.deadline.Sub(now)), 1)
 	switch {
 	case t.Timeout > 0:
 		to.TimeoutMs = min(left, to.TimeoutMs)
 	case t.Timeout == 0: // a distant deadline of the context is not an error
 		to.TimeoutMs = min(left, s.maxTimeout)
 	}
-}
-
-// millis rounds away from 0: less than a millisecond must not become 0, which means the
-// default.
-func millis(d time.Duration) int64 {
-	ms := int64(d / time.Millisecond)
-	switch rest := d % time.Millisecond; {
-	case rest > 0:
-		ms++
-	case rest < 0:
-		ms--
-	}
-	return ms
 }

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 )
 
 // State is the state of an enqueued task.
@@ -188,25 +188,18 @@ func stateOf(s pb.TaskState) State {
 	return State(strings.TrimPrefix(s.String(), statePrefix))
 }
 
-func timeOf(t *timestamppb.Timestamp) time.Time {
-	if t == nil {
-		return time.Time{}
-	}
-	return t.AsTime()
-}
-
 func infoOf(t *pb.Task) TaskInfo {
 	info := TaskInfo{
 		ID: t.GetTaskId(), Function: t.GetFunction(), State: stateOf(t.GetState()), Priority: int(t.GetPriority()), Owner: t.GetOwner(), Key: t.GetKey(),
-		Enqueued: timeOf(t.GetEnqueueTime()), RunAt: timeOf(t.GetRunAt()), ExpireAt: timeOf(t.GetExpireTime()),
-		Finished: timeOf(t.GetFinishTime()), ForgetAt: timeOf(t.GetForgetTime()), MaxAttempts: int(t.GetMaxAttempts()),
+		Enqueued: convert.Time(t.GetEnqueueTime()), RunAt: convert.Time(t.GetRunAt()), ExpireAt: convert.Time(t.GetExpireTime()),
+		Finished: convert.Time(t.GetFinishTime()), ForgetAt: convert.Time(t.GetForgetTime()), MaxAttempts: int(t.GetMaxAttempts()),
 		FailedAttempts: int(t.GetFailedAttempts()), LostAttempts: int(t.GetLostAttempts()), Metadata: t.GetMetadata(),
 		Payload: t.GetPayload(), Result: t.GetResult(), ContentWithheld: t.GetContentWithheld(), Err: errOf(t),
 		PayloadBlob: blobOf(t.GetPayloadBlob()), ResultBlob: blobOf(t.GetResultBlob()),
 		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(),
 	}
 	for _, a := range t.GetAttempts() {
-		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), Started: timeOf(a.GetStartTime()), Ended: timeOf(a.GetEndTime())}
+		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}
 		if f := a.GetFailure(); f != nil {
 			to.Err = failureOf(t.GetTaskId(), f, to.Number, to.WorkerID)
 		}
@@ -219,8 +212,8 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 	return Explanation{
 		ID: x.GetTaskId(), State: stateOf(x.GetState()), Text: x.GetExplanation(), Workers: int(x.GetWorkers()), Slots: int(x.GetSlots()),
 		StuckSlots: int(x.GetStuckSlots()),
-		FreeSlots:  int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: timeOf(x.GetRunAt()),
+		FreeSlots:  int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: convert.Time(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
-		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: timeOf(x.GetScheduledTime()),
+		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
 	}
 }

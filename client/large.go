@@ -16,6 +16,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/blob/transfer"
+	"reparto/internal/wire/convert"
 	"reparto/internal/wire/dial"
 )
 
@@ -171,11 +172,9 @@ func (c *Client) transferError(ctx context.Context, id string, err error) error 
 // submitLarge makes the unary call. It repeats the call if the task never ran, or may run
 // twice.
 func (c *Client) submitLarge(ctx context.Context, t *Task, in input) (*pb.SubmitResponse, error) {
-	req := &pb.SubmitRequest{
-		Function: t.Function, Payload: in.bytes, PayloadRef: in.ref, TaskId: t.ID, Metadata: t.Metadata, Timeout: optionalDuration(t.Timeout),
-		AttemptTimeout: optionalDuration(t.AttemptTimeout), MaxAttempts: clamp(t.MaxAttempts), FailFast: t.FailFast, Priority: clamp(t.Priority),
-		DownloadResult: true, Key: t.Key,
-	}
+	req := (*convert.Task)(t).Submit()
+	req.Payload, req.PayloadRef, req.DownloadResult = in.bytes, in.ref, true
+	req.Linger = nil // the balancer can't tell a broken call from a cancelled one
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()

@@ -11,6 +11,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
+	"reparto/internal/wire/convert"
 	"reparto/internal/wire/failover"
 	"reparto/internal/wire/feature"
 )
@@ -190,7 +191,7 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		k := s.batch[i]
 		switch e := r.GetError(); {
 		case e == nil:
-			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), timeOf(r.GetRunAt())
+			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			stored = append(stored, k)
 		case e.GetReason() == string(reason.Draining):
 			err = fromFrame(e, k.wire.TaskId)

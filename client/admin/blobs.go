@@ -5,9 +5,8 @@ import (
 	"iter"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 	"reparto/internal/wire/paging"
 )
 
@@ -35,17 +34,9 @@ func (a *Admin) Blobs(ctx context.Context) iter.Seq2[Blob, error] {
 		return resp.GetBlobs(), resp.GetNextPageToken(), err
 	}, func(b *pb.StoredBlob) Blob {
 		return Blob{
-			Key: b.GetKey(), Size: b.GetSizeBytes(), Created: timeOf(b.GetCreateTime()), TaskID: b.GetTaskId(), Used: b.GetUsed(), KeepUntil: timeOf(b.GetKeepUntil()),
+			Key: b.GetKey(), Size: b.GetSizeBytes(), Created: convert.Time(b.GetCreateTime()), TaskID: b.GetTaskId(), Used: b.GetUsed(), KeepUntil: convert.Time(b.GetKeepUntil()),
 		}
 	})
-}
-
-// timeOf converts a time from the wire; absent is zero.
-func timeOf(t *timestamppb.Timestamp) time.Time {
-	if t == nil {
-		return time.Time{}
-	}
-	return t.AsTime()
 }
 
 // Collected is the result of CollectBlobs.

@@ -3,13 +3,13 @@ package admin
 import (
 	"context"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 )
 
 // FunctionLimits limit the tasks of one function, in total and for each key (see
@@ -114,11 +114,11 @@ func (a *Admin) FunctionLimits(ctx context.Context, function string) (l Function
 // LIMITS_IN_FILE if the balancer's file of --functions names the function.
 func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l FunctionLimits) error {
 	to := &pb.FunctionLimits{
-		MaxRunning: clamp(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: clamp(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
+		MaxRunning: convert.Int32(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: convert.Int32(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
 		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit),
 	}
 	for _, w := range l.KeyWeights {
-		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: clamp(w.Weight)})
+		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: convert.Int32(w.Weight)})
 	}
 	req := &pb.SetFunctionLimitsRequest{Function: function, Limits: to}
 	return a.client.Invoke(ctx, pb.AdminService_SetFunctionLimits_FullMethodName, req, &pb.SetFunctionLimitsResponse{})
@@ -147,7 +147,7 @@ type Key struct {
 // with the most queued and running tasks, in that order. n is 1 to 1000; 0: 100. total is how
 // many such keys are in use at the balancer that answers.
 func (a *Admin) Keys(ctx context.Context, function string, n int, prefix string) (keys []Key, total int64, err error) {
-	req, resp := &pb.ListKeysRequest{Function: function, KeyPrefix: prefix, PageSize: clamp(n)}, &pb.ListKeysResponse{}
+	req, resp := &pb.ListKeysRequest{Function: function, KeyPrefix: prefix, PageSize: convert.Int32(n)}, &pb.ListKeysResponse{}
 	err = a.client.Invoke(ctx, pb.AdminService_ListKeys_FullMethodName, req, resp)
 	for _, k := range resp.GetKeys() {
 		keys = append(keys, Key{
@@ -158,11 +158,8 @@ func (a *Admin) Keys(ctx context.Context, function string, n int, prefix string)
 	return keys, resp.GetTotal(), err
 }
 
-// clamp converts n so that a value out of range stays out of range.
-func clamp(n int) int32 { return int32(min(max(n, math.MinInt32), math.MaxInt32)) }
-
 func (r Rate) wire() *pb.Rate {
-	return &pb.Rate{Count: clamp(r.Count), Per: durationpb.New(r.Per), Burst: clamp(r.Burst)}
+	return &pb.Rate{Count: convert.Int32(r.Count), Per: durationpb.New(r.Per), Burst: convert.Int32(r.Burst)}
 }
 
 func rateOf(r *pb.Rate) Rate {

@@ -41,22 +41,6 @@ type Schedule struct {
 	RunsLeft *int64 `json:"runs_left"`
 }
 
-// Task is the task of each run, at most 64 KiB by default. client.DurableTask describes the
-// fields. The balancer adds reparto-schedule and reparto-scheduled-time to the metadata.
-type Task struct {
-	Function       string            `json:"function"`
-	Payload        []byte            `json:"payload"`
-	Key            string            `json:"key"`
-	Metadata       map[string]string `json:"metadata"`
-	Priority       int               `json:"priority"`
-	MaxAttempts    int               `json:"max_attempts"`
-	Backoff        client.Backoff    `json:"backoff"`
-	AttemptTimeout time.Duration     `json:"attempt_timeout"`
-	TTL            time.Duration     `json:"time_to_live"`
-	Retention      time.Duration     `json:"retention"`
-	OnFinish       client.Callback   `json:"on_finish,omitzero"`
-}
-
 // Overlap decides about a new run while an earlier one has no outcome.
 type Overlap string
 

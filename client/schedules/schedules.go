@@ -22,6 +22,7 @@ import (
 
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
 	"reparto/internal/wire/paging"
 )
 
@@ -105,7 +106,7 @@ type Backfill struct {
 // them. A tick whose task still exists does not run again. At most 1000 runs of a schedule may
 // wait.
 func (c *Client) Backfill(ctx context.Context, id string, b Backfill) (runs int, err error) {
-	req := &pb.BackfillScheduleRequest{ScheduleId: id, FromTime: timestamp(b.From), ToTime: timestamp(b.To), Overlap: enumOf[pb.Overlap](b.Overlap)}
+	req := &pb.BackfillScheduleRequest{ScheduleId: id, FromTime: convert.Timestamp(b.From), ToTime: convert.Timestamp(b.To), Overlap: enumOf[pb.Overlap](b.Overlap)}
 	resp := &pb.BackfillScheduleResponse{}
 	err = c.client.Invoke(ctx, pb.ScheduleService_BackfillSchedule_FullMethodName, req, resp)
 	return int(resp.GetRuns()), err
@@ -114,7 +115,7 @@ func (c *Client) Backfill(ctx context.Context, id string, b Backfill) (runs int,
 // Preview returns the first n ticks (1 to 1000; 0: 5) after a time (zero: now), in UTC and
 // without jitter. It stores nothing, and needs neither ID nor Task.
 func (c *Client) Preview(ctx context.Context, s Schedule, after time.Time, n int) ([]time.Time, error) {
-	req, resp := &pb.PreviewScheduleRequest{Schedule: s.wire(), FromTime: timestamp(after), Count: clamp(n)}, &pb.PreviewScheduleResponse{}
+	req, resp := &pb.PreviewScheduleRequest{Schedule: s.wire(), FromTime: convert.Timestamp(after), Count: convert.Int32(n)}, &pb.PreviewScheduleResponse{}
 	err := c.client.Invoke(ctx, pb.ScheduleService_PreviewSchedule_FullMethodName, req, resp)
-	return each(resp.GetTimes(), timeOf), err
+	return each(resp.GetTimes(), convert.Time), err
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -16,7 +14,6 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
-	"reparto/internal/core/parse"
 )
 
 const enqueueLong = `enqueue stores tasks that survive the end of this command and of the balancer.
@@ -40,21 +37,12 @@ const enqueueExamples = `  client enqueue sum 1,2,3,4,5
 // enqueueFlags are the command's flags.
 type enqueueFlags struct {
 	caller
-	id                                    string
-	runAt, expireAt                       string
-	delay, ttl, retention, attemptTimeout time.Duration
-	backoff, backoffMaximum               time.Duration
-	backoffMultiplier, backoffJitter      float64
-	key                                   string
-	priority, maxAttempts                 int
-	metadata                              cli.Pairs
-	onFinish                              client.Callback
-	payloadFlags                          payloadFlags
-	wait, retryEnded                      bool
-	resultFile                            string // empty: results are lines of standard output
-	single                                bool   // there is exactly one task
-	template                              client.DurableTask
-	accepted                              []string // --wait has yet to print the outcomes of these IDs
+	taskFlags
+	payloadFlags     payloadFlags
+	wait, retryEnded bool
+	resultFile       string   // empty: results are lines of standard output
+	single           bool     // there is exactly one task
+	accepted         []string // --wait has yet to print the outcomes of these IDs
 }
 
 func newEnqueue() *cobra.Command {
@@ -66,7 +54,7 @@ func newEnqueue() *cobra.Command {
 			if err != nil {
 				return cli.Exit(cli.Usage, err)
 			}
-			if f.template, err = f.task(function); err != nil {
+			if err := f.complete(function); err != nil {
 				return cli.Exit(cli.Usage, err)
 			}
 			fromStdin := len(payloads) == 1 && payloads[0] == "-"
@@ -82,8 +70,7 @@ func newEnqueue() *cobra.Command {
 				}
 			}
 			return f.with(c, func(ctx context.Context) error {
-				f.noteDate("--run-at", f.runAt)
-				f.noteDate("--expire-at", f.expireAt)
+				f.noteDates(&f.caller)
 				return f.enqueue(ctx, source(payloads, fromStdin, c.InOrStdin()), c.InOrStdin())
 			})
 		},
@@ -94,59 +81,11 @@ func newEnqueue() *cobra.Command {
 	s.SetInterspersed(false)
 	f.addFlags(s)
 	f.payloadFlags.addFlags(s)
-	s.StringVar(&f.id, "id", "", "the task's id: the same id with the same content is the same task; with several tasks they are `ID`-1, ID-2, ...")
-	s.StringVar(&f.runAt, "run-at", "", "not before this `TIME`, such as 2027-01-31T18:00:00Z")
-	s.DurationVar(&f.delay, "delay", 0, "not before this time has passed")
-	s.IntVar(&f.priority, "priority", 0, "1 (urgent) to 5 (idle) (default 3)")
-	s.IntVar(&f.maxAttempts, "max-attempts", 0, "how many attempts may fail and ask for another, 1 to 100 (default the balancer's, 3)")
-	s.DurationVar(&f.backoff, "backoff", 0, "the wait after the first failed attempt (default the balancer's, 100ms)")
-	s.Float64Var(&f.backoffMultiplier, "backoff-multiplier", 0, "how many times longer each further wait is (default 2)")
-	s.DurationVar(&f.backoffMaximum, "backoff-max", 0, "the longest wait (default the balancer's, 10s)")
-	s.Float64Var(&f.backoffJitter, "backoff-jitter", 0, "the random part of each wait, 0 to 1")
-	s.DurationVar(&f.attemptTimeout, "attempt-timeout", 0, "how long one attempt may take (default no limit of its own)")
-	s.DurationVar(&f.ttl, "ttl", 0, "how long the task may take in all, from when it may run (default the balancer's, 168h)")
-	s.StringVar(&f.expireAt, "expire-at", "", "when the task has expired, instead of --ttl, as a `TIME`")
-	s.DurationVar(&f.retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
-	s.StringVar(&f.key, "key", "", keyUsage)
-	s.Var(&f.metadata, "metadata", "sent to the worker with each task; may be repeated")
-	addCallbackFlags(s, &f.onFinish)
+	f.addDurable(s)
 	s.BoolVar(&f.retryEnded, "retry-ended", false, "run an existing task again if it has FAILED, was CANCELLED or has EXPIRED")
 	s.StringVarP(&f.resultFile, "output-file", "o", "", "wait for a single task, and write its result to this `FILE`, unchanged; - is standard output")
 	s.BoolVar(&f.wait, "wait", false, "wait for the outcomes, and print them instead of the ids")
 	return c
-}
-
-// task returns the fields that all tasks share.
-func (f *enqueueFlags) task(function string) (client.DurableTask, error) {
-	t := client.DurableTask{
-		Function: function, Key: f.key, Metadata: f.metadata, Priority: f.priority, MaxAttempts: f.maxAttempts,
-		Delay: f.delay, TTL: f.ttl, Retention: f.retention, AttemptTimeout: f.attemptTimeout, OnFinish: f.onFinish,
-		Backoff: client.Backoff{Initial: f.backoff, Maximum: f.backoffMaximum, Multiplier: f.backoffMultiplier, Jitter: f.backoffJitter},
-	}
-	var err error
-	if t.RunAt, err = parseTime("--run-at", f.runAt); err != nil {
-		return t, err
-	}
-	t.ExpireAt, err = parseTime("--expire-at", f.expireAt)
-	return t, err
-}
-
-// noteDate shows the full time that a date stands for: the user may have meant local midnight.
-func (c *caller) noteDate(flag, text string) {
-	if t, err := time.Parse(time.DateOnly, strings.TrimSpace(text)); err == nil {
-		c.notef("%s is %s", flag, at(t))
-	}
-}
-
-func parseTime(flag, text string) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	t, err := parse.Time(text)
-	if err != nil {
-		return t, fmt.Errorf("%s is %.64q; %w", flag, text, err)
-	}
-	return t, nil
 }
 
 // maxBatch and maxBatchBytes limit the tasks in one call of EnqueueAll.
@@ -166,7 +105,7 @@ func (f *enqueueFlags) enqueue(ctx context.Context, from *payloads, stdin io.Rea
 	f.use(client.WithConnectTimeout(f.connectTimeout), client.WithRestartTimeout(f.restartTimeout),
 		client.WithTracerProvider(traces.Tracers()), client.WithUploadProgress(bar.sent))
 	if f.wait || f.resultFile != "" {
-		defer inBackground(ctx, func(ctx context.Context) { f.hints().noWorker(ctx, hintAfter, f.template.Function) })()
+		defer inBackground(ctx, func(ctx context.Context) { f.hints().noWorker(ctx, hintAfter, f.task.Function) })()
 	}
 	f.single = from.single
 	if f.payloadFlags.singleFile() {
@@ -290,10 +229,10 @@ func (f *enqueueFlags) batch(from *payloads, number int) (batch []client.Durable
 		if payload == nil {
 			break
 		}
-		t := f.template
-		t.Payload, t.ID = payload, f.id
-		if f.id != "" && !from.single {
-			t.ID = numberedID(f.id, number+len(batch))
+		t := f.task
+		t.Payload = payload
+		if f.task.ID != "" && !from.single {
+			t.ID = numberedID(f.task.ID, number+len(batch))
 		}
 		batch = append(batch, t)
 		size += len(payload)
@@ -319,7 +258,7 @@ func concernsAll(err error) bool {
 // reports whether the task was accepted.
 func (f *enqueueFlags) enqueued(ctx context.Context, r client.Enqueued, number int) (bool, error) {
 	if r.Err != nil {
-		f.notef("task %d: %s%s", number, ownID(f.id != "", r.ID), clean(r.Err.Error()))
+		f.notef("task %d: %s%s", number, ownID(f.task.ID != "", r.ID), clean(r.Err.Error()))
 	}
 	if r.Existed {
 		if err := f.existed(ctx, &r, number); err != nil {

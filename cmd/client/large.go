@@ -162,9 +162,7 @@ func (f *enqueueFlags) enqueueFile(ctx context.Context, stdin io.Reader, bar *by
 		return nil, err
 	}
 	defer end()
-	t := f.template
-	t.ID = f.id
-	r, _ := f.client.EnqueueLarge(ctx, t, payload) // the error is in r
+	r, _ := f.client.EnqueueLarge(ctx, f.task, payload) // the error is in r
 	return []client.Enqueued{r}, nil
 }
 

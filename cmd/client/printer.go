@@ -41,7 +41,7 @@ type printer struct {
 }
 
 func newPrinter(stdout *watched, stderr io.Writer, f *submitFlags, function string) *printer {
-	p := &printer{out: bufio.NewWriterSize(stdout, 64<<10), stdout: stdout, stderr: stderr, function: function, classic: f.log.Classic(), raw: f.resultFile != "", ownIDs: f.id != ""}
+	p := &printer{out: bufio.NewWriterSize(stdout, 64<<10), stdout: stdout, stderr: stderr, function: function, classic: f.log.Classic(), raw: f.resultFile != "", ownIDs: f.task.ID != ""}
 	if f.output.Value == "json" {
 		p.json = json.NewEncoder(p.out)
 		p.json.SetEscapeHTML(false)

@@ -25,8 +25,7 @@ breaks, give the same line with the same --id again: it goes on waiting for the
 same task, which does not run twice. While the balancer is unreachable, run says
 so on standard error and tries again.
 
-Flags go before FUNCTION, as for submit. 'client enqueue' has more of them, and
-takes many tasks.
+Flags go before FUNCTION, as for submit. 'client enqueue' takes many tasks.
 
 Exit codes: 0 the task has its result, 1 it has none, or none yet, 3 there was
 no connection at the start.`
@@ -34,9 +33,8 @@ no connection at the start.`
 // runFlags are the command's flags.
 type runFlags struct {
 	caller
+	taskFlags
 	wait         time.Duration
-	task         client.DurableTask
-	metadata     cli.Pairs
 	payloadFlags payloadFlags
 }
 
@@ -50,10 +48,12 @@ func newRun() *cobra.Command {
 			if err == nil && f.wait < 0 {
 				err = fmt.Errorf("--wait is %v; give more than 0", f.wait)
 			}
+			if err == nil {
+				err = f.complete(function)
+			}
 			if err != nil {
 				return cli.Exit(cli.Usage, err)
 			}
-			f.task.Function, f.task.Metadata = function, f.metadata
 			if f.payloadFlags.singleFile() {
 				return f.runFile(c)
 			}
@@ -74,15 +74,11 @@ func newRun() *cobra.Command {
 	s.SetInterspersed(false)
 	f.addFlags(s)
 	f.payloadFlags.addFlags(s)
-	s.StringVar(&f.task.ID, "id", "", "the task's id: the same id with the same content is the same task (default a new one)")
 	s.DurationVar(&f.wait, "wait", 0, "how long to wait for the outcome (default for ever)")
 	cli.PreferVariable(s, "wait", "REPARTO_RUN_WAIT")
-	s.IntVar(&f.task.Priority, "priority", 0, "1 (urgent) to 5 (idle) (default 3)")
-	s.DurationVar(&f.task.TTL, "ttl", 0, "how long the task may take in all (default the balancer's, 168h)")
-	s.DurationVar(&f.task.Retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
-	s.StringVar(&f.task.Key, "key", "", keyUsage)
-	s.Var(&f.metadata, "metadata", "sent to the worker with the task; may be repeated")
-	addCallbackFlags(s, &f.task.OnFinish)
+	f.addDurable(s)
+	s.Lookup("id").Usage = "the task's id: the same id with the same content is the same task (default a new one)"
+	withoutVariables(s, "run-at", "delay", "expire-at", "max-attempts", "attempt-timeout", "backoff", "backoff-multiplier", "backoff-max", "backoff-jitter")
 	return c
 }
 
@@ -130,6 +126,7 @@ func (f *runFlags) await(ctx context.Context, whole io.Reader) (client.Outcome, 
 
 // run runs the task and prints its outcome. See await for whole.
 func (f *runFlags) run(ctx context.Context, whole io.Reader) error {
+	f.noteDates(&f.caller)
 	defer inBackground(ctx, func(ctx context.Context) { f.hints().noWorker(ctx, hintAfter, f.task.Function) })()
 	waiting, cancel := within(ctx, f.wait)
 	defer cancel()

@@ -28,11 +28,13 @@ const schedulePutExamples = `  client schedule put nightly --cron '30 2 * * *' -
 
 func newSchedulePut() *cobra.Command {
 	var s schedules.Schedule
-	var payload string
+	var task taskFlags
+	var function, payload string
 	var runs, version int64
 	overlap, catchUp := overlapChoice("skip"), &cli.Choice{Value: "last", Allowed: []string{"last", "none", "all"}}
 	var f *pflag.FlagSet
 	cmd := scheduleCommand("put", "Create a schedule, or replace it", func(ctx context.Context, c *caller, id string) (err error) {
+		s.Task = task.template(function)
 		s.ID, s.Overlap, s.CatchUp, s.Task.Payload = id, apiName[schedules.Overlap](overlap), apiName[schedules.CatchUp](catchUp), []byte(payload)
 		if f.Changed("runs") {
 			s.RunsLeft = &runs
@@ -51,7 +53,7 @@ func newSchedulePut() *cobra.Command {
 	cmd.Long, cmd.Example, f = schedulePutLong, schedulePutExamples, cmd.Flags()
 	f.StringArrayVar(&s.Cron, "cron", nil, "a cron `EXPRESSION`, such as '30 2 * * mon-fri' or @daily; may be repeated")
 	addTimingFlags(f, &s)
-	f.StringVar(&s.Task.Function, "function", "", "the function of the tasks")
+	f.StringVar(&function, "function", "", "the function of the tasks")
 	f.StringVar(&payload, "payload", "", "their payload, or @FILE")
 	f.Var((*timeFlag)(&s.Start), "start", "no ticks before this time, such as 2027-01-31T18:00:00Z")
 	f.Var((*timeFlag)(&s.End), "end", "no ticks after this time")
@@ -64,7 +66,7 @@ func newSchedulePut() *cobra.Command {
 	f.BoolVar(&s.Paused, "paused", false, "no ticks until it is resumed")
 	f.StringVar(&s.Note, "note", "", "a text for people")
 	f.Int64Var(&version, "if-version", 0, "fail unless the schedule has this version; -1: unless it is new")
-	addTemplateFlags(f, &s.Task)
+	task.addTemplate(f)
 	return cmd
 }
 
@@ -72,26 +74,6 @@ func addTimingFlags(f *pflag.FlagSet, s *schedules.Schedule) {
 	f.StringVar(&s.Zone, "zone", "", "the time zone of cron expressions, such as America/New_York (default UTC)")
 	f.DurationVar(&s.Every, "every", 0, "a tick at each multiple of this time since 1970, in UTC")
 	f.DurationVar(&s.Offset, "offset", 0, "with --every: shift the ticks by this time")
-}
-
-// addTemplateFlags defines those flags of enqueue that a schedule's task can have, with the
-// same help.
-func addTemplateFlags(f *pflag.FlagSet, t *schedules.Task) {
-	own, enqueue := pflag.NewFlagSet("", pflag.ContinueOnError), newEnqueue().Flags()
-	own.Var((*cli.Pairs)(&t.Metadata), "metadata", "")
-	own.StringVar(&t.Key, "key", "", "")
-	own.IntVar(&t.Priority, "priority", 0, "")
-	own.IntVar(&t.MaxAttempts, "max-attempts", 0, "")
-	own.DurationVar(&t.Backoff.Initial, "backoff", 0, "")
-	own.Float64Var(&t.Backoff.Multiplier, "backoff-multiplier", 0, "")
-	own.DurationVar(&t.Backoff.Maximum, "backoff-max", 0, "")
-	own.Float64Var(&t.Backoff.Jitter, "backoff-jitter", 0, "")
-	own.DurationVar(&t.AttemptTimeout, "attempt-timeout", 0, "")
-	own.DurationVar(&t.TTL, "ttl", 0, "")
-	own.DurationVar(&t.Retention, "retention", 0, "")
-	addCallbackFlags(own, &t.OnFinish)
-	own.VisitAll(func(flag *pflag.Flag) { flag.Usage = enqueue.Lookup(flag.Name).Usage })
-	f.AddFlagSet(own)
 }
 
 // timeFlag is a pflag.Value for a time, or a date in UTC.

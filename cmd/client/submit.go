@@ -51,18 +51,13 @@ const submitExamples = `  client submit sum 1,2,3,4,5
   client submit --timeout 5s --fail-fast --output json sleep 250ms
   client submit --balancer balancer.example:9090 --metadata room=7 echo hello`
 
-const keyUsage = "the tenant, user or account that the work is for; keys take turns and may have limits"
-
 // submitFlags are the command's flags.
 type submitFlags struct {
+	taskFlags
 	balancer       cli.Peer
 	connectTimeout time.Duration
 	restartTimeout time.Duration
 	timeout        time.Duration
-	attemptTimeout time.Duration
-	maxAttempts    int
-	id, key        string
-	metadata       cli.Pairs
 	failFast       bool
 	idempotent     bool
 	window         int
@@ -106,11 +101,8 @@ func newSubmit() *cobra.Command {
 	f.balancer.AddFlags(s)
 	s.DurationVar(&f.connectTimeout, "connect-timeout", 5*time.Second, "how long to try to reach the balancer")
 	s.DurationVar(&f.timeout, "timeout", 0, "how long a task may take in all, 1ms to 24h (default the balancer's, 5m)")
-	s.DurationVar(&f.attemptTimeout, "attempt-timeout", 0, "how long one attempt at a task may take (default no limit but --timeout)")
-	s.IntVar(&f.maxAttempts, "max-attempts", 0, "how many attempts may fail and ask for another, 1 to 100 (default the balancer's, 3)")
-	s.StringVar(&f.id, "id", "", "the task's id: the same id with the same content is the same task; with several tasks they are `ID`-1, ID-2, ...")
-	s.StringVar(&f.key, "key", "", keyUsage)
-	s.Var(&f.metadata, "metadata", "sent to the worker with each task; may be repeated")
+	f.addSubmitted(s)
+	withoutVariables(s, "priority")
 	s.BoolVar(&f.failFast, "fail-fast", false, "fail instead of waiting when no worker offers the function")
 	s.BoolVar(&f.idempotent, "idempotent", false, "the task may run twice without harm: submit it again when the connection breaks")
 	s.IntVar(&f.window, "window", 1024, "how many tasks may be in flight, or wait until earlier results are printed, 1 to 65536")
@@ -191,10 +183,10 @@ func (f *submitFlags) check() error {
 		return fmt.Errorf("--connect-timeout is %v; give more than 0", f.connectTimeout)
 	case f.timeout != 0 && (f.timeout < time.Millisecond || f.timeout > day):
 		return fmt.Errorf("--timeout is %v; give 1ms to 24h", f.timeout)
-	case f.attemptTimeout != 0 && (f.attemptTimeout < time.Millisecond || f.attemptTimeout > day):
-		return fmt.Errorf("--attempt-timeout is %v; give 1ms to 24h", f.attemptTimeout)
-	case f.maxAttempts < 0 || f.maxAttempts > 100:
-		return fmt.Errorf("--max-attempts is %d; give 1 to 100", f.maxAttempts)
+	case f.task.AttemptTimeout != 0 && (f.task.AttemptTimeout < time.Millisecond || f.task.AttemptTimeout > day):
+		return fmt.Errorf("--attempt-timeout is %v; give 1ms to 24h", f.task.AttemptTimeout)
+	case f.task.MaxAttempts < 0 || f.task.MaxAttempts > 100:
+		return fmt.Errorf("--max-attempts is %d; give 1 to 100", f.task.MaxAttempts)
 	case f.window < 1 || f.window > 65536:
 		return fmt.Errorf("--window is %d; give 1 to 65536", f.window)
 	case f.windowBytes < 1:
@@ -244,8 +236,8 @@ func (f *submitFlags) submit(ctx context.Context, function string, payloads []st
 	}
 	c := client.New(conn, options...)
 	r := &submission{
-		client: c, task: f.task(function), window: newWindow(f.window, f.windowBytes),
-		log: log, debug: log.Enabled(ctx, slog.LevelDebug), classic: f.log.Classic(), ownIDs: f.id != "", id: f.id,
+		client: c, task: f.shared(function), window: newWindow(f.window, f.windowBytes),
+		log: log, debug: log.Enabled(ctx, slog.LevelDebug), classic: f.log.Classic(), ownIDs: f.task.ID != "", id: f.task.ID,
 	}
 	fromStdin := f.fromStdin(payloads)
 	shared := &lockedWriter{w: stderr}
@@ -269,10 +261,9 @@ func (f *submitFlags) submit(ctx context.Context, function string, payloads []st
 	return r.run(ctx, source(payloads, fromStdin, stdin), show)
 }
 
-// task returns the fields that all tasks share.
-func (f *submitFlags) task(function string) client.Task {
-	return client.Task{
-		Function: function, Key: f.key, Metadata: f.metadata, Timeout: f.timeout, AttemptTimeout: f.attemptTimeout,
-		MaxAttempts: f.maxAttempts, FailFast: f.failFast, Idempotent: f.idempotent,
-	}
+// shared returns the fields that all tasks share.
+func (f *submitFlags) shared(function string) client.Task {
+	t := f.submitted(function)
+	t.Timeout, t.FailFast, t.Idempotent = f.timeout, f.failFast, f.idempotent
+	return t
 }

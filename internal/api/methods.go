@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
+	"reparto/internal/api/taskheader"
 	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -147,50 +147,64 @@ func (s *Tasks) CallMethod(ctx context.Context, m *MethodCall) error {
 	return nil
 }
 
-// callOptions are the names in the metadata of a call that the balancer reads.
-var callOptions = []string{"reparto-task-id", "reparto-key", "reparto-priority", "reparto-fail-fast"}
+// optionPrefix begins the names in the metadata of a call that the balancer reads.
+var optionPrefix = strings.ToLower(taskheader.Prefix)
 
-// checkOptions refuses other names that begin like callOptions. It ignores method.Principal,
-// since a service may pass on the metadata that it has received.
-func checkOptions(md metadata.MD) error {
-	for name := range md {
-		if strings.HasPrefix(name, "reparto-") && name != method.Principal && !slices.Contains(callOptions, name) {
-			advice := cmp.Or(parse.Suggestion(name, callOptions), "; there are "+strings.Join(callOptions, ", "))
-			return Invalid("metadata", fmt.Sprintf("there is no option %.100q%s", name, advice))
+// optionsOf returns the request that the options of a call describe, and refuses unknown ones. It
+// ignores method.Principal, since a service may pass on the metadata that it has received.
+func optionsOf(md metadata.MD) (*pb.SubmitRequest, error) {
+	var t *taskheader.Task // most calls have no options
+	for name, values := range md {
+		rest, ours := strings.CutPrefix(name, optionPrefix)
+		if !ours || name == method.Principal {
+			continue
+		}
+		h, known := taskheader.Find(taskheader.Service, rest)
+		if !known {
+			return nil, unknownOption(name)
+		}
+		if len(values) == 0 || values[0] == "" {
+			continue
+		}
+		if t == nil {
+			t = &taskheader.Task{}
+		}
+		if err := h.Set(t, values[0]); err != nil {
+			field := "metadata"
+			if rest == "priority" { // it has a reason of its own
+				field = rest
+			}
+			return nil, Invalid(field, fmt.Sprintf("%s is %.32q; %v", name, values[0], err))
 		}
 	}
-	return nil
+	if t == nil {
+		return &pb.SubmitRequest{}, nil
+	}
+	return t.Submit(), nil
+}
+
+func unknownOption(name string) error {
+	known := taskheader.Names(taskheader.Service)
+	for i, rest := range known {
+		known[i] = optionPrefix + strings.ToLower(rest)
+	}
+	advice := cmp.Or(parse.Suggestion(name, known), "; there are "+strings.Join(known, ", "))
+	return Invalid("metadata", fmt.Sprintf("there is no option %.100q%s", name, advice))
 }
 
 // methodRequest converts a call. Sizes are refused with RESOURCE_EXHAUSTED, as gRPC servers do.
 func (s *Tasks) methodRequest(m *MethodCall) (*pb.SubmitRequest, error) {
-	if err := checkOptions(m.Metadata); err != nil {
+	req, err := optionsOf(m.Metadata)
+	if err != nil {
 		return nil, err
 	}
-	header := func(name string) string {
-		if values := m.Metadata[name]; len(values) > 0 {
-			return values[0]
-		}
-		return ""
-	}
-	req := &pb.SubmitRequest{
-		Function: m.Method, Payload: m.Request, Metadata: method.EncodeRequest(m.Metadata), MaxAttempts: 1,
-		TaskId: header("reparto-task-id"), Key: header("reparto-key"),
-	}
+	req.Function, req.Payload, req.Metadata, req.MaxAttempts = m.Method, m.Request, method.EncodeRequest(m.Metadata), 1
 	if n := len(m.Request); n > s.limits.MaxPayload {
 		return nil, NewRefusal(codes.ResourceExhausted, reason.PayloadTooLarge, fmt.Sprintf("the request has %d bytes; at most %d are allowed", n, s.limits.MaxPayload))
 	}
 	if n, size := len(req.Metadata), task.MetadataBytes(req.Metadata); n > task.MaxMetadataItems || size > task.MaxMetadataBytes {
 		return nil, NewRefusal(codes.ResourceExhausted, reason.MetadataTooLarge,
 			fmt.Sprintf("the metadata has %d values and %d bytes; at most %d and %d are allowed", n, size, task.MaxMetadataItems, task.MaxMetadataBytes))
-	}
-	priority, err := parse.Int(cmp.Or(header("reparto-priority"), "0"), 32)
-	if err != nil {
-		return nil, Invalid("priority", fmt.Sprintf("reparto-priority is %.32q; give 1 (urgent) to 5 (idle)", header("reparto-priority")))
-	}
-	req.Priority = int32(priority)
-	if req.FailFast, err = parse.Bool(cmp.Or(header("reparto-fail-fast"), "0")); err != nil {
-		return nil, Invalid("metadata", fmt.Sprintf("reparto-fail-fast is %.32q; give 1 or 0", header("reparto-fail-fast")))
 	}
 	return req, nil
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/taskheader"
 	"reparto/internal/core/parse"
 )
 
@@ -32,12 +33,8 @@ func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
 	if durable {
 		return b.runDurable(w, r, &t.EnqueueTask, wait)
 	}
-	req := &pb.SubmitRequest{
-		Function: t.Function, TaskId: t.TaskId, Metadata: t.Metadata, Timeout: t.timeout, Priority: t.Priority, Key: t.Key,
-		MaxAttempts: t.MaxAttempts, AttemptTimeout: t.AttemptTimeout,
-		// A mistyped function would keep the client waiting for minutes.
-		FailFast: t.timeout == nil,
-	}
+	req := t.Submit()
+	req.FailFast = t.Timeout == nil // a mistyped function would keep the client waiting for minutes
 	resp, err := doWithBody[*pb.SubmitResponse](b, w, r, pb.TaskService_Submit_FullMethodName, req, &req.Payload)
 	if err != nil {
 		return err
@@ -60,7 +57,7 @@ func preference(r *http.Request) (wait time.Duration, durable bool, err error) {
 			durable = true
 		case "wait":
 			durable = true
-			if wait, err = parseDuration(unquote(strings.TrimSpace(value))); err != nil {
+			if wait, err = taskheader.ParseDuration(unquote(strings.TrimSpace(value))); err != nil {
 				return 0, false, badHeader("Prefer", fmt.Sprintf("wait is %.100q; %v", value, err))
 			}
 		default: // the RFC has servers ignore other preferences, but not misspelt ones

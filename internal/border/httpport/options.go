@@ -5,15 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/api/taskheader"
 	"reparto/internal/core/parse"
 )
 
@@ -47,47 +44,13 @@ func (o option[T]) apply(to *T, values []string) (given bool, err error) {
 	return true, nil
 }
 
-// taskOptions are the fields that headers give to a task.
-type taskOptions struct {
-	pb.EnqueueTask
-	timeout *durationpb.Duration
-}
-
-func (t *taskOptions) backoff() *pb.Backoff {
-	if t.Backoff == nil {
-		t.Backoff = &pb.Backoff{}
-	}
-	return t.Backoff
-}
-
-// taskHeaders apply to all tasks, and durableHeaders only to durable ones. Their names are those
-// of the flags of client enqueue, and follow headerPrefix.
-var (
-	taskHeaders = []option[taskOptions]{
-		{"Timeout", func(t *taskOptions, v string) error { return setDuration(&t.timeout, v) }},
-		{"Priority", func(t *taskOptions, v string) error { return setInt(&t.Priority, v) }},
-		{"Key", func(t *taskOptions, v string) error { t.Key = v; return nil }},
-		{"Max-Attempts", func(t *taskOptions, v string) error { return setInt(&t.MaxAttempts, v) }},
-		{"Attempt-Timeout", func(t *taskOptions, v string) error { return setDuration(&t.AttemptTimeout, v) }},
-	}
-	durableHeaders = []option[taskOptions]{
-		{"Delay", func(t *taskOptions, v string) error { return setDuration(&t.Delay, v) }},
-		{"Run-At", func(t *taskOptions, v string) error { return setTime(&t.RunAt, v) }},
-		{"Backoff", func(t *taskOptions, v string) error { return setDuration(&t.backoff().Initial, v) }},
-		{"Backoff-Multiplier", func(t *taskOptions, v string) error { return setFloat(&t.backoff().Multiplier, v) }},
-		{"Backoff-Max", func(t *taskOptions, v string) error { return setDuration(&t.backoff().Maximum, v) }},
-		{"Backoff-Jitter", func(t *taskOptions, v string) error { return setFloat(&t.backoff().Jitter, v) }},
-		{"TTL", func(t *taskOptions, v string) error { return setDuration(&t.TimeToLive, v) }},
-		{"Expire-At", func(t *taskOptions, v string) error { return setTime(&t.ExpireTime, v) }},
-		{"Retention", func(t *taskOptions, v string) error { return setDuration(&t.Retention, v) }},
-	}
-	functionHeaders = slices.Concat(namesOf(taskHeaders), namesOf(durableHeaders), []string{"Meta-" + anyName, "On-Finish", "On-Finish-Meta-" + anyName})
-)
+// functionHeaders are the headers of a request to run a function. They follow headerPrefix.
+var functionHeaders = append(taskheader.Names(taskheader.HTTP), "Meta-"+anyName, "On-Finish", "On-Finish-Meta-"+anyName)
 
 // taskOf returns the task of a request to run a function, without its payload.
-func taskOf(r *http.Request, durable bool) (*taskOptions, error) {
+func taskOf(r *http.Request, durable bool) (*taskheader.Task, error) {
 	const needsDurable = "needs a durable task; add Prefer: respond-async"
-	t := &taskOptions{}
+	t := &taskheader.Task{}
 	t.Function, t.TaskId = parse.FromSegment(r.PathValue("function")), unquote(r.Header.Get("Idempotency-Key"))
 	t.Metadata, t.OnFinish = metadataOf(r), callbackOf(r)
 	if t.OnFinish != nil && !durable {
@@ -98,31 +61,29 @@ func taskOf(r *http.Request, durable bool) (*taskOptions, error) {
 		if !ours {
 			continue
 		}
-		named := func(o option[taskOptions]) bool { return strings.EqualFold(o.name, rest) }
-		var given bool
-		var err error
-		if i := slices.IndexFunc(taskHeaders, named); i >= 0 {
-			_, err = taskHeaders[i].apply(t, values)
-		} else if i := slices.IndexFunc(durableHeaders, named); i >= 0 {
-			if given, err = durableHeaders[i].apply(t, values); given && !durable {
-				err = errors.New(needsDurable)
-			}
+		h, known := taskheader.Find(taskheader.HTTP, rest)
+		if !known {
+			continue
+		}
+		given, err := option[taskheader.Task]{h.Name, h.Set}.apply(t, values)
+		if given && !durable && h.Use&taskheader.Submitted == 0 {
+			err = errors.New(needsDurable)
 		}
 		if err != nil {
 			return nil, badHeader(name, err.Error())
 		}
 	}
-	if durable && t.timeout != nil {
+	if durable && t.Timeout != nil {
 		if t.TimeToLive != nil || t.ExpireTime != nil {
 			return nil, badHeader("Reparto-Timeout", "is given beside Reparto-TTL or Reparto-Expire-At; give one of them")
 		}
-		t.TimeToLive = t.timeout
+		t.TimeToLive = t.Timeout
 	}
 	return t, nil
 }
 
 var waitParameter = option[time.Duration]{"wait", func(to *time.Duration, v string) (err error) {
-	*to, err = parseDuration(v)
+	*to, err = taskheader.ParseDuration(v)
 	return err
 }}
 
@@ -134,9 +95,13 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"worker_id", func(l *pb.ListTasksRequest, v string) error { l.Filter.WorkerId = v; return nil }},
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
-	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error { return setTime(&l.Filter.EnqueuedFrom, withPlus(v)) }},
-	{"enqueued_before", func(l *pb.ListTasksRequest, v string) error { return setTime(&l.Filter.EnqueuedBefore, withPlus(v)) }},
-	{"page_size", func(l *pb.ListTasksRequest, v string) error { return setInt(&l.PageSize, v) }},
+	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error {
+		return taskheader.SetTime(&l.Filter.EnqueuedFrom, withPlus(v))
+	}},
+	{"enqueued_before", func(l *pb.ListTasksRequest, v string) error {
+		return taskheader.SetTime(&l.Filter.EnqueuedBefore, withPlus(v))
+	}},
+	{"page_size", func(l *pb.ListTasksRequest, v string) error { return taskheader.SetInt(&l.PageSize, v) }},
 	{"page_token", func(l *pb.ListTasksRequest, v string) error { l.PageToken = v; return nil }},
 }
 
@@ -176,39 +141,4 @@ func setState(to *pb.TaskState, value string) error {
 		return errors.New("give scheduled, queued, running, succeeded, failed, cancelled or expired")
 	}
 	return nil
-}
-
-func setInt(to *int32, value string) error {
-	n, err := parse.Int(value, 32)
-	*to = int32(n)
-	return err
-}
-
-func setFloat(to *float64, value string) (err error) {
-	*to, err = parse.Float(value)
-	return err
-}
-
-func setTime(to **timestamppb.Timestamp, value string) error {
-	t, err := parse.Time(value)
-	*to = timestamppb.New(t)
-	return err
-}
-
-func setDuration(to **durationpb.Duration, value string) error {
-	d, err := parseDuration(value)
-	*to = durationpb.New(d)
-	return err
-}
-
-// parseDuration also accepts a number of seconds, as the headers of HTTP do.
-func parseDuration(value string) (time.Duration, error) {
-	if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
-		return time.Duration(seconds) * time.Second, nil
-	}
-	d, err := parse.Duration(value)
-	if err != nil || d < 0 {
-		return 0, errors.New("give a duration such as 1m30s or 7d, or a number of seconds")
-	}
-	return d, nil
 }

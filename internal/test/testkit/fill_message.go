@@ -87,3 +87,24 @@ func (f *messageFiller) scalar(field protoreflect.FieldDescriptor, zero protoref
 	}
 	panic(fmt.Sprintf("%s has no scalar type", field.FullName()))
 }
+
+// UnsetFields returns the path of each field of m that is not set, except for the paths in except.
+// It does not look into lists, maps and well-known types.
+func UnsetFields(m proto.Message, except ...string) []string {
+	return unsetFields(m.ProtoReflect(), "", except)
+}
+
+func unsetFields(m protoreflect.Message, parent string, except []string) (paths []string) {
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		field := fields.Get(i)
+		switch path := parent + string(field.Name()); {
+		case slices.Contains(except, path):
+		case !m.Has(field):
+			paths = append(paths, path)
+		case field.Message() != nil && !field.IsList() && !field.IsMap() && field.Message().ParentFile().Package() != "google.protobuf":
+			paths = append(paths, unsetFields(m.Get(field).Message(), path+".", except)...)
+		}
+	}
+	return paths
+}

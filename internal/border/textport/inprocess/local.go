@@ -17,6 +17,7 @@ import (
 	"reparto/internal/border/textport"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/convert"
 	"reparto/worker"
 )
 
@@ -32,17 +33,11 @@ func (b *Balancer) Client(ctx context.Context) (submit textport.Submit, leave fu
 	c := b.border.Client(ctx)
 	var wire pb.StreamTask // reused for each task
 	return func(t client.Task, done func(client.Outcome, error)) {
-		wire.Function, wire.Payload, wire.TaskId, wire.Metadata = t.Function, t.Payload, t.ID, t.Metadata
-		wire.TimeoutMs, wire.AttemptTimeoutMs = millis(t.Timeout), millis(t.AttemptTimeout)
-		wire.MaxAttempts, wire.FailFast, wire.Priority, wire.Key = int32(t.MaxAttempts), t.FailFast, int32(t.Priority), t.Key
+		(*convert.Task)(&t).Stream(&wire)
 		c.Submit(&wire, func(o *pb.StreamOutcome) { done(verdict(o)) })
 		wire.Payload, wire.Metadata = nil, nil // an idle client must not hold payloads
 	}, c.Close
 }
-
-// millis rounds up, so that a positive duration below a millisecond does not become 0,
-// which means the default.
-func millis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
 // verdict converts an outcome; nil means that the client's context has ended.
 func verdict(o *pb.StreamOutcome) (client.Outcome, error) {

@@ -1,0 +1,87 @@
+package convert
+
+import (
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// Task has the fields of client.Task, in the same order. A pointer to one converts to a pointer
+// to the other, so the SDK does not compile until a new field is here too.
+type Task struct {
+	Function       string
+	Payload        []byte
+	ID             string
+	Metadata       map[string]string
+	Timeout        time.Duration
+	AttemptTimeout time.Duration
+	MaxAttempts    int
+	Priority       int
+	Key            string
+	FailFast       bool
+	Idempotent     bool // only the SDK reads it
+	Linger         time.Duration
+}
+
+// Stream overwrites a message that may hold an earlier task. It leaves the number as it is.
+func (t *Task) Stream(to *pb.StreamTask) {
+	to.Function, to.Payload, to.TaskId, to.Metadata = t.Function, t.Payload, t.ID, t.Metadata
+	to.TimeoutMs, to.AttemptTimeoutMs, to.LingerMs = Millis(t.Timeout), Millis(t.AttemptTimeout), Millis(t.Linger)
+	to.MaxAttempts, to.Priority, to.Key, to.FailFast = Int32(t.MaxAttempts), Int32(t.Priority), t.Key, t.FailFast
+}
+
+// Submit returns the request of the unary call.
+func (t *Task) Submit() *pb.SubmitRequest {
+	return &pb.SubmitRequest{
+		Function: t.Function, Payload: t.Payload, TaskId: t.ID, Metadata: t.Metadata,
+		Timeout: Duration(t.Timeout), AttemptTimeout: Duration(t.AttemptTimeout), Linger: Duration(t.Linger),
+		MaxAttempts: Int32(t.MaxAttempts), Priority: Int32(t.Priority), Key: t.Key, FailFast: t.FailFast,
+	}
+}
+
+// Durable is to client.DurableTask what Task is to client.Task. B is client.Backoff and C is
+// client.Callback, which this package can't import.
+type Durable[B ~backoff, C ~callback] struct {
+	Function       string
+	Payload        []byte
+	ID             string
+	Metadata       map[string]string
+	RunAt          time.Time
+	Delay          time.Duration
+	Priority       int
+	Key            string
+	MaxAttempts    int
+	Backoff        B
+	AttemptTimeout time.Duration
+	ExpireAt       time.Time
+	TTL            time.Duration
+	Retention      time.Duration
+	OnFinish       C
+}
+
+type (
+	backoff = struct {
+		Initial    time.Duration `json:"initial"`
+		Multiplier float64       `json:"multiplier"`
+		Maximum    time.Duration `json:"maximum"`
+		Jitter     float64       `json:"jitter"`
+	}
+	callback = struct {
+		Function string            `json:"function"`
+		Metadata map[string]string `json:"metadata"`
+	}
+)
+
+// Enqueue fills a message, which must be empty.
+func (t *Durable[B, C]) Enqueue(to *pb.EnqueueTask) {
+	to.Function, to.Payload, to.TaskId, to.Metadata = t.Function, t.Payload, t.ID, t.Metadata
+	to.RunAt, to.Delay, to.ExpireTime, to.TimeToLive = Timestamp(t.RunAt), Duration(t.Delay), Timestamp(t.ExpireAt), Duration(t.TTL)
+	to.MaxAttempts, to.Priority, to.Key = Int32(t.MaxAttempts), Int32(t.Priority), t.Key
+	to.AttemptTimeout, to.Retention = Duration(t.AttemptTimeout), Duration(t.Retention)
+	if b := backoff(t.Backoff); b != (backoff{}) {
+		to.Backoff = &pb.Backoff{Initial: Duration(b.Initial), Multiplier: b.Multiplier, Maximum: Duration(b.Maximum), Jitter: b.Jitter}
+	}
+	if c := callback(t.OnFinish); c.Function != "" || len(c.Metadata) > 0 {
+		to.OnFinish = &pb.Callback{Function: c.Function, Metadata: c.Metadata}
+	}
+}

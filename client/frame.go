@@ -75,7 +75,7 @@ func (s *session) fill(f *frame) (over []*call) {
 				over = append(over, k)
 			}
 		} else {
-			own := k.size()
+			own := k.task.size()
 			size += own
 			full := len(f.req.Tasks) == s.maxTasks || (!f.empty() && size > most)
 			s.full = s.inFlight >= s.maxInFlight
@@ -105,7 +105,7 @@ func (s *session) check(k *call) error {
 	if n := int64(len(k.task.Payload)); n > s.maxPayload {
 		return k.tooLarge("the payload", n, s.maxPayload)
 	}
-	if n := k.size(); n > s.maxMessage {
+	if n := k.task.size(); n > s.maxMessage {
 		return k.tooLarge("the task with its metadata", n, s.maxMessage)
 	}
 	if k.lingers != nil && !k.lingers.at(s) {
@@ -122,17 +122,6 @@ func (k *call) tooLarge(what string, size, limit int64) error {
 		Code: codes.InvalidArgument, Reason: string(reason.PayloadTooLarge), TaskID: k.task.ID,
 		Message: fmt.Sprintf("%s has %d bytes; the balancer takes at most %d", what, size, limit),
 	}
-}
-
-// size returns an upper bound of the task's size in a frame.
-func (k *call) size() int64 {
-	n := taskOverhead + len(k.task.Payload) + len(k.task.Function) + len(k.task.ID) + len(k.task.Key)
-	if len(k.task.Metadata) > 0 { // ranging over an empty map costs time too
-		for key, v := range k.task.Metadata {
-			n += len(key) + len(v) + entryOverhead
-		}
-	}
-	return int64(n)
 }
 
 func (s *session) convert(to *pb.StreamTask, k *call, now time.Time) {

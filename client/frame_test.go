@@ -68,8 +68,8 @@ func TestFrames_SizeOfTask_IsAnUpperBound(t *testing.T) {
 		k := &call{task: task, number: math.MaxUint64}
 		m := &pb.StreamTask{}
 		s.convert(m, k, time.Now())
-		if real := proto.Size(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{m}}); int64(real) > k.size() {
-			t.Errorf("%d bytes, counted as %d", real, k.size())
+		if real := proto.Size(&pb.SubmitStreamRequest{Tasks: []*pb.StreamTask{m}}); int64(real) > k.task.size() {
+			t.Errorf("%d bytes, counted as %d", real, k.task.size())
 		}
 	}
 }

@@ -3,11 +3,6 @@ package client
 import (
 	"context"
 	"time"
-	"unicode/utf8"
-
-	"google.golang.org/grpc/codes"
-
-	"reparto/gen/reason"
 )
 
 // Submit submits a task and blocks until it has its outcome or ctx ends. If ctx ends,
@@ -183,30 +178,4 @@ func (c *Client) await(ctx context.Context, k *call, turn chan struct{}) (err er
 		c.inFlight.limiter.Withdraw(turn)
 	}
 	return err
-}
-
-// check rejects tasks that would break the stream, which all calls share. The balancer
-// checks the rest.
-func (t *Task) check() error {
-	switch {
-	case !utf8.ValidString(t.Function):
-		return t.invalid(reason.Function, "the function is not UTF-8")
-	case !utf8.ValidString(t.ID):
-		return t.invalid(reason.TaskID, "the task's id is not UTF-8")
-	case t.Key != "" && !utf8.ValidString(t.Key):
-		return t.invalid(reason.Key, "the key is not UTF-8")
-	}
-	if len(t.Metadata) == 0 { // faster than ranging over an empty map
-		return nil
-	}
-	for k, v := range t.Metadata {
-		if !utf8.ValidString(k) || !utf8.ValidString(v) {
-			return t.invalid(reason.Metadata, "the metadata are not UTF-8")
-		}
-	}
-	return nil
-}
-
-func (t *Task) invalid(why reason.Reason, message string) error {
-	return &Error{Code: codes.InvalidArgument, Reason: string(why), Message: message, TaskID: t.ID}
 }

@@ -2,8 +2,12 @@ package client
 
 import (
 	"time"
+	"unicode/utf8"
+
+	"reparto/gen/reason"
 
 	"github.com/google/uuid"
+	"google.golang.org/grpc/codes"
 )
 
 // Task is a task to submit.
@@ -47,6 +51,43 @@ type Task struct {
 	// restarted, Idempotent decides. If ID is empty, the Client makes a UUIDv7. A task whose
 	// context ends is cancelled at once.
 	Linger time.Duration
+}
+
+// check rejects tasks that would break the stream, which all calls share. The balancer
+// checks the rest.
+func (t *Task) check() error {
+	switch {
+	case !utf8.ValidString(t.Function):
+		return t.invalid(reason.Function, "the function is not UTF-8")
+	case !utf8.ValidString(t.ID):
+		return t.invalid(reason.TaskID, "the task's id is not UTF-8")
+	case t.Key != "" && !utf8.ValidString(t.Key):
+		return t.invalid(reason.Key, "the key is not UTF-8")
+	}
+	if len(t.Metadata) == 0 { // faster than ranging over an empty map
+		return nil
+	}
+	for k, v := range t.Metadata {
+		if !utf8.ValidString(k) || !utf8.ValidString(v) {
+			return t.invalid(reason.Metadata, "the metadata are not UTF-8")
+		}
+	}
+	return nil
+}
+
+func (t *Task) invalid(why reason.Reason, message string) error {
+	return &Error{Code: codes.InvalidArgument, Reason: string(why), Message: message, TaskID: t.ID}
+}
+
+// size returns an upper bound of the task's size in a frame.
+func (t *Task) size() int64 {
+	n := taskOverhead + len(t.Payload) + len(t.Function) + len(t.ID) + len(t.Key)
+	if len(t.Metadata) > 0 { // ranging over an empty map costs time too
+		for key, v := range t.Metadata {
+			n += len(key) + len(v) + entryOverhead
+		}
+	}
+	return int64(n)
 }
 
 // Outcome is the result of a task that succeeded.

@@ -14,8 +14,6 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/client"
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/border/textport"
 	"reparto/internal/border/textport/classiclog/classictest"
 	"reparto/internal/border/textport/report"
@@ -23,6 +21,7 @@ import (
 	"reparto/internal/cli/functions"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/repartotest"
 	"reparto/worker"
 )
@@ -44,24 +43,8 @@ func startBalancer(t *testing.T, withWorker bool) string {
 // draining.
 func startBalancerAt(t *testing.T, at string) (d *dispatch.Dispatcher, address string, stop func()) {
 	t.Helper()
-	d, err := dispatch.Open(dispatch.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", at)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	stop = sync.OnceFunc(func() {
-		s.Close()
-		d.Close()
-		<-served
-	})
-	t.Cleanup(stop)
-	return d, l.Addr().String(), stop
+	b := grpconly.Start(t, at, dispatch.Options{})
+	return b.Dispatcher, b.Address, b.Stop
 }
 
 // start runs an adapter; stop stops it and returns its exit code.

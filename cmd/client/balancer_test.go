@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"maps"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -11,11 +10,10 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/cli/functions"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
 
@@ -30,30 +28,20 @@ type balancer struct {
 // functions.
 func startBalancer(t *testing.T, handlers worker.Handlers) *balancer {
 	t.Helper()
-	d, err := dispatch.Open(dispatch.Options{Store: memory.New()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
+	s := grpconly.Start(t, "127.0.0.1:0", dispatch.Options{Store: memory.New()})
 	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.Serve(l) })
-	conn, err := grpc.NewClient(l.Addr().String(), worker.DialOptions(nil)...)
+	conn, err := grpc.NewClient(s.Address, worker.DialOptions(nil)...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &balancer{address: l.Addr().String(), admin: pb.NewAdminServiceClient(conn)}
+	b := &balancer{address: s.Address, admin: pb.NewAdminServiceClient(conn)}
 	all := functions.BuiltIn()
 	maps.Copy(all, handlers)
 	ctx, cancel := context.WithCancel(t.Context())
 	wg.Go(func() { _ = worker.Run(ctx, conn, all, worker.Options{ID: "w1", DrainTimeout: time.Millisecond}) })
 	b.stop = sync.OnceFunc(func() {
 		cancel()
-		s.Close()
-		d.Close()
+		s.Stop()
 		wg.Wait()
 		conn.Close()
 	})

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -11,10 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
 
@@ -29,27 +27,15 @@ type balancer struct {
 // startBalancer starts a balancer on an address; port 0 selects a free port.
 func startBalancer(t *testing.T, address string) *balancer {
 	t.Helper()
-	d, err := dispatch.Open(dispatch.Options{})
+	s := grpconly.Start(t, address, dispatch.Options{})
+	conn, err := grpc.NewClient(s.Address, worker.DialOptions(nil)...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.Serve(l) })
-	conn, err := grpc.NewClient(l.Addr().String(), worker.DialOptions(nil)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := &balancer{address: l.Addr().String(), tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn)}
+	b := &balancer{address: s.Address, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn)}
 	b.stop = sync.OnceFunc(func() {
 		conn.Close()
-		s.Close()
-		d.Close()
-		wg.Wait()
+		s.Stop()
 	})
 	t.Cleanup(b.stop)
 	return b

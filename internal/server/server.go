@@ -158,6 +158,9 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	if err := s.listenHTTP(); err != nil {
 		return nil, errors.Join(err, s.closePorts())
 	}
+	if s.metrics != nil && s.legacy != nil {
+		s.metrics.WatchText(s.legacy.Counters)
+	}
 	if err = secure.CheckPorts(o.ports(o.TLS != nil, s.bound()), o.Insecure, o.Log); err == nil {
 		err = s.open(ctx)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,12 +17,11 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
@@ -49,23 +47,8 @@ func startBalancer(t *testing.T, o balance.Options) *balancer {
 // start starts the balancer, at its old address if it had one. stop ends it at once.
 func (b *balancer) start() {
 	b.t.Helper()
-	d, err := dispatch.Open(b.o)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", b.address)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.address = l.Addr().String()
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	b.stop = sync.OnceFunc(func() {
-		s.Close()
-		d.Close()
-		<-served
-	})
+	s := grpconly.Start(b.t, b.address, b.o)
+	b.address, b.stop = s.Address, s.Stop
 }
 
 func (b *balancer) dial(more ...grpc.DialOption) *grpc.ClientConn {

@@ -10,8 +10,6 @@
 // the tasks in flight. If a balancer hangs, new calls move to another one within 10 s,
 // provided that a proxy or the target's addresses lead to one. Package client/admin has the
 // calls for operators.
-//
-// Large because all calls share a stream, its tasks in flight and one set of errors.
 package client
 
 import (

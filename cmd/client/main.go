@@ -1,7 +1,4 @@
 // Command client submits tasks and operates a balancer from the command line.
-//
-// Large because it has about twenty commands, each in its own file and mostly
-// independent of the others.
 package main
 
 import (

@@ -11,9 +11,6 @@
 // ratios calculated within each round. The printed tables have all details. With -write,
 // a summary replaces the text between the part's markers in docs/benchmarks.md. This is a
 // separate module, so that no other package depends on its requirements.
-//
-// Large because each compared system needs its own broker setup, client and worker, and all
-// of them share the load loops and process control that make their numbers comparable.
 package main
 
 import (

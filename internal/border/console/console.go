@@ -11,8 +11,6 @@
 //
 // The pages are HTML from templates; forms and links work
 // without a script. The script only updates numbers on open pages.
-//
-// Large because it has a file for each page, and all their words in two languages.
 package console
 
 import (

@@ -22,9 +22,6 @@
 // Each call about one task or session costs at most O(log n) in tasks, keys and sessions,
 // plus a step for each function that the session offers. Only Join and new keys allocate
 // once the tables have grown to size.
-//
-// Large because its rules (queues, turns, retries, lost workers, durable tasks) decide
-// about the same tables in one step: as packages they would share all state.
 package balance
 
 import (

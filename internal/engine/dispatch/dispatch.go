@@ -12,9 +12,6 @@
 //	ses, err := d.Attach(reg)        // for a worker:
 //	for ses.Next(&out) == nil { … }  //   its writer
 //	ses.Results(results)             //   its reader
-//
-// Large because what happens under the mutex (outboxes, commits, reads, traces) shares
-// the state that it guards.
 package dispatch
 
 import (

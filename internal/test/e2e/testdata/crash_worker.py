@@ -9,7 +9,7 @@ import sys
 from datetime import datetime, timezone
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "sdk" / "python"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[4] / "sdk" / "python"))
 
 from reparto import Context, Fail, Retry, Worker
 

@@ -76,7 +76,7 @@ func (v *versioned) start(info *pb.GetServerInfoResponse) {
 	})
 	v.server.RegisterService(&tasks, versionedTasks{v: v})
 	pb.RegisterAdminServiceServer(v.server, versionedAdmin{v: v})
-	go v.server.Serve(v.listener)
+	go func(s *grpc.Server, l net.Listener) { _ = s.Serve(l) }(v.server, v.listener)
 }
 
 func (v *versioned) seen() (asked int, stored string) {

@@ -54,7 +54,7 @@ func TestConnectTimeout_BalancerDrains_CoversItsRestart(t *testing.T) {
 					began := time.Now()
 					client := New(restarting{began.Add(c.drain)}, c.options...)
 					defer client.Close()
-					wantError(t, do(t.Context(), client), "NO_CONNECTION")
+					_ = wantError(t, do(t.Context(), client), "NO_CONNECTION")
 					if took := time.Since(began); took < c.want || took > c.want+2*time.Second {
 						t.Errorf("it gave up after %v, want %v", took, c.want)
 					}

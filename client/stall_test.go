@@ -128,7 +128,7 @@ func dialFreezable(t *testing.T, names ...string) (*Client, []*freezable) {
 	for _, name := range names {
 		b, server := &freezable{Listener: bufconn.Listen(64 << 10), name: name}, grpc.NewServer()
 		pb.RegisterTaskServiceServer(server, b)
-		go server.Serve(b)
+		go func() { _ = server.Serve(b) }()
 		t.Cleanup(server.Stop)
 		all, byName[name], addresses.Addresses = append(all, b), b, append(addresses.Addresses, resolver.Address{Addr: name})
 	}
@@ -168,7 +168,7 @@ func TestCalls_BalancerHangs_SucceedAtAnother(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, all := dialFreezable(t, "a", "b")
 				for i := 0; name == "busy enqueue" && i < 4*busyRequests; i++ { // opens the streams of the senders
-					enqueue(t.Context(), c)
+					_ = enqueue(t.Context(), c)
 				}
 				synctest.Wait()
 				thaw := all[0].freeze()

@@ -2,6 +2,7 @@ package retry
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -229,7 +230,7 @@ func TestWaits_OneCannotSucceed_OthersContinue(t *testing.T) {
 		time.Sleep(time.Minute)
 		leave()
 		w.finish("deleted", 0)
-		if left, deleted := <-left, <-deleted; left.err != context.Canceled || reasonOf(deleted.err) != "TASK_NOT_FOUND" {
+		if left, deleted := <-left, <-deleted; !errors.Is(left.err, context.Canceled) || reasonOf(deleted.err) != "TASK_NOT_FOUND" {
 			t.Errorf("left: %v; deleted: %v", left.err, deleted.err)
 		}
 		w.succeed("a", stays)

@@ -84,7 +84,7 @@ func (t *text) next() (rune, error) {
 		return first, err
 	}
 	second, err := t.unit()
-	if err != nil && err != io.EOF {
+	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
 	if r := utf16.DecodeRune(first, second); r != utf8.RuneError {

@@ -40,7 +40,7 @@ func (v server) upgrade(ctx context.Context, cluster string) (from, to int, err 
 		switch {
 		case isCode(err, duplicateKey) && !repeats:
 			repeats = true
-		case isCode(err, lockTimeout), err == errIndexing:
+		case isCode(err, lockTimeout), errors.Is(err, errIndexing):
 			select {
 			case <-time.After(lockPause):
 			case <-ctx.Done():
@@ -131,7 +131,7 @@ func addKey(ctx context.Context, conn *pgx.Conn, partition string) error {
 	table, index := pgx.Identifier{partition}.Sanitize(), pgx.Identifier{partition + "_pkey"}.Sanitize()
 	var built, isKey bool
 	err := conn.QueryRow(ctx, "SELECT indisvalid, indisprimary FROM pg_index WHERE indexrelid = to_regclass($1)", "reparto."+index).Scan(&built, &isKey)
-	if isKey || err != nil && err != pgx.ErrNoRows {
+	if isKey || err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return err
 	}
 	if !built {

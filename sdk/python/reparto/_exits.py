@@ -10,7 +10,8 @@ import dis
 import functools
 import signal
 import traceback
-from typing import Any, Callable, Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 from ._context import Context, current
 

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import traceback
-from typing import Iterator
+from collections.abc import Iterator
 
 from ._context import Context
 from ._errors import Fail, Retry

@@ -1,6 +1,6 @@
 """The named features of a balancer, which ignores the fields that it does not know."""
 
-from typing import Collection
+from collections.abc import Collection
 
 from ._errors import Code, NoVerdict
 from ._server_info_pb2 import ServerInfo

@@ -3,7 +3,8 @@
 import difflib
 import functools
 import inspect
-from typing import Any, Callable, Collection, Iterable, TypeVar, cast
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, TypeVar, cast
 
 from ._text import quote
 
@@ -25,7 +26,8 @@ def check(given: Iterable[str], known: Collection[str], others: Iterable[str] = 
 def checked(target: F) -> F:
     """Make a function or a class `check` its keyword arguments. Python 3.13 does that itself."""
     if inspect.isclass(target):
-        setattr(target, "__init__", checked(getattr(target, "__init__")))
+        kind: Any = target
+        kind.__init__ = checked(kind.__init__)
         return cast(F, target)
     parameters = inspect.signature(target).parameters.values()
     known = [p.name for p in parameters if p.name != "self" and p.kind is not p.VAR_POSITIONAL]

@@ -5,9 +5,10 @@ import dis
 import functools
 import inspect
 import types
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from inspect import Parameter, Signature
-from typing import Any, Iterator
+from typing import Any
 
 from ._context import Context
 

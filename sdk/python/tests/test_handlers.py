@@ -63,7 +63,7 @@ class Service:
     def hidden(self, n: int = 0) -> int:
         return 2 * n
 
-    @functools.lru_cache
+    @functools.lru_cache  # noqa: B019 (users write it)
     def cached(self, n: int) -> int:
         return 2 * n
 
@@ -170,7 +170,7 @@ def caused(error, cause):
 
 
 def group(*errors):
-    return BaseExceptionGroup("several", errors)
+    return BaseExceptionGroup("several", errors)  # noqa: F821 (the tests need Python 3.11)
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ async def test_waits_beyond_all_watches_take_turns(client, monkeypatch):
     ids = [await client.enqueue("absent") for _ in range(9)]
     waits = [asyncio.create_task(client.wait(id)) for id in ids]
     await until(lambda: len(watches_of(client)._waiters) == 9)
-    for id, wait in reversed([*zip(ids, waits)]):
+    for id, wait in reversed([*zip(ids, waits, strict=True)]):
         assert len(watches_of(client)._open) <= 2
         await client.cancel(id)
         with pytest.raises(NoVerdict, match="TASK_CANCELLED"):

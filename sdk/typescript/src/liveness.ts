@@ -32,13 +32,14 @@ export class Patience {
   wait(extraMs: number, onSilent: () => void): () => void {
     let cancelled = false;
     const ms = Math.min(PATIENCE_MS * 2 ** Math.max(this.#silences - 1, 0), LONGEST_PATIENCE_MS);
-    const cancelTimeout = after(ms + extraMs, async () => {
+    const expire = async () => {
       // After a blocked event loop, this also gives the answer time to be read.
       await this.check();
       if (cancelled) return;
       this.#silences++;
       onSilent();
-    });
+    };
+    const cancelTimeout = after(ms + extraMs, () => void expire());
     return () => {
       cancelled = true;
       cancelTimeout();
@@ -77,7 +78,7 @@ export function hedge<T>(
       copy?.abort();
       copy?.release();
       const { signal } = (copy = new Scope(original.signal));
-      stopWaiting = patience.wait(request.extraMs ?? 0, sendCopy);
+      stopWaiting = patience.wait(request.extraMs ?? 0, () => void sendCopy());
       try {
         await request.beforeCopy?.();
       } catch {
@@ -89,7 +90,7 @@ export function hedge<T>(
         if (!passing && !signal.aborted) reject(error);
       });
     };
-    stopWaiting = patience.wait(request.extraMs ?? 0, sendCopy);
+    stopWaiting = patience.wait(request.extraMs ?? 0, () => void sendCopy());
     request.send(original.signal).then(resolve, reject);
   }).finally(() => {
     stopWaiting();

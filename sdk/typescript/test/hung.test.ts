@@ -17,7 +17,7 @@ test("if one address of a name hangs, calls of every kind go on at another", asy
   await proxy(b.grpc, Number(port), "127.0.0.2");
   const found = () => ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }));
   const lookup = vi.spyOn(dns, "lookup");
-  lookup.mockImplementation(((_: string, __: object, done: Function) =>
+  lookup.mockImplementation(((_: string, __: object, done: (...answer: unknown[]) => void) =>
     setImmediate(() => done(null, found()))) as never);
   onTestFinished(() => lookup.mockRestore());
 

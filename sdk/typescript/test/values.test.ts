@@ -57,8 +57,10 @@ describe.each(["grpc", "http"] as const)("by %s", (port) => {
         );
         seen[refusal ? "refused" : "arrived"]++;
         if (refusal) expect(refusal.message).toMatch(/^invalid JSON at "value\.value/);
-        else
-          (expect(JSON.stringify(slot)).toBe(JSON.stringify(sent)), expect(slot).toEqual(documented(sent)));
+        else {
+          expect(JSON.stringify(slot)).toBe(JSON.stringify(sent));
+          expect(slot).toEqual(documented(sent));
+        }
         slot = sent;
         const result = c.submit(give, null);
         if (refusal)

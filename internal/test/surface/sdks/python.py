@@ -8,7 +8,8 @@ import pkgutil
 import re
 import sys
 import textwrap
-from typing import Any, Iterator
+from collections.abc import Iterator
+from typing import Any
 
 # Special methods that callers use through syntax.
 SPECIAL = re.compile(r"__(init|call|a?enter|a?exit|a?iter|a?next|await|getitem|len)__")

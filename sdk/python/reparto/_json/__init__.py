@@ -5,7 +5,8 @@ receiver reads it according to an annotation, which `annotations` turns into `sh
 """
 
 import json
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .annotations import shape_of, unwrap
 from .write import encode

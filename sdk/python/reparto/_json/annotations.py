@@ -8,7 +8,8 @@ import functools
 import types
 import typing
 from collections import abc
-from typing import Any, Iterable, Iterator, TypeVar, get_args, get_origin
+from collections.abc import Iterable, Iterator
+from typing import Any, TypeVar, get_args, get_origin
 
 from .._text import quote
 from . import models, shapes
@@ -58,7 +59,7 @@ def unwrap(annotation: Any) -> Any:
         return unwrap(annotation.__supertype__)
     alias = get_origin(annotation) or annotation
     if type(alias).__name__ == "TypeAliasType":
-        bindings = dict(zip(alias.__type_params__, get_args(annotation)))
+        bindings = dict(zip(alias.__type_params__, get_args(annotation), strict=False))
         return unwrap(_substitute(alias.__value__, bindings))
     return annotation
 
@@ -219,7 +220,7 @@ def _hints(annotation: Any) -> dict[str, Any]:
 def _bindings(annotation: Any) -> dict[str, dict[Any, Any]]:
     """Return for each field the type arguments of the class that declares it."""
     kind = get_origin(annotation) or annotation
-    own = dict(zip(getattr(kind, "__parameters__", ()), get_args(annotation)))
+    own = dict(zip(getattr(kind, "__parameters__", ()), get_args(annotation), strict=False))
     found: dict[str, dict[Any, Any]] = {}
     for base in reversed(getattr(kind, "__dict__", {}).get("__orig_bases__", ())):
         if get_origin(base) is not typing.Generic:

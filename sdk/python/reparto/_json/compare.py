@@ -2,8 +2,9 @@
 
 import dataclasses
 from collections import abc
+from collections.abc import Callable
 from datetime import datetime
-from typing import Any, Callable
+from typing import Any
 
 from . import models
 
@@ -36,7 +37,7 @@ def difference(a: Any, b: Any, excuse: Excuse | None = None) -> str | None:
                 return f".{key}{path}"
         return None
     if isinstance(a, (list, tuple)) and related(type(a), type(b)) and len(a) == len(b):
-        for index, (x, y) in enumerate(zip(a, b)):
+        for index, (x, y) in enumerate(zip(a, b, strict=True)):
             if (path := difference(x, y, excuse)) is not None:
                 return f"[{index}]{path}"
         return None

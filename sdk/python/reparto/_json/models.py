@@ -2,8 +2,9 @@
 
 import functools
 import json
+from collections.abc import Callable
 from types import UnionType
-from typing import Any, Callable, Union, get_args, get_origin
+from typing import Any, Union, get_args, get_origin
 
 
 def _is_model(kind: Any) -> bool:

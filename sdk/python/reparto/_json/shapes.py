@@ -5,8 +5,9 @@ from __future__ import annotations
 import abc
 import dataclasses
 import json
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Callable, Iterable, Iterator
+from typing import Any
 
 from .._text import quote, shorten
 from . import models
@@ -153,7 +154,7 @@ class Row(Shape):
             raise Mismatch(f"expected {len(self.items)} items, got {len(value)}")
         items: list[Any] = []
         try:
-            for shape, item in zip(self.items, value):
+            for shape, item in zip(self.items, value, strict=True):
                 items.append(shape.read(item, fit))
         except Mismatch as error:
             raise error.within(f"[{len(items)}]") from None

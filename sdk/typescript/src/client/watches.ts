@@ -62,6 +62,7 @@ export class Watches {
   readonly #line = new Set<string>();
   /** The open watches by their IDs, oldest first. */
   readonly #watches = new Map<Set<string>, Watch>();
+  // eslint-disable-next-line no-unused-private-class-members -- ??= reads it
   #timer?: ReturnType<typeof setTimeout>;
 
   constructor(private readonly caller: Caller) {}

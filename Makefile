@@ -3,7 +3,7 @@
 buf = go tool -modfile=internal/tools/pinned/go.mod buf
 
 help: ## show this
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
+	@grep -E '^[a-z%-]+:.*##' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
 
 PREFIX ?= /usr/local
 bin = $(DESTDIR)$(PREFIX)/bin
@@ -18,6 +18,9 @@ install: ## install the programs (PREFIX=/usr/local DESTDIR=)
 check: ## everything that CI runs
 	.ci/run
 
+check-%: ## one stage of it, such as check-race (.ci/run lists them)
+	.ci/run $*
+
 # Packages whose tests run whole programs, or measure.
 long = /(gen|internal/(bench|test/(compat|e2e|hostile|interop|proxies)|tools/release))(/|$$)
 
@@ -31,18 +34,16 @@ test: ## the tests
 loaded: ## the tests beside busy loops (LOOPS=8 COUNT=1 PACKAGES=...)
 	.ci/loaded $(PACKAGES)
 
-generate: ## write gen/ from proto/
+generate: ## write the generated Go code from proto/
 	$(buf) generate
 	$(buf) generate --template cmd/demo/greeter/buf.gen.yaml
+	go run ./internal/tools/wiregen
 
 module: ## change the module path (MODULE=example.com/you/reparto)
 	go run ./internal/tools/module '$(MODULE)'
 
-lint: ## vet, staticcheck, buf lint, buf breaking
-	go vet ./...
-	go tool -modfile=internal/tools/pinned/go.mod staticcheck $$(go list ./... | grep -v /gen/)
-	$(buf) lint
-	$(buf) breaking --against proto/released.binpb
+lint: ## the linters and type checkers
+	.ci/lint
 
 bench: ## the benchmarks
 	go test -run '^$$' -bench . ./...

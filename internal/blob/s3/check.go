@@ -185,7 +185,7 @@ func (s *Store) checkRules(ctx context.Context, keep time.Duration, needsAbort b
 func scope(r types.LifecycleRule) (prefix string, plain bool) {
 	switch {
 	case r.Filter == nil:
-		//lint:ignore SA1019 old rules have it
+		//nolint:staticcheck // old rules have it
 		return aws.ToString(r.Prefix), true
 	case r.Filter.And != nil:
 		return aws.ToString(r.Filter.And.Prefix), false

@@ -156,7 +156,7 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: o.MinPing, PermitWithoutStream: true}),
 	}
 	if s.intake != nil {
-		//lint:ignore SA1019 its successor is global, and the limit belongs to one server
+		//nolint:staticcheck // its successor is global, and the limit belongs to one server
 		options = append(options, grpc.RPCDecompressor(s.intake.Gzip(shared.MaxMessage)))
 	}
 	if o.Credentials != nil {

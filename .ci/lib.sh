@@ -1,0 +1,148 @@
+# shellcheck shell=bash
+# What the stages share. A stage begins with:  . "$(dirname "$0")/lib.sh"
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+root=$PWD
+pinned=$root/internal/tools/pinned
+
+# The stages build the same packages in several directories. Without their paths, Go's cache serves all.
+GOFLAGS=$(go env GOFLAGS)
+[[ $GOFLAGS == *-trimpath* ]] || GOFLAGS+=' -trimpath'
+# Go would reuse a test's result although a program that the test builds has changed.
+[[ $GOFLAGS == *-count=* ]] || GOFLAGS+=' -count=1'
+export GOFLAGS
+
+# Tools are kept here between runs. Under root, RabbitMQ runs as a user who can't read root's home.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/reparto-ci
+[ "$(id -u)" != 0 ] || cache=/var/cache/reparto-ci
+cache=${REPARTO_CI_CACHE:-$cache}
+mkdir -p "$cache"
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+step() { printf -- '--- %s (at %ss)\n' "$*" "$SECONDS"; }
+die() { echo "$*" >&2 && exit 1; }
+have() { command -v "$1" >/dev/null; }
+digest() { cat "$@" | git hash-object --stdin | cut -c1-12; }
+tool() { go tool -modfile="$pinned/go.mod" "$@"; }
+
+# modules prints the directories of the Go modules that have packages.
+modules() { git ls-files -- go.mod '*/go.mod' ':!sdk' ':!internal/tools/pinned' | xargs -n1 dirname; }
+
+# debian PACKAGE... installs the missing ones of these packages. Other systems must have them.
+debian() {
+  have dpkg-query || return 0
+  local package missing=()
+  for package; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+  done
+  [ ${#missing[@]} -gt 0 ] || return 0
+  apt-get update -qq
+  # With this RUNLEVEL Debian does not start what it installs.
+  RUNLEVEL=1 apt-get -o DPkg::Lock::Timeout=600 install -y -qq --no-install-recommends "${missing[@]}"
+}
+
+# cached NAME COMMAND... sets $dir to the directory NAME of the cache. The first time, it runs the
+# command to fill $dir. The name must change whenever the content would.
+cached() {
+  dir=$cache/$1
+  shift
+  (
+    if have flock; then flock 9; fi
+    if [ ! -e "$dir.complete" ] || [ ! -e "$dir" ]; then
+      rm -rf "$dir" "$dir.complete"
+      "$@"
+      touch "$dir.complete"
+    fi
+  ) 9>"$dir.lock"
+}
+
+# go_program MODULE PACKAGE puts a program on the PATH. MODULE is a directory in $pinned.
+go_program() {
+  cached "${2##*/}-$(digest "$pinned/$1"/go.{mod,sum})" build_program "$@"
+  PATH=$dir:$PATH
+}
+build_program() { go build -modfile="$pinned/$1/go.mod" -ldflags='-s -w' -o "$dir/" "$2"; }
+
+# conda_version PACKAGE prints the pinned version of a package of conda-forge.
+conda_version() { sed -n "s/^$1=//p" "$pinned/conda.txt"; }
+
+# conda_package PACKAGE [OPTION...] installs a package of conda-forge, and sets $dir to its place.
+conda_package() { cached "$1-$(conda_version "$1")" install_conda_package "$@"; }
+install_conda_package() {
+  have micromamba || die "$1 comes from conda-forge: install micromamba (https://mamba.readthedocs.io)"
+  micromamba create -q -y -p "$dir" --override-channels -c conda-forge "${@:2}" "$1=$(conda_version "$1")"
+}
+
+# conda_program PACKAGE puts a package that is one self-contained program on the PATH.
+conda_program() {
+  conda_package "$1" --no-deps
+  PATH=$dir/bin:$PATH
+}
+
+# node_modules DIRECTORY installs the packages of its lock file, unless they are there.
+node_modules() {
+  have npm && [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ] || die 'put Node 20 or later, with npm, on the PATH'
+  local stamp
+  stamp=$1/node_modules/.installed-$(digest "$1/package-lock.json")
+  [ ! -e "$stamp" ] || return 0
+  (cd "$1" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >&2)
+  touch "$stamp"
+}
+
+# build_typescript builds the TypeScript SDK, which its tests, the exam and the crash test import.
+build_typescript() {
+  node_modules sdk/typescript
+  (cd sdk/typescript && rm -rf dist && npm run --silent prepare)
+}
+
+# build_balancer builds the balancer for the tests of an SDK, unless REPARTO_BALANCER_BINARY names one.
+build_balancer() {
+  [ -z "${REPARTO_BALANCER_BINARY-}" ] || return 0
+  export REPARTO_BALANCER_BINARY=$tmp/balancer
+  go build -ldflags='-s -w' -o "$REPARTO_BALANCER_BINARY" ./cmd/balancer
+}
+
+releases=$(sed 's/#.*//' .ci/releases)
+released=$(realpath -m "${REPARTO_TEST_RELEASES:-$cache/releases}")
+
+# build_releases builds the programs of the releases for internal/test/compat. It fails if a
+# fixture or a migration step of a release has changed.
+build_releases() {
+  local release
+  for release in $releases; do
+    git diff --exit-code --stat --no-renames --diff-filter=a "$release" -- internal/store/postgres/schema internal/test/compat/testdata ||
+      die "these migration steps or fixtures have changed since the release $release: restore them, and add new ones"
+    [ -x "$released/$release/worker" ] || .ci/programs "$release" "$released/$release"
+  done
+  export REPARTO_TEST_RELEASES=$released
+}
+
+# need NAME... makes the tests fail, and not skip, if they can't use one of these.
+need() {
+  local IFS=,
+  export REPARTO_TEST_NEED=${REPARTO_TEST_NEED:+$REPARTO_TEST_NEED,}$*
+}
+
+# install_peers installs the servers, proxies and tools that the Go tests talk to.
+install_peers() {
+  debian netcat-openbsd curl haproxy nginx caddy prometheus pgbouncer postgresql rabbitmq-server systemd \
+    python3-{grpcio,protobuf,pika} protobuf-compiler{,-grpc} libprotobuf-dev
+  go_program . github.com/fullstorydev/grpcurl/cmd/grpcurl
+  go_program . github.com/grpc-ecosystem/grpc-health-probe
+  go_program . github.com/bufbuild/buf/cmd/buf
+  go_program ghz github.com/bojand/ghz/cmd/ghz # with the old gRPC that its users have
+  go_program versitygw github.com/versity/versitygw/cmd/versitygw # an S3 server; its first build takes minutes
+  build_typescript
+  need nc haproxy nginx caddy prometheus promtool pgbouncer postgres rabbitmq systemd-analyze \
+    grpcio pika protoc grpcurl grpc-health-probe buf ghz versitygw node
+
+  mkdir "$tmp/disk"
+  if mount -t tmpfs tmpfs "$tmp/disk" 2>/dev/null; then
+    umount "$tmp/disk"
+    need mount
+  else
+    echo 'SKIPPED: tests on a small disk, as no file system can be mounted here'
+  fi
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path"
 	"reflect"
 	"strings"
@@ -12,13 +11,9 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 )
@@ -91,28 +86,13 @@ func work(t *testing.T, b api.Backend, name string, slots int) {
 	t.Cleanup(func() { ses.Detach(dispatch.ErrLeft); running.Wait() })
 }
 
-// dial serves a backend over gRPC until the test ends.
-func dial(t *testing.T, b api.Backend) pb.TaskServiceClient {
-	t.Helper()
-	s, l := grpcport.NewServer(api.New(b, api.Options{}), grpcport.Options{}), bufconn.Listen(1<<20)
-	var served sync.WaitGroup
-	served.Go(func() { _ = s.Serve(l) })
-	conn, err := grpc.NewClient("passthrough:backend", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close(); s.Close(); served.Wait() })
-	return pb.NewTaskServiceClient(conn)
-}
-
 // TestBackend_DecoratorHandsOverEverySecondTask_BothAnswer submits tasks by unary calls
 // and on a stream, to a border that has no code for the second balancer.
 func TestBackend_DecoratorHandsOverEverySecondTask_BothAnswer(t *testing.T) {
 	here, there := open(t), open(t)
 	work(t, here, "here", 100)
 	work(t, there, "there", 100)
-	tasks := dial(t, &alternating{Backend: here, other: there})
+	tasks := pb.NewTaskServiceClient(connect(t, api.New(&alternating{Backend: here, other: there}, api.Options{})))
 	answers := map[string]int{}
 	for range 10 {
 		resp, err := tasks.Submit(t.Context(), &pb.SubmitRequest{Function: "f"})
@@ -153,7 +133,7 @@ func TestBackend_DecoratorHandsOverEverySecondTask_BothAnswer(t *testing.T) {
 // remote slot wait locally and are cancelled when their client leaves.
 func TestBackend_DecoratorWithoutARemoteSlot_TaskStaysAndIsCancelled(t *testing.T) {
 	here, there := open(t), open(t)
-	tasks := dial(t, &alternating{Backend: here, other: there})
+	tasks := pb.NewTaskServiceClient(connect(t, api.New(&alternating{Backend: here, other: there}, api.Options{})))
 	ctx, cancel := context.WithCancel(t.Context())
 	var waiting sync.WaitGroup
 	for range 4 {

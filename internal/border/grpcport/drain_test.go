@@ -13,9 +13,13 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 )
 
 // rawClient is a minimal HTTP/2 client that ignores pings and GOAWAY.
@@ -162,4 +166,21 @@ func TestDrain_StreamsThatOnlyWait_EndAtOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDrain_WaitTask_Ends(t *testing.T) {
+	h, k := serveShelf(t, dispatch.Options{})
+	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
+	got := make(chan error, 1)
+	go func() {
+		_, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(10 * time.Minute)})
+		got <- err
+	}()
+	testkit.Eventually(h.t, "the call waits", func() bool { return k.Waiting.Load() == 1 })
+	if err := h.s.Drain(h.ctx); err != nil {
+		t.Fatal(err)
+	}
+	wants(t, <-got, refused{codes.Unavailable, "DRAINING", "", true})
+	_, err := h.s.services.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(10 * time.Minute)})
+	wants(t, err, refused{codes.Unavailable, "DRAINING", "", true}) // a call after the end
 }

@@ -15,6 +15,7 @@ import (
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // ended waits until a session has ended, and returns the reasons of all ended sessions.
@@ -35,11 +36,15 @@ func (h *house) ended() (reasons []dispatch.EndReason) {
 // TestWork_EachEnd_HasItsReason: the way in which a worker ends its stream determines the
 // reason of the session's end.
 func TestWork_EachEnd_HasItsReason(t *testing.T) {
+	type worker struct {
+		*apitest.Worker
+		h *house
+	}
 	holds := func(w *worker) {
 		submitting(w.h, &pb.SubmitRequest{Function: "f"})
-		w.task()
+		w.Task()
 	}
-	leaves := func(w *worker) { _ = w.stream.CloseSend() }
+	leaves := func(w *worker) { _ = w.Stream.CloseSend() }
 	for _, c := range []struct {
 		name string
 		do   func(w *worker, cancel func())
@@ -48,8 +53,8 @@ func TestWork_EachEnd_HasItsReason(t *testing.T) {
 		{"closes its side", func(w *worker, _ func()) { leaves(w) }, dispatch.EndLeft},
 		{"closes its side with a task", func(w *worker, _ func()) { holds(w); leaves(w) }, dispatch.EndBroken},
 		{"drains and closes its side", func(w *worker, _ func()) {
-			w.send(&pb.WorkRequest{Drain: &pb.Drain{}})
-			for f := w.recv(); f.Drain == nil; f = w.recv() {
+			w.Send(&pb.WorkRequest{Drain: &pb.Drain{}})
+			for f := w.Recv(); f.Drain == nil; f = w.Recv() {
 			}
 			leaves(w)
 		}, dispatch.EndLeft},
@@ -57,14 +62,14 @@ func TestWork_EachEnd_HasItsReason(t *testing.T) {
 			if _, err := w.h.admin.DrainWorker(w.h.ctx, &pb.DrainWorkerRequest{WorkerId: "w"}); err != nil {
 				w.h.t.Fatal(err)
 			}
-			for f := w.recv(); !f.GetDrain().GetLeave(); f = w.recv() {
+			for f := w.Recv(); !f.GetDrain().GetLeave(); f = w.Recv() {
 			}
 			leaves(w)
 		}, dispatch.EndDrained},
 		{"cancels its stream", func(w *worker, cancel func()) { cancel() }, dispatch.EndBroken},
 		{"cancels its stream with a task", func(w *worker, cancel func()) { holds(w); cancel() }, dispatch.EndBroken},
 		{"registers twice", func(w *worker, _ func()) {
-			w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
+			w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
 		}, dispatch.EndRefused},
 		{"comes a second time", func(w *worker, _ func()) { w.h.worker("w", 1, "f") }, dispatch.EndReplaced},
 		{"is silent", func(*worker, func()) {}, dispatch.EndSilent},
@@ -72,7 +77,7 @@ func TestWork_EachEnd_HasItsReason(t *testing.T) {
 		{"leaves a balancer that stops", func(w *worker, _ func()) {
 			drained := make(chan error, 1)
 			go func() { drained <- w.h.s.Drain(w.h.ctx) }()
-			for f := w.recv(); f.Drain == nil; f = w.recv() {
+			for f := w.Recv(); f.Drain == nil; f = w.Recv() {
 			}
 			leaves(w)
 			if err := <-drained; err != nil {
@@ -92,8 +97,8 @@ func TestWork_EachEnd_HasItsReason(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w := &worker{h: h, stream: stream}
-			w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
+			w := &worker{&apitest.Worker{T: h.t, Stream: stream}, h}
+			w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
 			if _, err := stream.Recv(); err != nil {
 				t.Fatal(err)
 			}
@@ -114,9 +119,9 @@ func TestWork_PrincipalGone_IsRefused(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			w := &worker{h: h, stream: stream}
-			w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
-			return w.end()
+			w := &apitest.Worker{T: h.t, Stream: stream}
+			w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
+			return w.End()
 		},
 		"local": func(h *house, _ string) error {
 			return h.s.services.Local().Work(h.ctx, &pb.Register{Slots: 1, Functions: []string{"f"}}, func(ctx context.Context, _ dispatch.Session) error {
@@ -172,10 +177,10 @@ func TestListFunctions_LostAttempts_AreCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &worker{h: h, stream: stream}
-	w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
+	w := &apitest.Worker{T: h.t, Stream: stream}
+	w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
 	submitting(h, &pb.SubmitRequest{Function: "f"})
-	w.task()
+	w.Task()
 	lost := func() int64 {
 		resp, err := h.admin.ListFunctions(h.ctx, &pb.ListFunctionsRequest{})
 		if err != nil || len(resp.GetFunctions()) != 1 {

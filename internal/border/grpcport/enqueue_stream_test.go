@@ -13,6 +13,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // enqueueStream opens a stream, and sends a request for each batch.
@@ -61,18 +62,18 @@ func TestEnqueueStream_EmptyBatch_EndsTheStream(t *testing.T) {
 
 func TestEnqueueStream_Drain_AnswersTheCurrentBatchOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &slowDisk{begun: make(chan struct{}), written: make(chan struct{})}
+		disk := &apitest.SlowDisk{Begun: make(chan struct{}), Written: make(chan struct{})}
 		h := serveInside(t, dispatch.Options{}, api.Options{}, func(d *dispatch.Dispatcher) api.Backend {
 			disk.Dispatcher = d
 			return disk
 		})
 		batch := []*pb.EnqueueTask{{Function: "f"}}
 		idle, busy := h.enqueueStream(), h.enqueueStream(batch, batch)
-		<-disk.begun
+		<-disk.Begun
 		drained := make(chan error)
 		go func() { drained <- h.s.Drain(h.ctx) }()
 		synctest.Wait()
-		disk.written <- struct{}{}
+		disk.Written <- struct{}{}
 		if r, err := busy.Recv(); len(r.GetResults()) != 1 {
 			t.Errorf("the current batch got %v, %v", r, err)
 		}

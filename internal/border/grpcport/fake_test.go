@@ -10,17 +10,16 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -31,7 +30,6 @@ const (
 	maxPage    = 1000 // entries
 	// Limits of a report of text peers: entries, and characters of an address or a port.
 	maxTextReport, maxTextAddress = 1000, 64
-	bug                           = "a bug in the balancer; its log has the details"
 )
 
 // house is a server with the real dispatcher, and a client connection to it.
@@ -113,131 +111,27 @@ func (h *house) dial() *grpc.ClientConn {
 	return conn
 }
 
-// worker is a scripted worker on a Work stream.
-type worker struct {
-	h      *house
-	stream pb.WorkerService_WorkClient
-	ack    *pb.Ack
-	acked  []uint64 // tokens of acknowledged results
-}
-
 // openWork opens a Work stream without registering.
-func (h *house) openWork() *worker {
+func (h *house) openWork() *apitest.Worker {
 	h.t.Helper()
 	stream, err := h.work.Work(h.ctx)
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return &worker{h: h, stream: stream}
+	return &apitest.Worker{T: h.t, Stream: stream}
 }
 
 // worker registers a worker, which must be accepted.
-func (h *house) worker(id string, slots int32, functions ...string) *worker {
+func (h *house) worker(id string, slots int32, functions ...string) *apitest.Worker {
 	h.t.Helper()
 	return h.register(&pb.Register{WorkerId: id, Slots: slots, Functions: functions})
 }
 
-func (h *house) register(r *pb.Register) *worker {
+func (h *house) register(r *pb.Register) *apitest.Worker {
 	h.t.Helper()
 	stream, ack := testkit.Register(h.ctx, h.t, h.conn, r)
-	return &worker{h: h, stream: stream, ack: ack}
+	return &apitest.Worker{T: h.t, Stream: stream, Ack: ack}
 }
-
-func (w *worker) send(f *pb.WorkRequest) {
-	w.h.t.Helper()
-	if err := w.stream.Send(f); err != nil && err != io.EOF { // on EOF, Recv returns the reason
-		w.h.t.Fatal(err)
-	}
-}
-
-// recv returns the next frame with content other than heartbeats and acknowledgements. It
-// echoes heartbeats and stores acknowledgements.
-func (w *worker) recv() *pb.WorkResponse {
-	w.h.t.Helper()
-	for {
-		f, err := w.stream.Recv()
-		if err != nil {
-			w.h.t.Fatalf("worker: %v", err)
-		}
-		w.acked = append(w.acked, f.AckedTokens...)
-		if f.Heartbeat != nil {
-			w.send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}})
-		}
-		if len(f.AssignTasks)+len(f.CancelTasks) > 0 || f.Drain != nil {
-			return f
-		}
-	}
-}
-
-// task returns the next assignment.
-func (w *worker) task() *pb.AssignTask {
-	w.h.t.Helper()
-	f := w.recv()
-	if len(f.AssignTasks) != 1 {
-		w.h.t.Fatalf("worker: the frame %v has %d assignments, want 1", f, len(f.AssignTasks))
-	}
-	return f.AssignTasks[0]
-}
-
-// cancelled returns the next cancellation.
-func (w *worker) cancelled() *pb.CancelTask {
-	w.h.t.Helper()
-	f := w.recv()
-	if len(f.CancelTasks) != 1 {
-		w.h.t.Fatalf("worker: the frame %v has %d cancels, want 1", f, len(f.CancelTasks))
-	}
-	return f.CancelTasks[0]
-}
-
-func (w *worker) answer(a *pb.AssignTask, result string) {
-	w.h.t.Helper()
-	w.send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{
-		{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token, Result: []byte(result)}}})
-}
-
-func (w *worker) fail(a *pb.AssignTask, f *pb.Failure) {
-	w.h.t.Helper()
-	w.send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{
-		{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token, Failure: f}}})
-}
-
-// end reads until the stream ends and returns its error; nil means OK.
-func (w *worker) end() error {
-	for {
-		if _, err := w.stream.Recv(); err != nil {
-			return orderly(err)
-		}
-	}
-}
-
-// work answers all assignments in the background with the return value of result, until
-// the stream ends. If result returns nil, it sends no answer.
-func (w *worker) work(result func(*pb.AssignTask) *pb.TaskResult) *worker {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for {
-			f, err := w.stream.Recv()
-			if err != nil {
-				return
-			}
-			up := &pb.WorkRequest{Heartbeat: f.Heartbeat, Drain: f.Drain}
-			for _, a := range f.AssignTasks {
-				r := result(a)
-				r.TaskId, r.Attempt, r.Token = a.TaskId, a.Attempt, a.Token
-				up.TaskResults = append(up.TaskResults, r)
-			}
-			w.stream.Send(up)
-			if f.Drain != nil {
-				w.stream.CloseSend()
-			}
-		}
-	}()
-	w.h.t.Cleanup(func() { w.h.s.Close(); <-done })
-	return w
-}
-
-func echo(a *pb.AssignTask) *pb.TaskResult { return &pb.TaskResult{Result: a.Payload} }
 
 // orderly converts io.EOF, a stream's end with OK, to nil.
 func orderly(err error) error {
@@ -245,40 +139,6 @@ func orderly(err error) error {
 		return nil
 	}
 	return err
-}
-
-// refused is an error as a peer receives it.
-type refused struct {
-	code   codes.Code
-	reason string
-	field  string // of BadRequest; "" if there must be none
-	retry  bool   // whether there must be a RetryInfo
-}
-
-// wants fails unless err matches want; it returns the error's metadata.
-func wants(t testing.TB, err error, want refused) map[string]string {
-	t.Helper()
-	st := status.Convert(err)
-	var got refused
-	var info *errdetails.ErrorInfo
-	got.code = st.Code()
-	for _, d := range st.Details() {
-		switch d := d.(type) {
-		case *errdetails.ErrorInfo:
-			info, got.reason = d, d.Reason
-		case *errdetails.BadRequest:
-			got.field = d.FieldViolations[0].Field
-		case *errdetails.RetryInfo:
-			got.retry = d.RetryDelay.AsDuration() > 0
-		}
-	}
-	if got != want {
-		t.Fatalf("error %+v (%v), want %+v", got, err, want)
-	}
-	if info.GetDomain() != "reparto" || st.Message() == "" {
-		t.Fatalf("domain %q message %q, want reparto and one", info.GetDomain(), st.Message())
-	}
-	return info.Metadata
 }
 
 // client is a scripted client on a SubmitStream.
@@ -353,4 +213,40 @@ func (c *client) end() error {
 
 func streamTask(number uint64, function, payload string) *pb.StreamTask {
 	return &pb.StreamTask{Number: number, Function: function, Payload: []byte(payload)}
+}
+
+func serveShelf(t testing.TB, do dispatch.Options) (*house, *apitest.Shelf) {
+	k := apitest.NewShelf()
+	return serveInside(t, do, api.Options{}, k.Wrap), k
+}
+
+// refused is an error as a peer receives it.
+type refused struct {
+	code   codes.Code
+	reason string
+	field  string // of BadRequest; "" if there must be none
+	retry  bool   // whether there must be a RetryInfo
+}
+
+// wants fails unless err matches want; it returns the error's metadata.
+func wants(t testing.TB, err error, want refused) map[string]string {
+	t.Helper()
+	return apitest.Wants(t, err, apitest.Refusal{Code: want.code, Reason: want.reason, Field: want.field, Retry: want.retry})
+}
+
+type submitted struct {
+	resp *pb.SubmitResponse
+	err  error
+}
+
+// submitting calls Submit in the background.
+func submitting(h *house, req *pb.SubmitRequest) <-chan submitted { return h.submit(h.ctx, req) }
+
+func (h *house) submit(ctx context.Context, req *pb.SubmitRequest) <-chan submitted {
+	got := make(chan submitted, 1)
+	go func() {
+		resp, err := h.tasks.Submit(ctx, req)
+		got <- submitted{resp, err}
+	}()
+	return got
 }

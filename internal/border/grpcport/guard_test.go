@@ -17,11 +17,12 @@ import (
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // TestTasks_OfAnotherPrincipal_AreNotFound: for other principals, a task looks the same as a missing one.
 func TestTasks_OfAnotherPrincipal_AreNotFound(t *testing.T) {
-	d, as := principals(t, map[string]string{"owner": `submit: ["*"]`, "other": `submit: ["*"]`, "boss": `administer: true`})
+	d, as := apitest.Principals(t, map[string]string{"owner": `submit: ["*"]`, "other": `submit: ["*"]`, "boss": `administer: true`})
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	resp, err := h.tasks.Enqueue(as(h.ctx, "owner"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "mine"}}})
 	if err != nil || resp.Results[0].Error != nil {
@@ -54,7 +55,7 @@ func TestTasks_OfAnotherPrincipal_AreNotFound(t *testing.T) {
 // TestRegister_WorkerIDOfAnotherPrincipal_IsRefused: a worker cannot replace the session of another principal's
 // worker.
 func TestRegister_WorkerIDOfAnotherPrincipal_IsRefused(t *testing.T) {
-	d, as := principals(t, map[string]string{"farm": `work: ["*"]`, "thief": `work: ["*"]`})
+	d, as := apitest.Principals(t, map[string]string{"farm": `work: ["*"]`, "thief": `work: ["*"]`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	register := func(name string) error {
 		stream, err := h.work.Work(as(h.ctx, name))
@@ -77,7 +78,7 @@ func TestRegister_WorkerIDOfAnotherPrincipal_IsRefused(t *testing.T) {
 // TestSubmitStream_ForbiddenTask_IsRefusedAlone: one forbidden task in a frame is refused; the others
 // run.
 func TestSubmitStream_ForbiddenTask_IsRefusedAlone(t *testing.T) {
-	d, as := principals(t, map[string]string{"p": `submit: ["a.*"]`})
+	d, as := apitest.Principals(t, map[string]string{"p": `submit: ["a.*"]`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	stream, err := h.tasks.SubmitStream(as(h.ctx, "p"))
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // local returns a client within the process.
@@ -82,13 +83,13 @@ func TestLocal_Outcome_IsNotKept(t *testing.T) {
 	w := h.worker("w", 1, "sum")
 	told := make(chan *pb.StreamOutcome, 1)
 	h.local(h.ctx).Submit(&pb.StreamTask{Function: "sum", TaskId: "text-1"}, func(o *pb.StreamOutcome) { told <- o })
-	w.answer(w.task(), "3")
+	w.Answer(w.Task(), "3")
 	if o := <-told; string(o.GetResult()) != "3" {
 		t.Errorf("got %v", o)
 	}
 	c := h.client()
 	c.submit(&pb.StreamTask{Number: 1, Function: "sum", TaskId: "text-1"}) // would receive a kept outcome
-	w.answer(w.task(), "4")
+	w.Answer(w.Task(), "4")
 	if o := c.outcome(1); string(o.GetResult()) != "4" {
 		t.Errorf("got %v", o)
 	}
@@ -97,7 +98,7 @@ func TestLocal_Outcome_IsNotKept(t *testing.T) {
 // TestLocal_Principal_HasItsLimitsAndRights: the local principal's limits and rights apply, and ended calls
 // no longer count.
 func TestLocal_Principal_HasItsLimitsAndRights(t *testing.T) {
-	d, _ := principals(t, map[string]string{"text": `submit: [sum], work: [sum], limits: {tasks_per_second: 0.001, burst: 2, streams: 1}`})
+	d, _ := apitest.Principals(t, map[string]string{"text": `submit: [sum], work: [sum], limits: {tasks_per_second: 0.001, burst: 2, streams: 1}`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d, LocalPrincipal: "text"})
 	if _, err := h.tasks.GetTask(h.ctx, &pb.GetTaskRequest{}); err == nil { // waits until the server is running
 		t.Fatal("nobody in particular may ask")

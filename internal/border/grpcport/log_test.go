@@ -22,13 +22,13 @@ func TestLog_Tasks_HaveALineEach(t *testing.T) {
 	h := serve(t, dispatch.Options{Log: log.Logger(slog.LevelDebug)}, api.Options{Log: log.Logger(slog.LevelDebug)})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	a := w.task()
-	w.answer(a, "x")
+	a := w.Task()
+	w.Answer(a, "x")
 	<-got
 	c := h.client()
 	c.submit(streamTask(1, "f", ""))
-	b := w.task()
-	w.answer(b, "y")
+	b := w.Task()
+	w.Answer(b, "y")
 	c.outcome(1)
 	for _, id := range []string{a.TaskId, b.TaskId} {
 		testkit.Eventually(h.t, "the last line is written", func() bool { return logged(log, `msg="result sent" task_id=`+id) == nil })

@@ -135,3 +135,13 @@ func TestWork_OversizeResult_FailsItsTaskAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestSubmit_MessageOverTransportLimit_IsRefused(t *testing.T) {
+	h := serve(t, dispatch.Options{MaxPayload: 1000}, api.Options{MaxMessage: 4000})
+	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: make([]byte, 3900)})
+	wants(t, err, refused{codes.InvalidArgument, "PAYLOAD_TOO_LARGE", "payload", false})
+	_, err = h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: make([]byte, 4000)})
+	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "4000") {
+		t.Fatalf("%v, want RESOURCE_EXHAUSTED that names the limit of 4000", err)
+	}
+}

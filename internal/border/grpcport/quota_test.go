@@ -2,11 +2,7 @@ package grpcport
 
 import (
 	"context"
-	"fmt"
 	"net"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,47 +11,21 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
-	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
-
-// principals opens a directory of principals, each with a token and the given YAML
-// settings. It also returns a function that adds a principal's token to a context.
-func principals(t testing.TB, rights map[string]string) (*auth.Directory, func(context.Context, string) context.Context) {
-	t.Helper()
-	tokens := map[string]string{}
-	var yaml strings.Builder
-	yaml.WriteString("principals:\n")
-	for name, what := range rights {
-		token, hash := auth.NewToken()
-		tokens[name] = token
-		fmt.Fprintf(&yaml, "  - {name: %s, tokens: [%q], %s}\n", name, hash, what)
-	}
-	file := filepath.Join(t.TempDir(), "auth.yaml")
-	if err := os.WriteFile(file, []byte(yaml.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	d, err := auth.Open(file, auth.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d, func(ctx context.Context, name string) context.Context {
-		return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+tokens[name])
-	}
-}
 
 // TestQuota_TasksPerSecond_RefusesBeyondTheBurst: the burst is accepted and the next task is refused with a retry
 // delay; other principals are not affected.
 func TestQuota_TasksPerSecond_RefusesBeyondTheBurst(t *testing.T) {
-	d, as := principals(t, map[string]string{
+	d, as := apitest.Principals(t, map[string]string{
 		"fast": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 3}`, "other": `submit: ["*"]`,
 	})
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
@@ -111,7 +81,7 @@ func TestQuota_TasksPerSecond_RefusesBeyondTheBurst(t *testing.T) {
 // TestQuota_StreamOverItsLimits_IsReadSlowly: the server reads more slowly from a client that
 // keeps exceeding its rate or its limit on tasks in flight.
 func TestQuota_StreamOverItsLimits_IsReadSlowly(t *testing.T) {
-	d, as := principals(t, map[string]string{
+	d, as := apitest.Principals(t, map[string]string{
 		"rate": `submit: ["*"], limits: {tasks_per_second: 0.001, burst: 1}`, "tasks": `submit: ["*"], limits: {tasks_in_flight: 1}`,
 	})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
@@ -143,7 +113,7 @@ func TestQuota_StreamOverItsLimits_IsReadSlowly(t *testing.T) {
 }
 
 func TestQuota_Streams_AreLimited(t *testing.T) {
-	d, as := principals(t, map[string]string{"p": `submit: ["*"], limits: {streams: 2}`, "q": `submit: ["*"]`})
+	d, as := apitest.Principals(t, map[string]string{"p": `submit: ["*"], limits: {streams: 2}`, "q": `submit: ["*"]`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	open := func(name string) (context.CancelFunc, error) {
 		ctx, cancel := context.WithCancel(as(h.ctx, name))
@@ -186,7 +156,7 @@ func TestQuota_Streams_AreLimited(t *testing.T) {
 }
 
 func TestQuota_TasksWithoutOutcome_AreLimited(t *testing.T) {
-	d, as := principals(t, map[string]string{"p": `submit: ["*"], limits: {tasks_in_flight: 1}`, "usual": `submit: ["*"]`})
+	d, as := apitest.Principals(t, map[string]string{"p": `submit: ["*"], limits: {tasks_in_flight: 1}`, "usual": `submit: ["*"]`})
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d, PrincipalLimits: admission.Limits{TasksInFlight: 2}})
 	for name, most := range map[string]int{"p": 1, "usual": 2} {
 		req := &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f"}, {Function: "f"}, {Function: "f"}}}
@@ -225,7 +195,7 @@ func (h *house) tcp() func() *grpc.ClientConn {
 // TestQuota_ConnectionsOfPrincipal_AreLimited: a principal's connection counts while a call is open on
 // it.
 func TestQuota_ConnectionsOfPrincipal_AreLimited(t *testing.T) {
-	d, as := principals(t, map[string]string{"p": `submit: ["*"], limits: {connections: 1}`})
+	d, as := apitest.Principals(t, map[string]string{"p": `submit: ["*"], limits: {connections: 1}`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	dial := h.tcp()
 	one, two := dial(), dial()
@@ -316,8 +286,8 @@ func TestQuota_TasksOfAddress_CountTogether(t *testing.T) {
 	_, err = tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "g", FailFast: true})
 	wants(t, err, refused{code: codes.ResourceExhausted, reason: "TASK_LIMIT", retry: true})
 	w := h.worker("w", 1, "f")
-	a := w.recv().AssignTasks[0]
-	w.send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token}}})
+	a := w.Recv().AssignTasks[0]
+	w.Send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token}}})
 	if o := answer(); o.Number != 1 || o.Error != nil {
 		t.Fatalf("%v, want 1 done", o)
 	}
@@ -332,7 +302,7 @@ func TestQuota_TasksOfAddress_CountTogether(t *testing.T) {
 // TestQuota_ChangedLimits_ApplyToLaterCalls: changed limits apply to later calls, and at once to a principal's
 // tasks in flight.
 func TestQuota_ChangedLimits_ApplyToLaterCalls(t *testing.T) {
-	d, as := principals(t, map[string]string{"p": `submit: ["*"]`})
+	d, as := apitest.Principals(t, map[string]string{"p": `submit: ["*"]`})
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	ctx := as(h.ctx, "p")
 	enqueue := func() string {

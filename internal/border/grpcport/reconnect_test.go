@@ -15,6 +15,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // TestRunTask_ConnectionCut_SameCallGoesOn: a phone loses its connection while a worker
@@ -28,7 +29,7 @@ func TestRunTask_ConnectionCut_SameCallGoesOn(t *testing.T) {
 		_, err := pb.NewTaskServiceClient(conn).RunTask(h.ctx, req)
 		cut <- err
 	}()
-	a := w.task()
+	a := w.Task()
 	conn.Close()
 	if err := testkit.Receive(t, "the end of the call", cut); err == nil {
 		t.Fatal("the call had an outcome before there was one")
@@ -37,7 +38,7 @@ func TestRunTask_ConnectionCut_SameCallGoesOn(t *testing.T) {
 	if r, err := h.tasks.RunTask(h.ctx, short); err != nil || r.Done || !r.Existed || r.Task.State != pb.TaskState_TASK_STATE_RUNNING {
 		t.Fatalf("%v, %v; want the task, still running", r, err)
 	}
-	w.answer(a, "out")
+	w.Answer(a, "out")
 	for range 2 { // also when it has finished
 		r, err := h.tasks.RunTask(h.ctx, req)
 		if err != nil || !r.Done || string(r.Task.Result) != "out" || len(r.Task.Attempts) != 1 || r.Task.Payload != nil {
@@ -72,11 +73,11 @@ func TestSubmit_Linger_SurvivesABrokenConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			conn, ended := h.dial(), make(chan struct{})
 			go func() { submit(pb.NewTaskServiceClient(conn)); close(ended) }()
-			a := w.task()
+			a := w.Task()
 			conn.Close()
 			<-ended
 			got := submitting(h, &pb.SubmitRequest{Function: "f", TaskId: name})
-			w.answer(a, "out")
+			w.Answer(a, "out")
 			if o := <-got; o.err != nil || string(o.resp.Result) != "out" || o.resp.Attempt != 1 {
 				t.Errorf("%v, %v; want the outcome of the only attempt", o.resp, o.err)
 			}
@@ -149,9 +150,9 @@ func TestWatchTasks_ClientWasOffline_MissesNoOutcome(t *testing.T) {
 	client.until("a", pb.TaskState_TASK_STATE_RUNNING)
 	client.leave()
 
-	w.answer(w.task(), "out-a")
+	w.Answer(w.Task(), "out-a")
 	h.enqueue(&pb.EnqueueTask{Function: "f", TaskId: "b"})
-	w.answer(w.task(), "out-b")
+	w.Answer(w.Task(), "out-b")
 	for _, id := range []string{"a", "b"} {
 		if _, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: id}); err != nil {
 			t.Fatal(err)
@@ -180,10 +181,10 @@ func TestWatchTasks_NamedTasks_EndsWithTheLastOutcome(t *testing.T) {
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{})
 	w := h.worker("w", 1, "f")
 	h.enqueue(&pb.EnqueueTask{Function: "f", TaskId: "a"})
-	w.answer(w.task(), "out-a")
+	w.Answer(w.Task(), "out-a")
 	h.enqueue(&pb.EnqueueTask{Function: "f", TaskId: "b"})
 	h.enqueue(&pb.EnqueueTask{Function: "f", TaskId: "other"})
-	last := w.task()
+	last := w.Task()
 	client := h.watch(&pb.WatchTasksRequest{TaskIds: []string{"a", "b", "missing"}})
 	if a := client.recv().Task; string(a.GetResult()) != "out-a" {
 		t.Errorf("%v, want the outcome of a", a)
@@ -192,7 +193,7 @@ func TestWatchTasks_NamedTasks_EndsWithTheLastOutcome(t *testing.T) {
 	if m := client.recv().Task; m.GetTaskId() != "missing" || m.GetState() != 0 {
 		t.Errorf("%v, want the missing task without a state", m)
 	}
-	w.answer(last, "out-b")
+	w.Answer(last, "out-b")
 	if b := client.recv().Task; string(b.GetResult()) != "out-b" {
 		t.Errorf("%v, want the outcome of b", b)
 	}
@@ -230,11 +231,11 @@ func TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed(t *testing.T) {
 		clients[i].recv()
 	}
 	slow := h.watch(&pb.WatchTasksRequest{All: true})
-	h.worker("w", 1, "f").work(echo)
+	h.worker("w", 1, "f").Work(apitest.Echo)
 	for range 20 {
 		h.enqueue(&pb.EnqueueTask{Function: "f", Payload: make([]byte, 100<<10)})
 	}
-	h.worker("last", 1, "last").work(echo)
+	h.worker("last", 1, "last").Work(apitest.Echo)
 	for _, c := range clients {
 		c.until("last", succeeded)
 	}

@@ -26,15 +26,15 @@ func TestRegister_SameRun_OnlyALaterAttemptReplaces(t *testing.T) {
 		{codes.InvalidArgument, "RUN_ID", "run_id", false}: attempt(strings.Repeat("a", maxRunID+1), 3),
 	} {
 		w := h.openWork()
-		w.send(&pb.WorkRequest{Register: r})
-		wants(t, w.end(), want)
+		w.Send(&pb.WorkRequest{Register: r})
+		wants(t, w.End(), want)
 	}
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	current.answer(current.task(), "done")
+	current.Answer(current.Task(), "done")
 	<-got
 	for _, r := range []*pb.Register{attempt("a", 3), attempt("b", 1)} {
 		next := h.register(r)
-		wants(t, current.end(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
+		wants(t, current.End(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
 		current = next
 	}
 }

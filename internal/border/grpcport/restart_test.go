@@ -17,6 +17,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // breakable is a store that fails on demand.
@@ -82,16 +83,16 @@ func TestDurableTask_EachStep_IsVisible(t *testing.T) {
 	if r, err := h.admin.ResumeFunction(h.ctx, &pb.ResumeFunctionRequest{Function: "f"}); err != nil || !r.WasPaused {
 		t.Fatal(r, err)
 	}
-	a := w.task()
+	a := w.Task()
 	if a.TaskId != urgent {
 		t.Errorf("%s came first, want the urgent one", a.TaskId)
 	}
 	if x = h.explains(urgent); x.State != pb.TaskState_TASK_STATE_RUNNING || x.WorkerId != "w1" || x.LastHeardAgo == nil {
 		t.Errorf("a task that runs: %v", x)
 	}
-	w.answer(a, "out")
-	b := w.task()
-	w.fail(b, &pb.Failure{Reason: "BROKEN"})
+	w.Answer(a, "out")
+	b := w.Task()
+	w.Fail(b, &pb.Failure{Reason: "BROKEN"})
 	r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: first, View: pb.TaskView_TASK_VIEW_FULL})
 	if err != nil || !r.Done || r.Task.Failure.GetReason() != "BROKEN" || string(r.Task.Payload) != "first" || len(r.Task.Attempts) != 1 || r.Task.ForgetTime == nil {
 		t.Errorf("%v, %v: want the failure", r, err)
@@ -99,16 +100,16 @@ func TestDurableTask_EachStep_IsVisible(t *testing.T) {
 	if _, err := h.tasks.RetryTask(h.ctx, &pb.RetryTaskRequest{TaskId: first}); err != nil {
 		t.Fatal(err)
 	}
-	c := w.task()
-	if c.TaskId != first || c.Attempt != 2 || !slices.Contains(w.acked, a.Token) || !slices.Contains(w.acked, b.Token) {
-		t.Errorf("%v, acknowledged %v: want the second attempt, and both results taken", c, w.acked)
+	c := w.Task()
+	if c.TaskId != first || c.Attempt != 2 || !slices.Contains(w.Acked, a.Token) || !slices.Contains(w.Acked, b.Token) {
+		t.Errorf("%v, acknowledged %v: want the second attempt, and both results taken", c, w.Acked)
 	}
 	_, err = h.tasks.RetryTask(h.ctx, &pb.RetryTaskRequest{TaskId: first})
 	wants(t, err, refused{codes.FailedPrecondition, "TASK_NOT_FINISHED", "", false})
 	if r, err := h.tasks.CancelTask(h.ctx, &pb.CancelTaskRequest{TaskId: first}); err != nil || r.Task.State != pb.TaskState_TASK_STATE_CANCELLED {
 		t.Errorf("%v, %v", r, err)
 	}
-	if got := w.cancelled(); got.Token != c.Token {
+	if got := w.Cancelled(); got.Token != c.Token {
 		t.Errorf("%v, want the cancel", got)
 	}
 	list, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{State: pb.TaskState_TASK_STATE_SUCCEEDED})
@@ -121,7 +122,7 @@ func TestDurableTask_EachStep_IsVisible(t *testing.T) {
 	if _, err := h.admin.DrainWorker(h.ctx, &pb.DrainWorkerRequest{WorkerId: "w1"}); err != nil {
 		t.Fatal(err)
 	}
-	if f := w.recv(); f.Drain == nil || !f.Drain.Leave {
+	if f := w.Recv(); f.Drain == nil || !f.Drain.Leave {
 		t.Errorf("%v, want the worker to be told to leave", f)
 	}
 }
@@ -130,7 +131,7 @@ func TestDurableTask_EachStep_IsVisible(t *testing.T) {
 func TestStore_Fails_OnlyItsCallsAreRefused(t *testing.T) {
 	store := &breakable{Store: memory.New()}
 	h := serve(t, dispatch.Options{Store: store}, api.Options{})
-	h.worker("w1", 4, "f").work(echo)
+	h.worker("w1", 4, "f").Work(apitest.Echo)
 	id := h.enqueue(&pb.EnqueueTask{Function: "f", Payload: []byte("x")})
 	if r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: id}); err != nil || string(r.Task.Result) != "x" {
 		t.Fatal(r, err)
@@ -167,7 +168,7 @@ func TestRestart_WorkerClaims_NothingRunsAgain(t *testing.T) {
 	var claims []*pb.RunningTask
 	for i := range 2 {
 		before.enqueue(&pb.EnqueueTask{Function: "f", TaskId: fmt.Sprint("t", i)})
-		a := w.task()
+		a := w.Task()
 		claims = append(claims, &pb.RunningTask{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token, Finished: i == 1})
 	}
 	before.d.Close() // first, so that the ending stream does not requeue tasks
@@ -178,33 +179,14 @@ func TestRestart_WorkerClaims_NothingRunsAgain(t *testing.T) {
 		t.Errorf("a task that waits for its worker: %v", x)
 	}
 	w = after.register(&pb.Register{WorkerId: "w1", Functions: []string{"f"}, Slots: 1, Running: claims})
-	if !w.ack.AcknowledgesResults {
+	if !w.Ack.AcknowledgesResults {
 		t.Error("the ack does not say that results are acknowledged")
 	}
 	for _, c := range claims {
-		w.answer(&pb.AssignTask{TaskId: c.TaskId, Attempt: c.Attempt, Token: c.Token}, "out-"+c.TaskId)
+		w.Answer(&pb.AssignTask{TaskId: c.TaskId, Attempt: c.Attempt, Token: c.Token}, "out-"+c.TaskId)
 		r, err := after.tasks.WaitTask(after.ctx, &pb.WaitTaskRequest{TaskId: c.TaskId})
 		if err != nil || !r.Done || string(r.Task.Result) != "out-"+c.TaskId || len(r.Task.Attempts) != 1 {
 			t.Errorf("%s: %v, %v; want the result of its only attempt", c.TaskId, r, err)
 		}
-	}
-}
-
-func TestEnqueue_WithoutStore_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, api.Options{})
-	resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "a"}}})
-	if err != nil || resp.Results[0].Error.GetReason() != "STORE_UNAVAILABLE" {
-		t.Errorf("%v, %v", resp, err)
-	}
-	for name, call := range aboutOne(h, "a") {
-		if _, err := call(); err == nil {
-			t.Errorf("%s found a task where none is kept", name)
-		}
-	}
-	if list, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{}); err != nil || len(list.Tasks) != 0 {
-		t.Errorf("%v, %v", list, err)
-	}
-	if was, err := h.d.PauseFunction(h.ctx, "f", true); was || err != nil {
-		t.Errorf("a pause needs no store: %v, %v", was, err)
 	}
 }

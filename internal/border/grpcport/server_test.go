@@ -21,6 +21,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // logged returns an error unless the log contains the text.
@@ -66,13 +67,13 @@ func TestPanic_InACall_EndsItAlone(t *testing.T) {
 		t.Errorf("the caller learned the details: %v", err)
 	}
 	w := h.openWork()
-	w.send(&pb.WorkRequest{Register: &pb.Register{Slots: 1, Functions: []string{"f"}}})
-	wants(t, w.end(), refused{codes.Internal, "INTERNAL", "", false})
+	w.Send(&pb.WorkRequest{Register: &pb.Register{Slots: 1, Functions: []string{"f"}}})
+	wants(t, w.End(), refused{codes.Internal, "INTERNAL", "", false})
 	if err := errors.Join(logged(log, "a call panicked"), logged(log, "buggy"), logged(log, "submit.go")); err != nil {
 		t.Error(err)
 	}
 	in.bad.Store(false)
-	h.worker("w1", 1, "f").work(echo)
+	h.worker("w1", 1, "f").Work(apitest.Echo)
 	if _, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f"}); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +122,7 @@ func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
 	w := h.worker("w1", 1, "f")
 	idle, busy := h.client(), h.client()
 	busy.submit(streamTask(1, "f", "running"), streamTask(2, "f", "queued"))
-	a := w.task()
+	a := w.Task()
 	unary := submitting(h, &pb.SubmitRequest{Function: "f"})
 	testkit.Eventually(h.t, "the call's task is queued", func() bool { return h.d.Info().Queued == 2 })
 	late := h.openWork()
@@ -141,7 +142,7 @@ func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
 	if e := busy.outcome(2).Error; e.GetReason() != "DRAINING" || e.GetRetryAfterMs() <= 0 || e.Metadata["attempts"] != "0" {
 		t.Errorf("the queued task: %v, want DRAINING", e)
 	}
-	if f := w.recv(); f.Drain.GetReconnectAfterMs() != 1234 {
+	if f := w.Recv(); f.Drain.GetReconnectAfterMs() != 1234 {
 		t.Errorf("the worker was told %v, want drain for 1234 ms", f)
 	}
 	busy.submit(streamTask(3, "f", "new"))
@@ -150,8 +151,8 @@ func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
 	}
 	_, err = h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f"})
 	wants(t, err, refused{codes.Unavailable, "DRAINING", "", true})
-	late.send(&pb.WorkRequest{Register: &pb.Register{Slots: 1, Functions: []string{"f"}}})
-	wants(t, late.end(), refused{codes.Unavailable, "DRAINING", "", true})
+	late.Send(&pb.WorkRequest{Register: &pb.Register{Slots: 1, Functions: []string{"f"}}})
+	wants(t, late.End(), refused{codes.Unavailable, "DRAINING", "", true})
 	if info, err := h.admin.GetServerInfo(h.ctx, &pb.GetServerInfoRequest{}); err != nil || !info.Draining || info.Running != 1 {
 		t.Errorf("info %v, %v", info, err)
 	}
@@ -160,13 +161,13 @@ func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
 		t.Fatalf("Drain returned %v while a task runs", err)
 	default:
 	}
-	w.answer(a, "done")
+	w.Answer(a, "done")
 	if o := busy.outcome(1); string(o.Result) != "done" {
 		t.Errorf("the running task: %v", o)
 	}
 	wants(t, busy.end(), refused{codes.Unavailable, "DRAINING", "", true})
-	w.stream.CloseSend()
-	if err := w.end(); err != nil {
+	w.Stream.CloseSend()
+	if err := w.End(); err != nil {
 		t.Errorf("the worker's stream: %v, want OK", err)
 	}
 	h.conn.Close() // ends the watch
@@ -190,7 +191,7 @@ func TestDrain_ContextEnds_Returns(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	w.task()
+	w.Task()
 	ctx, cancel := context.WithTimeout(h.ctx, 20*time.Millisecond)
 	defer cancel()
 	if err := h.s.Drain(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -209,7 +210,7 @@ func TestClose_OpenStreams_AreAwaited(t *testing.T) {
 	c, w := h.client(), h.worker("w1", 1, "f")
 	h.openWork() // does not register
 	c.submit(streamTask(1, "f", "x"))
-	w.task()
+	w.Task()
 	submitting(h, &pb.SubmitRequest{Function: "f"})
 	testkit.Eventually(h.t, "the call's task is queued", func() bool { return h.d.Info().Queued == 1 })
 	h.s.Close()
@@ -299,4 +300,47 @@ func TestServer_TooFrequentPings_EndConnection(t *testing.T) {
 	if got := pings(t, time.Nanosecond, 20); got != "" {
 		t.Errorf("pings that keep the interval got %q, want answers", got)
 	}
+}
+
+func TestHealth_StoreFails_EnqueueIsNotServing(t *testing.T) {
+	says := func(h *house, service string) healthpb.HealthCheckResponse_ServingStatus {
+		r, err := healthpb.NewHealthClient(h.conn).Check(h.ctx, &healthpb.HealthCheckRequest{Service: service})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Status
+	}
+	const up, down = healthpb.HealthCheckResponse_SERVING, healthpb.HealthCheckResponse_NOT_SERVING
+	h, _ := serveShelf(t, dispatch.Options{})
+	for _, c := range []struct {
+		tell func()
+		want healthpb.HealthCheckResponse_ServingStatus
+	}{
+		{func() {}, up}, {func() { h.s.StoreHealth(false) }, down}, {func() { h.s.StoreHealth(false) }, down}, {func() { h.s.StoreHealth(true) }, up},
+	} {
+		c.tell()
+		if got := says(h, enqueueHealth); got != c.want {
+			t.Errorf("the health of Enqueue is %v, want %v", got, c.want)
+		}
+		if all, tasks := says(h, ""), says(h, "reparto.v1.TaskService"); all != up || tasks != up {
+			t.Errorf("the health of all is %v, of TaskService %v: both go on", all, tasks)
+		}
+	}
+	if got := says(serve(t, dispatch.Options{}, api.Options{}), enqueueHealth); got != down {
+		t.Errorf("without a store the health of Enqueue is %v", got)
+	}
+}
+
+func TestHealth_LongServiceName_IsRefused(t *testing.T) {
+	h := serve(t, dispatch.Options{}, api.Options{})
+	want := refused{codes.InvalidArgument, "SERVICE", "service", false}
+	req := &healthpb.HealthCheckRequest{Service: strings.Repeat("x", maxServiceName+1)}
+	_, err := healthpb.NewHealthClient(h.conn).Check(h.ctx, req)
+	wants(t, err, want)
+	watch, err := healthpb.NewHealthClient(h.conn).Watch(h.ctx, req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = watch.Recv()
+	wants(t, err, want)
 }

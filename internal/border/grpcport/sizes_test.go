@@ -17,6 +17,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // stock is the largest message that gRPC libraries receive by default.
@@ -65,7 +66,7 @@ func largestRecord(id string) *task.Record {
 func TestAnswers_LargestAtTheDefaults_FitAStockLibrary(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
 	id := longestName("i")
-	k.put(largestRecord(id))
+	k.Put(largestRecord(id))
 	small := grpc.MaxCallRecvMsgSize(stock)
 	check := func(what string, m proto.Message, err error) {
 		if err != nil {
@@ -95,7 +96,7 @@ func TestAnswers_LargestAtTheDefaults_FitAStockLibrary(t *testing.T) {
 func TestListings_Views_SelectFields(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
 	id := longestName("i")
-	k.put(largestRecord(id))
+	k.Put(largestRecord(id))
 	full := pb.TaskView_TASK_VIEW_FULL
 	for what, call := range map[string]func(pb.TaskView) (*pb.Task, error){
 		"GetTask": func(v pb.TaskView) (*pb.Task, error) {
@@ -143,7 +144,7 @@ func TestFrames_LargestAtTheDefaults_FitAStockLibrary(t *testing.T) {
 		t.Errorf("a frame with one task at the payload limit has %d bytes", size)
 	}
 
-	c := &clientStream{s: &taskService{Tasks: api.New(limited{}, api.Options{}).Tasks}}
+	c := &clientStream{s: &taskService{Tasks: serve(t, dispatch.Options{}, api.Options{}).s.services.Tasks}}
 	one := api.Answer{Number: 1 << 63, TaskID: longestName("i"), Outcome: task.Outcome{Result: make([]byte, task.DefaultMaxPayload), WorkerID: longestName("w"), Attempt: 1 << 30}}
 	refused := api.Answer{Number: 1 << 63, TaskID: longestName("i"), Err: api.Refuse(task.CheckID(longestName("/")))}
 	failed := api.Answer{Number: 1 << 63, TaskID: longestName("i"), Outcome: task.Outcome{Failure: largestFailure(), WorkerID: longestName("w"), Attempt: 1 << 30}}
@@ -166,8 +167,8 @@ func TestTasks_LargestAtTheDefaults_PassThroughStockLibraries(t *testing.T) {
 		t.Fatal(err)
 	}
 	name := longestName("f")
-	w := &worker{h: h, stream: stream}
-	w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: longestName("w"), Slots: 300, Functions: []string{name}}})
+	w := &apitest.Worker{T: h.t, Stream: stream}
+	w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: longestName("w"), Slots: 300, Functions: []string{name}}})
 	answered := make(chan error, 1)
 	go func() {
 		req := &pb.SubmitRequest{TaskId: longestName("i"), Function: name, Payload: make([]byte, task.DefaultMaxPayload), Metadata: largestMetadata()}
@@ -177,7 +178,7 @@ func TestTasks_LargestAtTheDefaults_PassThroughStockLibraries(t *testing.T) {
 		}
 		answered <- err
 	}()
-	w.answer(w.task(), string(make([]byte, task.DefaultMaxPayload)))
+	w.Answer(w.Task(), string(make([]byte, task.DefaultMaxPayload)))
 	if err := <-answered; err != nil {
 		t.Fatal(err)
 	}
@@ -186,7 +187,7 @@ func TestTasks_LargestAtTheDefaults_PassThroughStockLibraries(t *testing.T) {
 		c.submit(&pb.StreamTask{Number: i, Function: name, Metadata: largestMetadata(), TimeoutMs: time.Hour.Milliseconds()})
 	}
 	for got := 0; got < 300; {
-		got += len(w.recv().AssignTasks)
+		got += len(w.Recv().AssignTasks)
 	}
 }
 
@@ -300,7 +301,7 @@ func TestPages_LargestEntries_FitAStockLibrary(t *testing.T) {
 func TestListTasks_LongMessages_FitAStockLibrary(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
 	for i := range 1000 {
-		k.put(&task.Record{
+		k.Put(&task.Record{
 			Task: task.Task{ID: fmt.Sprintf("%0*d", task.MaxIDLen, i), Function: longestName("f"), Metadata: largestMetadata()}, State: task.Failed,
 			Outcome: task.Outcome{State: task.Failed, Failure: largestFailure()},
 		})

@@ -82,8 +82,8 @@ func newBorder(t *testing.T) *border {
 	b.addSchedules()
 	b.send["Work"] = func(m proto.Message) error {
 		w := h.openWork()
-		w.send(m.(*pb.WorkRequest))
-		return w.end()
+		w.Send(m.(*pb.WorkRequest))
+		return w.End()
 	}
 	b.base["Work"] = func() proto.Message {
 		return &pb.WorkRequest{Register: &pb.Register{Slots: 1, Functions: []string{"f"}, Running: []*pb.RunningTask{{TaskId: "t"}}}}
@@ -347,14 +347,14 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			function := fmt.Sprint("f", n)
 			w := h.worker(fmt.Sprint("w", n), 1, function)
 			got := submitting(h, &pb.SubmitRequest{Function: function, MaxAttempts: 1})
-			a := w.task()
+			a := w.Task()
 			m := base()
 			stringsOf(m.ProtoReflect(), "")[n].set()
 			m.Register, m.Heartbeat, m.Drain = nil, nil, nil
 			r := m.TaskResults[0]
 			r.Attempt, r.Token, m.Progress[0].Token = a.Attempt, a.Token, a.Token
 			if strings.HasPrefix(f.path, "progress") {
-				w.send(&pb.WorkRequest{Progress: m.Progress})
+				w.Send(&pb.WorkRequest{Progress: m.Progress})
 				testkit.Eventually(h.t, "the progress is shown", func() bool {
 					list, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{Function: function})
 					if err != nil || proto.Size(list) >= len(overlong) {
@@ -363,7 +363,7 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 					return len(list.Workers[0].Running[0].ProgressMessage) == maxProgressMessage
 				})
 			}
-			w.send(m)
+			w.Send(m)
 			if o := <-got; o.err != nil || o.resp.Failure == nil || proto.Size(o.resp) >= len(overlong) {
 				t.Errorf("outcome %.300v, %v", o.resp, o.err)
 			}

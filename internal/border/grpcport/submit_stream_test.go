@@ -16,6 +16,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 	"reparto/internal/wire/feature"
 )
 
@@ -30,11 +31,11 @@ func TestSubmitStream_FirstFrame_HasLimits(t *testing.T) {
 
 func TestSubmitStream_ManyTasks_EachGetsItsOutcome(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
-	h.worker("w1", 8, "echo", "bad").work(func(a *pb.AssignTask) *pb.TaskResult {
+	h.worker("w1", 8, "echo", "bad").Work(func(a *pb.AssignTask) *pb.TaskResult {
 		if a.Function == "bad" {
 			return &pb.TaskResult{Failure: &pb.Failure{Reason: "BAD", Message: "very"}}
 		}
-		return echo(a)
+		return apitest.Echo(a)
 	})
 	c := h.client()
 	c.submit(streamTask(1, "echo", "one"), streamTask(2, "bad", ""), streamTask(3, "no good", ""),
@@ -88,7 +89,7 @@ func TestSubmitStream_HalfClose_SendsOutcomesThenOK(t *testing.T) {
 	}
 	c.stream.CloseSend()
 	testkit.Eventually(h.t, "all are queued", func() bool { return h.d.Info().Queued == 4*dispatch.MaxFrameTasks })
-	h.worker("w1", 100, "echo").work(echo)
+	h.worker("w1", 100, "echo").Work(apitest.Echo)
 	if err := c.end(); err != nil {
 		t.Fatalf("the stream ended with %v, want OK", err)
 	}
@@ -145,17 +146,17 @@ func TestSubmitStream_CancelByNumber_CancelsTask(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	c, w := h.client(), h.worker("w1", 1, "f")
 	c.submit(streamTask(1, "f", "a"), streamTask(2, "f", "b"))
-	a := w.task()
+	a := w.Task()
 	c.send(&pb.SubmitStreamRequest{CancelNumbers: []uint64{1, 2, 2, 99}})
 	for n := range uint64(2) {
 		if e := c.outcome(n + 1).Error; e.GetReason() != "TASK_CANCELLED" || codes.Code(e.GetCode()) != codes.Canceled {
 			t.Fatalf("number %d: %v, want TASK_CANCELLED", n+1, e)
 		}
 	}
-	if got := w.cancelled(); got.Token != a.Token || got.Reason != task.CancelClientGone {
+	if got := w.Cancelled(); got.Token != a.Token || got.Reason != task.CancelClientGone {
 		t.Fatalf("the worker was told %v", got)
 	}
-	w.answer(a, "late")
+	w.Answer(a, "late")
 	c.stream.CloseSend()
 	if err := c.end(); err != nil || len(c.got) > 0 {
 		t.Fatalf("more came: %v, %v", c.got, err)
@@ -176,9 +177,9 @@ func TestSubmitStream_Breaks_CancelsItsTasks(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	c, w := h.client(), h.worker("w1", 1, "f")
 	c.submit(streamTask(1, "f", "a"), streamTask(2, "f", "b"))
-	a := w.task()
+	a := w.Task()
 	c.cancel()
-	if got := w.cancelled(); got.Token != a.Token || got.Reason != task.CancelClientGone {
+	if got := w.Cancelled(); got.Token != a.Token || got.Reason != task.CancelClientGone {
 		t.Fatalf("the worker was told %v", got)
 	}
 	testkit.Eventually(h.t, "nothing is left", func() bool { return h.d.Info().Queued+h.d.Info().Running == 0 })
@@ -201,11 +202,11 @@ func TestSubmitStream_MaxInFlight_StopsReading(t *testing.T) {
 	}
 	w := h.worker("w1", 1, "f")
 	for i := range 10 { // reading continues as outcomes are sent
-		a := w.task()
+		a := w.Task()
 		if string(a.Payload) != fmt.Sprint(i) {
 			t.Fatalf("task %s came in place %d", a.Payload, i)
 		}
-		w.answer(a, "")
+		w.Answer(a, "")
 		c.outcome(uint64(i))
 	}
 }
@@ -238,12 +239,12 @@ func TestSubmitStream_SlowReader_IsDisconnected(t *testing.T) {
 			h := servePort(t, dispatch.Options{SendLimit: time.Hour}, api.Options{}, Options{MaxOutbox: 4 * c.size})
 			cl, w := h.client(), h.worker("w0", 1, "wait")
 			cl.submit(streamTask(1000, "wait", ""))
-			w.task()
-			h.worker("w1", int32(c.tasks), "large").work(c.result)
+			w.Task()
+			h.worker("w1", int32(c.tasks), "large").Work(c.result)
 			for i := range uint64(c.tasks) {
 				cl.submit(streamTask(2000+i, "large", ""))
 			}
-			w.cancelled() // the stream has ended, although its writer is blocked in a send
+			w.Cancelled() // the stream has ended, although its writer is blocked in a send
 			wants(t, cl.end(), refused{codes.ResourceExhausted, "SLOW_CONSUMER", "", true})
 			for _, o := range cl.got {
 				if proto.Size(o) > c.size+1000 {
@@ -279,10 +280,10 @@ func TestSubmitStream_ClientNeverReads_IsDisconnected(t *testing.T) {
 	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
 	c, w := h.client(), h.worker("w0", 1, "wait")
 	c.submit(streamTask(1000, "wait", ""))
-	w.task()
-	h.worker("w1", many, "large").work(largeResult)
+	w.Task()
+	h.worker("w1", many, "large").Work(largeResult)
 	submitLarge(c)
-	if got := w.cancelled(); got.Reason != task.CancelClientGone {
+	if got := w.Cancelled(); got.Reason != task.CancelClientGone {
 		t.Fatalf("the worker was told %v", got)
 	}
 	wants(t, c.end(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
@@ -300,7 +301,7 @@ func TestPanic_InAStream_EndsItAlone(t *testing.T) {
 	if err := errors.Join(logged(log, "a call panicked"), logged(log, "buggy")); err != nil {
 		t.Error(err)
 	}
-	h.worker("w1", 1, "f").work(echo)
+	h.worker("w1", 1, "f").Work(apitest.Echo)
 	if o := func() *pb.StreamOutcome { c := h.client(); c.submit(streamTask(1, "f", "x")); return c.outcome(1) }(); string(o.Result) != "x" {
 		t.Errorf("the next stream got %v", o)
 	}

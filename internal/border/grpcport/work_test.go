@@ -15,17 +15,18 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 func TestRegister_Ack_HasLimits(t *testing.T) {
 	h := serve(t, dispatch.Options{Heartbeat: 1500 * time.Millisecond, MaxPayload: 100}, api.Options{MaxMessage: 5000})
-	got := h.worker("w1", 1, "sum").ack
+	got := h.worker("w1", 1, "sum").Ack
 	want := &pb.Ack{WorkerId: "w1", SessionId: got.SessionId, HeartbeatIntervalMs: 1500, ServerId: h.d.ID(),
 		Limits: &pb.WorkerLimits{MaxPayloadBytes: 100, MaxMessageBytes: 5000, MaxFrameTasks: 256}, AcknowledgesResults: true, ReconnectWindowMs: 1000, ClaimWindowMs: 20_000}
 	if !proto.Equal(got, want) || got.SessionId == "" {
 		t.Errorf("ack %v, want %v", got, want)
 	}
-	if got := h.worker("", 1, "sum").ack; len(got.WorkerId) != 36 {
+	if got := h.worker("", 1, "sum").Ack; len(got.WorkerId) != 36 {
 		t.Errorf("a nameless worker was called %q, want a UUID", got.WorkerId)
 	}
 }
@@ -63,13 +64,13 @@ func TestWork_FirstFrameWithoutRegister_EndsStream(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			w := h.openWork()
-			w.send(c.frame)
-			wants(t, w.end(), c.want)
+			w.Send(c.frame)
+			wants(t, w.End(), c.want)
 		})
 	}
 	w := h.openWork()
-	w.stream.CloseSend()
-	wants(t, w.end(), register)
+	w.Stream.CloseSend()
+	wants(t, w.End(), register)
 	if n := h.d.Info().Sessions; n != 0 {
 		t.Errorf("%d sessions, want none", n)
 	}
@@ -78,7 +79,7 @@ func TestWork_FirstFrameWithoutRegister_EndsStream(t *testing.T) {
 
 func TestRegister_Limits_AreChecked(t *testing.T) {
 	h := servePort(t, dispatch.Options{}, api.Options{}, Options{RegisterLimit: 20 * time.Millisecond})
-	err := h.openWork().end()
+	err := h.openWork().End()
 	wants(t, err, refused{codes.DeadlineExceeded, "REGISTER_LIMIT", "", false})
 	if !strings.Contains(err.Error(), "20ms") {
 		t.Errorf("%v, want the limit named", err)
@@ -88,8 +89,8 @@ func TestRegister_Limits_AreChecked(t *testing.T) {
 func TestWork_SecondRegister_EndsStream(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
-	w.send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}}})
-	wants(t, w.end(), refused{codes.InvalidArgument, "REGISTER", "register", false})
+	w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}}})
+	wants(t, w.End(), refused{codes.InvalidArgument, "REGISTER", "register", false})
 	testkit.Eventually(h.t, "the session is gone", func() bool { return h.d.Info().Sessions == 0 })
 }
 
@@ -106,7 +107,7 @@ func TestWork_LargestFrameOfResults_IsAccepted(t *testing.T) {
 	}
 	var got []*pb.TaskResult
 	for len(got) < 512 {
-		f := w.recv()
+		f := w.Recv()
 		if len(f.AssignTasks) > 256 {
 			t.Fatalf("a frame of %d assignments", len(f.AssignTasks))
 		}
@@ -114,7 +115,7 @@ func TestWork_LargestFrameOfResults_IsAccepted(t *testing.T) {
 			got = append(got, &pb.TaskResult{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token, Result: []byte("r")})
 		}
 	}
-	w.send(&pb.WorkRequest{TaskResults: got[:256]})
+	w.Send(&pb.WorkRequest{TaskResults: got[:256]})
 	for range 256 {
 		for len(c.got) == 0 {
 			f, err := c.stream.Recv()
@@ -125,8 +126,8 @@ func TestWork_LargestFrameOfResults_IsAccepted(t *testing.T) {
 		}
 		c.got = c.got[1:]
 	}
-	w.send(&pb.WorkRequest{TaskResults: append(got[256:], &pb.TaskResult{})})
-	err := w.end()
+	w.Send(&pb.WorkRequest{TaskResults: append(got[256:], &pb.TaskResult{})})
+	err := w.End()
 	wants(t, err, refused{codes.InvalidArgument, "TASK_RESULTS", "task_results", false})
 	if !strings.Contains(err.Error(), "257") {
 		t.Errorf("%v, want the number named", err)
@@ -137,12 +138,12 @@ func TestWork_UnknownResult_IsIgnored(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	a := w.task()
-	w.send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{
+	a := w.Task()
+	w.Send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{
 		{}, {TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token + 1<<32, Result: []byte("wrong")}, {TaskId: "unknown", Token: 1 << 63},
 	}, Progress: []*pb.Progress{{Token: 77}}})
-	w.answer(a, "right")
-	w.answer(a, "again")
+	w.Answer(a, "right")
+	w.Answer(a, "again")
 	if r := <-got; r.err != nil || string(r.resp.Result) != "right" {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
@@ -152,23 +153,23 @@ func TestRegister_SameWorkerID_ReplacesSession(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	old := h.worker("w1", 2, "f")
 	keep, drop := submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "keep"}), (<-chan submitted)(nil)
-	a := old.task()
+	a := old.Task()
 	drop = submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "drop"})
-	b := old.task()
+	b := old.Task()
 	fresh := h.register(&pb.Register{WorkerId: "w1", Slots: 2, Functions: []string{"f"}, Running: []*pb.RunningTask{
 		{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token}, {TaskId: "gone", Attempt: 1, Token: 5},
 	}})
-	wants(t, old.end(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
-	if c := fresh.cancelled(); c.TaskId != "gone" || c.Token != 5 || c.Reason != task.CancelSuperseded {
+	wants(t, old.End(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
+	if c := fresh.Cancelled(); c.TaskId != "gone" || c.Token != 5 || c.Reason != task.CancelSuperseded {
 		t.Fatalf("cancel %v, want the task that is not known", c)
 	}
-	fresh.fail(&pb.AssignTask{TaskId: "gone", Attempt: 1, Token: 5}, &pb.Failure{Reason: "CANCELLED"})
-	again := fresh.task() // the slot is free now
+	fresh.Fail(&pb.AssignTask{TaskId: "gone", Attempt: 1, Token: 5}, &pb.Failure{Reason: "CANCELLED"})
+	again := fresh.Task() // the slot is free now
 	if again.TaskId != b.TaskId || again.Attempt != 2 {
 		t.Fatalf("assignment %v, want attempt 2 of %s", again, b.TaskId)
 	}
-	fresh.answer(a, "kept") // with the old token
-	fresh.answer(again, "again")
+	fresh.Answer(a, "kept") // with the old token
+	fresh.Answer(again, "again")
 	if r := <-keep; r.err != nil || string(r.resp.Result) != "kept" || r.resp.Attempt != 1 {
 		t.Errorf("kept task: %v, %v", r.resp, r.err)
 	}
@@ -181,15 +182,15 @@ func TestWork_ReconnectsWithClaim_KeepsTask(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	a := w.task()
-	w.stream.CloseSend() // disconnects with a running task
-	if err := w.end(); err != nil {
+	a := w.Task()
+	w.Stream.CloseSend() // disconnects with a running task
+	if err := w.End(); err != nil {
 		t.Fatalf("a worker that closes its side ends with %v, want OK", err)
 	}
 	testkit.Eventually(h.t, "the task is queued again", func() bool { return h.d.Info().Queued == 1 })
 	w = h.register(&pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}, Running: []*pb.RunningTask{
 		{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token}}})
-	w.answer(a, "still mine")
+	w.Answer(a, "still mine")
 	if r := <-got; r.err != nil || string(r.resp.Result) != "still mine" || r.resp.Attempt != 1 {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
@@ -199,13 +200,13 @@ func TestWork_StreamBreaks_TasksMove(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	first, other := h.worker("w1", 1, "f"), h.worker("w2", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	first.task()
-	first.send(&pb.WorkRequest{Register: &pb.Register{}}) // ends its stream
-	a := other.task()
+	first.Task()
+	first.Send(&pb.WorkRequest{Register: &pb.Register{}}) // ends its stream
+	a := other.Task()
 	if a.Attempt != 2 {
 		t.Fatalf("assignment %v, want attempt 2", a)
 	}
-	other.answer(a, "x")
+	other.Answer(a, "x")
 	if r := <-got; r.err != nil || r.resp.WorkerId != "w2" {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
@@ -215,18 +216,18 @@ func TestWork_Heartbeats_KeepSession(t *testing.T) {
 	h := serve(t, dispatch.Options{Heartbeat: time.Second}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	for range 2 { // no other frames are sent in either direction
-		f, err := w.stream.Recv()
+		f, err := w.Stream.Recv()
 		if err != nil || f.Heartbeat == nil || len(f.AssignTasks)+len(f.CancelTasks) > 0 {
 			t.Fatalf("%v, %v; want a heartbeat", f, err)
 		}
-		w.send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}})
+		w.Send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}})
 	}
 }
 
 func TestWork_SilentWorker_IsDisconnected(t *testing.T) {
 	h := serve(t, dispatch.Options{Heartbeat: 20 * time.Millisecond}, api.Options{})
 	w := h.worker("w1", 1, "f") // it reads, but never sends
-	wants(t, w.end(), refused{codes.Aborted, "WORKER_SILENT", "", true})
+	wants(t, w.End(), refused{codes.Aborted, "WORKER_SILENT", "", true})
 	testkit.Eventually(h.t, "the session is gone", func() bool { return h.d.Info().Sessions == 0 })
 }
 
@@ -234,22 +235,22 @@ func TestWork_Drain_IsAcknowledged(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 2, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	a := w.task()
-	w.send(&pb.WorkRequest{Drain: &pb.Drain{}})
-	if f := w.recv(); f.Drain == nil || f.Drain.ReconnectAfterMs != 0 {
+	a := w.Task()
+	w.Send(&pb.WorkRequest{Drain: &pb.Drain{}})
+	if f := w.Recv(); f.Drain == nil || f.Drain.ReconnectAfterMs != 0 {
 		t.Fatalf("%v, want a drain in return", f)
 	}
 	next := submitting(h, &pb.SubmitRequest{Function: "f"})
 	testkit.Eventually(h.t, "the next task waits", func() bool { return h.d.Info().Queued == 1 })
-	w.answer(a, "x")
+	w.Answer(a, "x")
 	if r := <-got; r.err != nil {
 		t.Fatal(r.err)
 	}
-	w.stream.CloseSend()
-	if err := w.end(); err != nil {
+	w.Stream.CloseSend()
+	if err := w.End(); err != nil {
 		t.Fatalf("the stream ended with %v, want OK", err)
 	}
-	h.worker("w2", 1, "f").work(echo)
+	h.worker("w2", 1, "f").Work(apitest.Echo)
 	if r := <-next; r.err != nil || r.resp.Attempt != 1 {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
@@ -267,7 +268,7 @@ func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
 	for i := range uint64(many - 1) {
 		c.submit(streamTask(i+1, "large", payload))
 	}
-	h.worker("other", 4, "large", "small").work(func(*pb.AssignTask) *pb.TaskResult { return &pb.TaskResult{Result: []byte("ok")} })
+	h.worker("other", 4, "large", "small").Work(func(*pb.AssignTask) *pb.TaskResult { return &pb.TaskResult{Result: []byte("ok")} })
 	c.submit(streamTask(1000, "small", "")) // not affected
 	if o := c.outcome(1000); string(o.Result) != "ok" {
 		t.Fatalf("small task: %v", o)
@@ -278,7 +279,7 @@ func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
 			t.Fatalf("task %d: %v, want it done by the other worker, the first in attempt 2", i, o)
 		}
 	}
-	wants(t, stuck.end(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
+	wants(t, stuck.End(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
 	resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{})
 	if err != nil || slices.ContainsFunc(resp.Workers, func(w *pb.Worker) bool { return w.WorkerId == "stuck" }) {
 		t.Fatalf("%v, %v: the stuck worker is still listed", resp, err)
@@ -295,13 +296,13 @@ func TestWork_MaxPayload_RoutesAndFails(t *testing.T) {
 			t.Errorf("got %v, %v; want %s", got.resp, got.err, reason)
 		}
 		fits := h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("123")})
-		small.answer(small.task(), "fits")
+		small.Answer(small.Task(), "fits")
 		if got := <-fits; string(got.resp.GetResult()) != "fits" {
 			t.Errorf("got %v, %v", got.resp, got.err)
 		}
 		roomy := h.worker("roomy", 1, "f")
 		large := h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("1234")})
-		roomy.answer(roomy.task(), "large")
+		roomy.Answer(roomy.Task(), "large")
 		if got := <-large; string(got.resp.GetResult()) != "large" {
 			t.Errorf("got %v, %v", got.resp, got.err)
 		}
@@ -309,5 +310,23 @@ func TestWork_MaxPayload_RoutesAndFails(t *testing.T) {
 		if err != nil || len(resp.Workers) != 2 || resp.Workers[0].MaxPayloadBytes != 0 || resp.Workers[1].MaxPayloadBytes != 3 {
 			t.Errorf("listed %v, %v", resp, err)
 		}
+	}
+}
+
+func TestWork_AttemptTimeout_IsInTheAssignment(t *testing.T) {
+	h := serve(t, dispatch.Options{}, api.Options{})
+	w, client := h.worker("w1", 4, "f"), h.client()
+	const minute = 60_000
+	for _, c := range []struct{ timeout, attempt, atMost int64 }{
+		{10 * minute, 0, 0}, {10 * minute, 5 * minute, 5 * minute}, {minute, 5 * minute, 0}, {10 * minute, 0, 0},
+	} {
+		client.submit(&pb.StreamTask{Number: 1, Function: "f", TimeoutMs: c.timeout, AttemptTimeoutMs: c.attempt})
+		a := w.Task()
+		if task, attempt := a.TimeRemainingMs, a.AttemptRemainingMs; task > c.timeout || task < c.timeout-minute/2 ||
+			attempt > c.atMost || attempt < c.atMost-minute/2 || attempt < 0 {
+			t.Errorf("%+v: %d ms remain of the task and %d of the attempt", c, task, attempt)
+		}
+		w.Answer(a, "x")
+		client.outcome(1)
 	}
 }

@@ -14,9 +14,6 @@
 // A disk that does not answer never blocks a caller for good: each call returns when
 // its context ends, and Close after a time limit. The pending operation continues in a
 // goroutine until the disk answers; until then, nothing else is written.
-//
-// Large because half of it protects callers from disks that fail, hang or lose data.
-// That half must know every file of the database.
 package file
 
 import (

@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"reparto/internal/api/auth"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // endUsers opens a directory in which the principal app stands for all subjects of an
@@ -115,10 +116,10 @@ func TestEndUsers_OfOneApp_AreSeparate(t *testing.T) {
 // TestWatchTasks_Observer_GetsNoResults: a watch hides results from a principal that may see
 // all tasks but not their content.
 func TestWatchTasks_Observer_GetsNoResults(t *testing.T) {
-	d, as := principals(t, map[string]string{"shop": `submit: [f]`, "ops": `observe: true`, "scaler": `work: [f]`})
+	d, as := apitest.Principals(t, map[string]string{"shop": `submit: [f]`, "ops": `observe: true`, "scaler": `work: [f]`})
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	h.ctx = as(h.ctx, "scaler")
-	h.worker("w", 1, "f").work(echo)
+	h.worker("w", 1, "f").Work(apitest.Echo)
 	r, err := h.tasks.RunTask(as(t.Context(), "shop"), &pb.RunTaskRequest{Task: &pb.EnqueueTask{Function: "f", TaskId: "a", Payload: []byte("secret")}})
 	if err != nil || string(r.Task.Result) != "secret" {
 		t.Fatal(r, err)
@@ -131,7 +132,7 @@ func TestWatchTasks_Observer_GetsNoResults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m, err := stream.Recv(); err != nil || string(m.Task.GetResult()) != want || m.Task.State != succeeded {
+		if m, err := stream.Recv(); err != nil || string(m.Task.GetResult()) != want || m.Task.State != pb.TaskState_TASK_STATE_SUCCEEDED {
 			t.Errorf("%s gets %v, %v; want the result %q", who, m, err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // failedTasks returns a store with n tasks that have failed: for g with reason RARE if their
@@ -123,7 +124,7 @@ func TestTaskFilter_Invalid_IsRefused(t *testing.T) {
 // TestWatchTasks_CallerWithoutRightToPayloads_GetsNoResult: only its owner and those with the
 // right see the result of a task.
 func TestWatchTasks_CallerWithoutRightToPayloads_GetsNoResult(t *testing.T) {
-	d, as := principals(t, map[string]string{"shop": `submit: ["*"]`, "watcher": `observe: true`, "auditor": `observe: true, payloads: true`})
+	d, as := apitest.Principals(t, map[string]string{"shop": `submit: ["*"]`, "watcher": `observe: true`, "auditor": `observe: true, payloads: true`})
 	store := memory.New()
 	r := storetest.Full("done", task.Succeeded)
 	r.Outcome.Failure, r.ForgetAt = nil, time.Now().Add(time.Hour)
@@ -146,7 +147,7 @@ func TestWatchTasks_CallerWithoutRightToPayloads_GetsNoResult(t *testing.T) {
 // TestBulkCalls_CallerWithoutRight_ChangeOnlyItsOwnTasks: an observer that may also submit
 // sees the tasks of others, but can't change them.
 func TestBulkCalls_CallerWithoutRight_ChangeOnlyItsOwnTasks(t *testing.T) {
-	d, as := principals(t, map[string]string{"other": `submit: ["*"]`, "watcher": `submit: [f], observe: true`, "boss": `administer: true`})
+	d, as := apitest.Principals(t, map[string]string{"other": `submit: ["*"]`, "watcher": `submit: [f], observe: true`, "boss": `administer: true`})
 	h := serve(t, dispatch.Options{Store: memory.New()}, api.Options{Directory: d})
 	for _, name := range []string{"other", "watcher"} {
 		resp, err := h.tasks.Enqueue(as(h.ctx, name), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "of-" + name, Payload: []byte(name)}}})

@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // at returns the timestamp that is d from now.
@@ -46,7 +47,7 @@ func TestEnqueue_ValidTasks_AreConverted(t *testing.T) {
 			t.Errorf("task %d: %v", i, r)
 		}
 	}
-	b := k.batches[0]
+	b := k.Batches[0]
 	plain, full, later, past := &b[0].Task, &b[1].Task, &b[2].Task, &b[3].Task
 	if string(plain.Payload) != "péle" || plain.Priority != 3 || plain.MaxAttempts != 3 || plain.OwnID || plain.AttemptTimeout != 0 ||
 		!plain.Durable.RunAt.IsZero() || plain.Durable.TTL != 7*24*time.Hour || plain.Durable.Retention != 24*time.Hour || plain.Durable.Backoff != (task.Backoff{}) {
@@ -78,8 +79,8 @@ func TestEnqueue_EqualSettings_AreShared(t *testing.T) {
 	if _, err := h.tasks.Enqueue(h.ctx, req); err != nil {
 		t.Fatal(err)
 	}
-	for i := range k.batches[0] {
-		if b := k.batches[0]; b[i].Task.Durable != b[0].Task.Durable {
+	for i := range k.Batches[0] {
+		if b := k.Batches[0]; b[i].Task.Durable != b[0].Task.Durable {
 			t.Fatalf("task %d has settings of its own", i)
 		}
 	}
@@ -153,7 +154,7 @@ func TestEnqueue_InvalidTask_IsRefusedAlone(t *testing.T) {
 			t.Errorf("the good one after %v: %v", c.task, good)
 		}
 	}
-	if n := len(k.records); n != len(cases) {
+	if n := k.Len(); n != len(cases) {
 		t.Errorf("%d tasks were kept, want the %d good ones", n, len(cases))
 	}
 }
@@ -172,14 +173,14 @@ func TestEnqueue_NumberOfTasks_IsLimited(t *testing.T) {
 			t.Errorf("%d tasks: %v, %v", n, resp, err)
 		}
 	}
-	if resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{}}}); err != nil || resp.Results[0].Error == nil || len(k.batches) != 2 {
+	if resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{}}}); err != nil || resp.Results[0].Error == nil || len(k.Batches) != 2 {
 		t.Errorf("a batch of nothing good: %v, %v; want the inside not to be asked", resp, err)
 	}
 }
 
 func TestEnqueue_Backend_DecidesPerTask(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
-	k.refuses = map[string]error{
+	k.Refuses = map[string]error{
 		"drain": dispatch.ErrDraining, "full": &dispatch.QueueFullError{Limit: "tasks waiting", Max: 9},
 		"disk": &dispatch.StoreError{Cause: errors.New("no space left")}, "bug": errors.New("secret"), "made-b": dispatch.ErrDraining,
 	}
@@ -215,14 +216,14 @@ func TestEnqueue_Backend_DecidesPerTask(t *testing.T) {
 
 // limited is a shelf without a dispatcher, with limits of its own.
 type limited struct {
-	*shelf
+	*apitest.Shelf
 	l dispatch.Limits
 }
 
 func (b limited) Limits() dispatch.Limits { return b.l }
 
 func TestEnqueue_CallerGone_IsCancelled(t *testing.T) {
-	s := api.New(limited{&shelf{}, dispatch.Limits{
+	s := api.New(limited{apitest.NewShelf(), dispatch.Limits{
 		MaxPayload: 1, DefaultMaxAttempts: 1, DefaultTTL: 1, MaxTTL: time.Hour, DefaultRetention: 1, MaxRetention: 1}}, api.Options{MaxEnqueueBytes: 1})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -255,7 +256,7 @@ func FuzzEnqueue(f *testing.F) {
 		if proto.Unmarshal(data, req) != nil {
 			return
 		}
-		k := &shelf{records: map[string]*task.Record{}}
+		k := apitest.NewShelf()
 		s := api.New(limited{k, l}, api.Options{MaxEnqueueBytes: 1 << 20})
 		before := time.Now().Round(0)
 		resp, err := s.Enqueue(t.Context(), req)
@@ -273,7 +274,7 @@ func FuzzEnqueue(f *testing.F) {
 				t.Fatalf("task %v: %v", req.Tasks[i], r)
 			}
 		}
-		for _, b := range k.batches {
+		for _, b := range k.Batches {
 			for i := range b {
 				checkValid(t, &l, before, &b[i].Task)
 			}

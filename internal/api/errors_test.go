@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"errors"

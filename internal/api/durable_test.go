@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // aboutOne returns all calls that concern one task, by name.
@@ -66,7 +67,7 @@ func TestTaskCalls_InvalidOrUnknownID_AreRefused(t *testing.T) {
 		{dispatch.ErrDraining, refused{codes.Unavailable, "DRAINING", "", true}},
 		{errors.New("secret"), refused{codes.Internal, "INTERNAL", "", false}},
 	} {
-		k.breaks(c.err)
+		k.Breaks(c.err)
 		calls := aboutOne(h, "a")
 		calls["ListTasks"] = func() (*pb.Task, error) {
 			_, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{})
@@ -87,7 +88,7 @@ func TestTaskCalls_InvalidOrUnknownID_AreRefused(t *testing.T) {
 
 func TestCancelAndRetryTask_StoredTask_ChangeItsState(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
-	k.put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Running})
+	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Running})
 	_, err := h.tasks.RetryTask(h.ctx, &pb.RetryTaskRequest{TaskId: "a"})
 	wants(t, err, refused{codes.FailedPrecondition, "TASK_NOT_FINISHED", "", false})
 	c, err := h.tasks.CancelTask(h.ctx, &pb.CancelTaskRequest{TaskId: "a"})
@@ -102,7 +103,7 @@ func TestCancelAndRetryTask_StoredTask_ChangeItsState(t *testing.T) {
 
 func TestWaitTask_TimeoutPasses_ReturnsTaskAsItIs(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
-	k.put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
+	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
 	r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(time.Millisecond)})
 	if err != nil || r.Done || r.Task.State != pb.TaskState_TASK_STATE_QUEUED {
 		t.Errorf("%v, %v: a task that is not done is an answer", r, err)
@@ -120,8 +121,8 @@ func TestWaitTask_TimeoutPasses_ReturnsTaskAsItIs(t *testing.T) {
 		}
 		got <- err
 	}()
-	testkit.Eventually(h.t, "the call waits", func() bool { return k.waiting.Load() == 1 })
-	k.put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Succeeded, Outcome: task.Outcome{State: task.Succeeded, Result: []byte("out")}})
+	testkit.Eventually(h.t, "the call waits", func() bool { return k.Waiting.Load() == 1 })
+	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Succeeded, Outcome: task.Outcome{State: task.Succeeded, Result: []byte("out")}})
 	if err := <-got; err != nil {
 		t.Error(err)
 	}
@@ -135,7 +136,7 @@ func TestWaitTask_TimeoutPasses_ReturnsTaskAsItIs(t *testing.T) {
 }
 
 // slowStore is a shelf whose first read takes longer than the wait.
-type slowStore struct{ *shelf }
+type slowStore struct{ *apitest.Shelf }
 
 func (k slowStore) WaitTask(ctx context.Context, _ string) (*task.Record, error) {
 	<-ctx.Done()
@@ -143,29 +144,13 @@ func (k slowStore) WaitTask(ctx context.Context, _ string) (*task.Record, error)
 }
 
 func TestWaitTask_TaskEndsDuringRead_ReturnsOutcome(t *testing.T) {
-	k := &shelf{records: map[string]*task.Record{"a": {Task: task.Task{ID: "a"}, State: task.Queued}}}
+	k := apitest.NewShelf()
+	k.Put(&task.Record{Task: task.Task{ID: "a"}, State: task.Queued})
 	h := serveInside(t, dispatch.Options{}, api.Options{}, func(d *dispatch.Dispatcher) api.Backend { k.Dispatcher = d; return slowStore{k} })
 	r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(time.Millisecond)})
 	if err != nil || r.Done || r.Task.TaskId != "a" {
 		t.Errorf("%v, %v: want the task as it is", r, err)
 	}
-}
-
-func TestDrain_WaitTask_Ends(t *testing.T) {
-	h, k := serveShelf(t, dispatch.Options{})
-	k.put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
-	got := make(chan error, 1)
-	go func() {
-		_, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(10 * time.Minute)})
-		got <- err
-	}()
-	testkit.Eventually(h.t, "the call waits", func() bool { return k.waiting.Load() == 1 })
-	if err := h.s.Drain(h.ctx); err != nil {
-		t.Fatal(err)
-	}
-	wants(t, <-got, refused{codes.Unavailable, "DRAINING", "", true})
-	_, err := h.s.services.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(10 * time.Minute)})
-	wants(t, err, refused{codes.Unavailable, "DRAINING", "", true}) // a call after the end
 }
 
 func TestListTasks_Filters_ReturnMatches(t *testing.T) {
@@ -176,7 +161,7 @@ func TestListTasks_Filters_ReturnMatches(t *testing.T) {
 			r.Function, r.State, r.Outcome.Result = "g", task.Succeeded, []byte("out")
 			r.Attempts = []task.Attempt{{Number: 1}}
 		}
-		k.put(r)
+		k.Put(r)
 	}
 	list := func(req *pb.ListTasksRequest) (ids string, pages int) {
 		for {
@@ -230,9 +215,28 @@ func TestListTasks_Filters_ReturnMatches(t *testing.T) {
 
 func TestExplainTask_EachState_SaysWhyItWaits(t *testing.T) {
 	h, k := serveShelf(t, dispatch.Options{})
-	k.put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
+	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
 	x, err := h.tasks.ExplainTask(h.ctx, &pb.ExplainTaskRequest{TaskId: "a"})
 	if err != nil || x.State != pb.TaskState_TASK_STATE_QUEUED || x.Slots != 8 || x.Explanation == "" {
 		t.Errorf("%v, %v", x, err)
+	}
+}
+
+func TestEnqueue_WithoutStore_IsRefused(t *testing.T) {
+	h := serve(t, dispatch.Options{}, api.Options{})
+	resp, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "f", TaskId: "a"}}})
+	if err != nil || resp.Results[0].Error.GetReason() != "STORE_UNAVAILABLE" {
+		t.Errorf("%v, %v", resp, err)
+	}
+	for name, call := range aboutOne(h, "a") {
+		if _, err := call(); err == nil {
+			t.Errorf("%s found a task where none is kept", name)
+		}
+	}
+	if list, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{}); err != nil || len(list.Tasks) != 0 {
+		t.Errorf("%v, %v", list, err)
+	}
+	if was, err := h.d.PauseFunction(h.ctx, "f", true); was || err != nil {
+		t.Errorf("a pause needs no store: %v, %v", was, err)
 	}
 }

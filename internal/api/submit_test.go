@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 func TestSubmit_InvalidRequest_IsRefused(t *testing.T) {
@@ -60,7 +61,7 @@ func TestSubmit_InvalidRequest_IsRefused(t *testing.T) {
 
 func TestSubmit_RequestAtLimits_IsAccepted(t *testing.T) {
 	h := serve(t, dispatch.Options{MaxPayload: 100}, api.Options{})
-	h.worker("w1", 4, "f", strings.Repeat("f", 128)).work(echo)
+	h.worker("w1", 4, "f", strings.Repeat("f", 128)).Work(apitest.Echo)
 	for what, req := range map[string]*pb.SubmitRequest{
 		"payload":   {Function: "f", Payload: make([]byte, 100)},
 		"names":     {Function: strings.Repeat("f", 128), TaskId: strings.Repeat("i", 128)},
@@ -80,12 +81,12 @@ func TestSubmit_ReturnsOutcome(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 1, "sum")
 	got := submitting(h, &pb.SubmitRequest{Function: "sum", TaskId: "mine", Payload: []byte("1,2"), Metadata: map[string]string{"k": "v"}, Timeout: durationpb.New(time.Hour)})
-	a := w.task()
+	a := w.Task()
 	if a.TaskId != "mine" || string(a.Payload) != "1,2" || a.Metadata["k"] != "v" || a.Function != "sum" || a.Attempt != 1 ||
 		a.TimeRemainingMs <= 0 || a.TimeRemainingMs > testkit.Patience.Milliseconds() { // the call's deadline is earlier than its timeout
 		t.Fatalf("assignment %v", a)
 	}
-	w.answer(a, "3")
+	w.Answer(a, "3")
 	if r := <-got; r.err != nil || r.resp.TaskId != "mine" || string(r.resp.Result) != "3" || r.resp.WorkerId != "w1" || r.resp.Attempt != 1 {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
@@ -97,35 +98,17 @@ func TestSubmit_ReturnsOutcome(t *testing.T) {
 	wants(t, err, refused{codes.AlreadyExists, "TASK_ID_CONFLICT", "", false})
 }
 
-func TestWork_AttemptTimeout_IsInTheAssignment(t *testing.T) {
-	h := serve(t, dispatch.Options{}, api.Options{})
-	w, client := h.worker("w1", 4, "f"), h.client()
-	const minute = 60_000
-	for _, c := range []struct{ timeout, attempt, atMost int64 }{
-		{10 * minute, 0, 0}, {10 * minute, 5 * minute, 5 * minute}, {minute, 5 * minute, 0}, {10 * minute, 0, 0},
-	} {
-		client.submit(&pb.StreamTask{Number: 1, Function: "f", TimeoutMs: c.timeout, AttemptTimeoutMs: c.attempt})
-		a := w.task()
-		if task, attempt := a.TimeRemainingMs, a.AttemptRemainingMs; task > c.timeout || task < c.timeout-minute/2 ||
-			attempt > c.atMost || attempt < c.atMost-minute/2 || attempt < 0 {
-			t.Errorf("%+v: %d ms remain of the task and %d of the attempt", c, task, attempt)
-		}
-		w.answer(a, "x")
-		client.outcome(1)
-	}
-}
-
 func TestSubmit_WorkerFails_ReturnsFailureAsOutcome(t *testing.T) {
 	h := serve(t, dispatch.Options{MaxPayload: 10}, api.Options{})
 	w := h.worker("w1", 1, "sum")
 	got := submitting(h, &pb.SubmitRequest{Function: "sum", OptionalText: &pb.SubmitRequest_Text{Text: "x"}, MaxAttempts: 1})
-	w.fail(w.task(), &pb.Failure{Message: "no number", Retry: true, RetryAfterMs: -5})
+	w.Fail(w.Task(), &pb.Failure{Message: "no number", Retry: true, RetryAfterMs: -5})
 	if r := <-got; r.err != nil || r.resp.Failure.GetReason() != "HANDLER_ERROR" || r.resp.Failure.Message != "no number" ||
 		!r.resp.Failure.Retry || r.resp.Failure.RetryAfterMs != 0 || r.resp.OptionalText != nil || r.resp.Result != nil {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
 	got = submitting(h, &pb.SubmitRequest{Function: "sum"})
-	w.answer(w.task(), "eleven byte")
+	w.Answer(w.Task(), "eleven byte")
 	if r := <-got; r.err != nil || r.resp.Failure.GetReason() != task.ReasonResultTooLarge {
 		t.Fatalf("%v, %v", r.resp, r.err)
 	}
@@ -149,11 +132,11 @@ func TestSubmit_Text_ReturnsText(t *testing.T) {
 			req.OptionalText = &pb.SubmitRequest_Text{Text: *c.text}
 		}
 		got := submitting(h, req)
-		a := w.task()
+		a := w.Task()
 		if c.text != nil && string(a.Payload) != *c.text {
 			t.Fatalf("the worker got %q for the text %q", a.Payload, *c.text)
 		}
-		w.answer(a, c.result)
+		w.Answer(a, c.result)
 		r := <-got
 		if r.err != nil {
 			t.Fatal(r.err)
@@ -172,11 +155,11 @@ func TestSubmit_TimeoutPasses_TaskExpires(t *testing.T) {
 	}
 	w := h.worker("w1", 1, "f")
 	got := submitting(h, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Second)})
-	a := w.task()
+	a := w.Task()
 	if m := wants(t, (<-got).err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "RUNNING" {
 		t.Errorf("metadata %v, want RUNNING", m)
 	}
-	if c := w.cancelled(); c.Token != a.Token || c.Reason != task.CancelDeadline {
+	if c := w.Cancelled(); c.Token != a.Token || c.Reason != task.CancelDeadline {
 		t.Errorf("cancel %v, want %v for DEADLINE", c, a)
 	}
 }
@@ -206,15 +189,15 @@ func TestSubmit_CallerGone_CancelsTask(t *testing.T) {
 	w := h.worker("w1", 1, "f")
 	ctx, cancel = context.WithCancel(h.ctx)
 	running := h.submit(ctx, &pb.SubmitRequest{Function: "f"})
-	a := w.task()
+	a := w.Task()
 	cancel()
 	<-running
-	if c := w.cancelled(); c.Token != a.Token || c.TaskId != a.TaskId || c.Reason != task.CancelClientGone {
+	if c := w.Cancelled(); c.Token != a.Token || c.TaskId != a.TaskId || c.Reason != task.CancelClientGone {
 		t.Fatalf("cancel %v, want %v for CLIENT_GONE", c, a)
 	}
-	w.fail(a, &pb.Failure{Reason: "CANCELLED"})
+	w.Fail(a, &pb.Failure{Reason: "CANCELLED"})
 	next := submitting(h, &pb.SubmitRequest{Function: "f"}) // the slot is free again
-	w.answer(w.task(), "x")
+	w.Answer(w.Task(), "x")
 	if r := <-next; r.err != nil {
 		t.Fatal(r.err)
 	}
@@ -228,31 +211,4 @@ func TestSubmit_QueueFull_IsRefused(t *testing.T) {
 	if m := wants(t, err, refused{codes.ResourceExhausted, "QUEUE_FULL", "", true}); m["limit"] != "1" {
 		t.Errorf("metadata %v, want the limit of 1", m)
 	}
-}
-
-func TestSubmit_MessageOverTransportLimit_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{MaxPayload: 1000}, api.Options{MaxMessage: 4000})
-	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: make([]byte, 3900)})
-	wants(t, err, refused{codes.InvalidArgument, "PAYLOAD_TOO_LARGE", "payload", false})
-	_, err = h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: make([]byte, 4000)})
-	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "4000") {
-		t.Fatalf("%v, want RESOURCE_EXHAUSTED that names the limit of 4000", err)
-	}
-}
-
-type submitted struct {
-	resp *pb.SubmitResponse
-	err  error
-}
-
-// submitting calls Submit in the background.
-func submitting(h *house, req *pb.SubmitRequest) <-chan submitted { return h.submit(h.ctx, req) }
-
-func (h *house) submit(ctx context.Context, req *pb.SubmitRequest) <-chan submitted {
-	got := make(chan submitted, 1)
-	go func() {
-		resp, err := h.tasks.Submit(ctx, req)
-		got <- submitted{resp, err}
-	}()
-	return got
 }

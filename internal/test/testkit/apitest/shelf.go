@@ -1,4 +1,4 @@
-package grpcport
+package apitest
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"reparto/internal/api"
@@ -14,34 +13,41 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-// shelf is a backend that keeps durable tasks in a map and does not run them: the test
+// Shelf is a backend that keeps durable tasks in a map and does not run them: the test
 // sets their outcomes.
-type shelf struct {
+type Shelf struct {
 	*dispatch.Dispatcher
 	mu      sync.Mutex
 	records map[string]*task.Record
-	paused  map[string]bool
-	batches [][]dispatch.Enqueuing
-	waiting atomic.Int32     // calls of WaitTask in progress
+	Paused  map[string]bool
+	Batches [][]dispatch.Enqueuing
+	Waiting atomic.Int32     // calls of WaitTask in progress
 	changed chan struct{}    // closed and replaced when a record changes
 	broken  error            // the error of all methods that need the store
-	refuses map[string]error // by task_id
+	Refuses map[string]error // by task_id
 }
 
-func serveShelf(t testing.TB, do dispatch.Options) (*house, *shelf) {
-	k := &shelf{records: map[string]*task.Record{}, paused: map[string]bool{}, changed: make(chan struct{}), refuses: map[string]error{}}
-	return serveInside(t, do, api.Options{}, func(d *dispatch.Dispatcher) api.Backend { k.Dispatcher = d; return k }), k
+// NewShelf returns an empty Shelf. Its Dispatcher is set by Wrap.
+func NewShelf() *Shelf {
+	return &Shelf{records: map[string]*task.Record{}, Paused: map[string]bool{}, changed: make(chan struct{}), Refuses: map[string]error{}}
 }
 
-func (k *shelf) Info() dispatch.Info {
+// Wrap returns the Shelf as a decorator of d.
+func (k *Shelf) Wrap(d *dispatch.Dispatcher) api.Backend {
+	k.Dispatcher = d
+	return k
+}
+
+// Info implements api.Backend.
+func (k *Shelf) Info() dispatch.Info {
 	info := k.Dispatcher.Info()
-	info.Store, info.Durable, info.StoreError = "shelf", true, k.breaks(nil)
+	info.Store, info.Durable, info.StoreError = "shelf", true, k.Breaks(nil)
 	return info
 }
 
-// breaks makes all methods that need the store fail with err until it is called with nil.
+// Breaks makes all methods that need the store fail with err until it is called with nil.
 // It returns the error that they return.
-func (k *shelf) breaks(err error) error {
+func (k *Shelf) Breaks(err error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err != nil {
@@ -50,7 +56,8 @@ func (k *shelf) breaks(err error) error {
 	return k.broken
 }
 
-func (k *shelf) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
+// Enqueue implements api.Backend.
+func (k *Shelf) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for i := range batch {
@@ -62,8 +69,8 @@ func (k *shelf) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
 		switch {
 		case ctx.Err() != nil:
 			b.Err = ctx.Err()
-		case k.refuses[b.Task.ID] != nil:
-			b.Err = k.refuses[b.Task.ID]
+		case k.Refuses[b.Task.ID] != nil:
+			b.Err = k.Refuses[b.Task.ID]
 		case k.broken != nil:
 			b.Err = k.broken
 		case old != nil && old.Fingerprint != b.Task.Fingerprint:
@@ -74,11 +81,11 @@ func (k *shelf) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
 			k.records[b.Task.ID] = &task.Record{Task: b.Task, State: task.Queued, Enqueued: time.Now()}
 		}
 	}
-	k.batches = append(k.batches, slices.Clone(batch))
+	k.Batches = append(k.Batches, slices.Clone(batch))
 }
 
-// put stores a record unchanged.
-func (k *shelf) put(r *task.Record) {
+// Put stores a record unchanged.
+func (k *Shelf) Put(r *task.Record) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.records[r.ID] = r
@@ -87,7 +94,7 @@ func (k *shelf) put(r *task.Record) {
 }
 
 // get returns a record, and a channel that is closed when any record changes.
-func (k *shelf) get(ctx context.Context, id string) (*task.Record, <-chan struct{}, error) {
+func (k *Shelf) get(ctx context.Context, id string) (*task.Record, <-chan struct{}, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r := k.records[id]
@@ -102,14 +109,16 @@ func (k *shelf) get(ctx context.Context, id string) (*task.Record, <-chan struct
 	return r, k.changed, nil
 }
 
-func (k *shelf) Task(ctx context.Context, id string) (*task.Record, error) {
+// Task implements api.Backend.
+func (k *Shelf) Task(ctx context.Context, id string) (*task.Record, error) {
 	r, _, err := k.get(ctx, id)
 	return r, err
 }
 
-func (k *shelf) WaitTask(ctx context.Context, id string) (*task.Record, error) {
-	k.waiting.Add(1)
-	defer k.waiting.Add(-1)
+// WaitTask implements api.Backend.
+func (k *Shelf) WaitTask(ctx context.Context, id string) (*task.Record, error) {
+	k.Waiting.Add(1)
+	defer k.Waiting.Add(-1)
 	for {
 		r, changed, err := k.get(ctx, id)
 		if err != nil || r.State.Terminal() {
@@ -123,18 +132,20 @@ func (k *shelf) WaitTask(ctx context.Context, id string) (*task.Record, error) {
 	}
 }
 
-func (k *shelf) CancelTask(ctx context.Context, id string) (*task.Record, error) {
+// CancelTask implements api.Backend.
+func (k *Shelf) CancelTask(ctx context.Context, id string) (*task.Record, error) {
 	r, _, err := k.get(ctx, id)
 	if err != nil || r.State.Terminal() {
 		return r, err
 	}
 	c := r.Clone()
 	c.State, c.Finished = task.Cancelled, time.Now()
-	k.put(c)
+	k.Put(c)
 	return c, nil
 }
 
-func (k *shelf) RetryTask(ctx context.Context, id string) (*task.Record, error) {
+// RetryTask implements api.Backend.
+func (k *Shelf) RetryTask(ctx context.Context, id string) (*task.Record, error) {
 	r, _, err := k.get(ctx, id)
 	if err != nil {
 		return nil, err
@@ -144,11 +155,12 @@ func (k *shelf) RetryTask(ctx context.Context, id string) (*task.Record, error) 
 	}
 	c := r.Clone()
 	c.State = task.Queued
-	k.put(c)
+	k.Put(c)
 	return c, nil
 }
 
-func (k *shelf) ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
+// ListTasks implements api.Backend.
+func (k *Shelf) ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.broken != nil {
@@ -167,7 +179,8 @@ func (k *shelf) ListTasks(ctx context.Context, q task.Query) (page []task.Record
 	return page, "", nil
 }
 
-func (k *shelf) ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error) {
+// ExplainTask implements api.Backend.
+func (k *Shelf) ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error) {
 	r, _, err := k.get(ctx, id)
 	if err != nil {
 		return nil, err
@@ -175,14 +188,38 @@ func (k *shelf) ExplainTask(ctx context.Context, id string) (*dispatch.Explanati
 	return &dispatch.Explanation{Record: r, Workers: 2, Slots: 8, FreeSlots: 0, Position: 3, LastHeard: -1}, nil
 }
 
-func (k *shelf) PauseFunction(_ context.Context, name string, paused bool) (was bool, err error) {
+// PauseFunction implements api.Backend.
+func (k *Shelf) PauseFunction(_ context.Context, name string, paused bool) (was bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.broken != nil {
 		return false, k.broken
 	}
-	was, k.paused[name] = k.paused[name], paused
+	was, k.Paused[name] = k.Paused[name], paused
 	return was, nil
 }
 
-func (k *shelf) DrainWorker(workerID string) bool { return workerID == "w1" }
+// DrainWorker implements api.Backend.
+func (k *Shelf) DrainWorker(workerID string) bool { return workerID == "w1" }
+
+// Len returns the number of tasks.
+func (k *Shelf) Len() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.records)
+}
+
+// SlowDisk is a dispatcher whose Enqueue blocks until a value is received from Written.
+type SlowDisk struct {
+	*dispatch.Dispatcher
+	Begun, Written chan struct{}
+}
+
+// Enqueue implements api.Backend.
+func (d *SlowDisk) Enqueue(ctx context.Context, _ []dispatch.Enqueuing) {
+	d.Begun <- struct{}{}
+	select {
+	case <-d.Written:
+	case <-ctx.Done():
+	}
+}

@@ -1,12 +1,10 @@
-package grpcport
+package api_test
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
@@ -26,7 +24,7 @@ func TestPauseFunction_UntilResume_AssignsNothing(t *testing.T) {
 			r, e := h.admin.ResumeFunction(h.ctx, &pb.ResumeFunctionRequest{Function: "f"})
 			was, err = r.GetWasPaused(), e
 		}
-		if err != nil || was != c.was || k.paused["f"] != c.pause {
+		if err != nil || was != c.was || k.Paused["f"] != c.pause {
 			t.Errorf("step %d: was paused %v, %v; want %v", i, was, err, c.was)
 		}
 	}
@@ -39,7 +37,7 @@ func TestPauseFunction_UntilResume_AssignsNothing(t *testing.T) {
 	if _, err = h.admin.ResumeFunction(h.ctx, &pb.ResumeFunctionRequest{Function: "_other"}); err != nil {
 		t.Errorf("resume _other: %v", err)
 	}
-	k.breaks(&dispatch.StoreError{Cause: errors.New("full")})
+	k.Breaks(&dispatch.StoreError{Cause: errors.New("full")})
 	_, err = h.admin.ResumeFunction(h.ctx, &pb.ResumeFunctionRequest{Function: "f"})
 	wants(t, err, refused{codes.Unavailable, "STORE_UNAVAILABLE", "", true})
 }
@@ -63,38 +61,9 @@ func TestGetServerInfo_Store_IsDescribed(t *testing.T) {
 	if err != nil || info.Store != "shelf" || info.StoreError != "" {
 		t.Errorf("%v, %v", info, err)
 	}
-	k.breaks(errors.New("no space left"))
+	k.Breaks(errors.New("no space left"))
 	if info, err = h.admin.GetServerInfo(h.ctx, &pb.GetServerInfoRequest{}); err != nil || info.StoreError != "no space left" {
 		t.Errorf("%v, %v", info, err)
-	}
-}
-
-func TestHealth_StoreFails_EnqueueIsNotServing(t *testing.T) {
-	says := func(h *house, service string) healthpb.HealthCheckResponse_ServingStatus {
-		r, err := healthpb.NewHealthClient(h.conn).Check(h.ctx, &healthpb.HealthCheckRequest{Service: service})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r.Status
-	}
-	const up, down = healthpb.HealthCheckResponse_SERVING, healthpb.HealthCheckResponse_NOT_SERVING
-	h, _ := serveShelf(t, dispatch.Options{})
-	for _, c := range []struct {
-		tell func()
-		want healthpb.HealthCheckResponse_ServingStatus
-	}{
-		{func() {}, up}, {func() { h.s.StoreHealth(false) }, down}, {func() { h.s.StoreHealth(false) }, down}, {func() { h.s.StoreHealth(true) }, up},
-	} {
-		c.tell()
-		if got := says(h, enqueueHealth); got != c.want {
-			t.Errorf("the health of Enqueue is %v, want %v", got, c.want)
-		}
-		if all, tasks := says(h, ""), says(h, "reparto.v1.TaskService"); all != up || tasks != up {
-			t.Errorf("the health of all is %v, of TaskService %v: both go on", all, tasks)
-		}
-	}
-	if got := says(serve(t, dispatch.Options{}, api.Options{}), enqueueHealth); got != down {
-		t.Errorf("without a store the health of Enqueue is %v", got)
 	}
 }
 
@@ -104,9 +73,9 @@ func TestPause_TasksThatAWorkerHas_GoOn(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 2, "f") // one slot to run a task, and one to prefetch
 	running := submitting(h, &pb.SubmitRequest{Function: "f", Payload: []byte("running")})
-	first := w.task()
+	first := w.Task()
 	prefetched := submitting(h, &pb.SubmitRequest{Function: "f", Payload: []byte("prefetched")})
-	second := w.task()
+	second := w.Task()
 	queued := submitting(h, &pb.SubmitRequest{Function: "f", Payload: []byte("queued")})
 	testkit.Eventually(h.t, "the third waits", func() bool { return h.d.Info().Queued == 1 })
 	if _, err := h.admin.PauseFunction(h.ctx, &pb.PauseFunctionRequest{Function: "f"}); err != nil {
@@ -116,7 +85,7 @@ func TestPause_TasksThatAWorkerHas_GoOn(t *testing.T) {
 		task *pb.AssignTask
 		got  <-chan submitted
 	}{{first, running}, {second, prefetched}} {
-		w.answer(c.task, "done")
+		w.Answer(c.task, "done")
 		if o := <-c.got; o.err != nil || string(o.resp.Result) != "done" || o.resp.Attempt != 1 {
 			t.Errorf("%v, %v: want the result of the first attempt", o.resp, o.err)
 		}
@@ -127,24 +96,10 @@ func TestPause_TasksThatAWorkerHas_GoOn(t *testing.T) {
 	if _, err := h.admin.ResumeFunction(h.ctx, &pb.ResumeFunctionRequest{Function: "f"}); err != nil {
 		t.Fatal(err)
 	}
-	if a := w.recv(); len(a.CancelTasks) != 0 || len(a.AssignTasks) != 1 || string(a.AssignTasks[0].Payload) != "queued" {
+	if a := w.Recv(); len(a.CancelTasks) != 0 || len(a.AssignTasks) != 1 || string(a.AssignTasks[0].Payload) != "queued" {
 		t.Errorf("%v: want the third, and no cancel before", a)
 	} else {
-		w.answer(a.AssignTasks[0], "done")
+		w.Answer(a.AssignTasks[0], "done")
 	}
 	<-queued
-}
-
-func TestHealth_LongServiceName_IsRefused(t *testing.T) {
-	h := serve(t, dispatch.Options{}, api.Options{})
-	want := refused{codes.InvalidArgument, "SERVICE", "service", false}
-	req := &healthpb.HealthCheckRequest{Service: strings.Repeat("x", maxServiceName+1)}
-	_, err := healthpb.NewHealthClient(h.conn).Check(h.ctx, req)
-	wants(t, err, want)
-	watch, err := healthpb.NewHealthClient(h.conn).Watch(h.ctx, req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = watch.Recv()
-	wants(t, err, want)
 }

@@ -1,7 +1,6 @@
-package grpcport
+package api_test
 
 import (
-	"context"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -9,24 +8,11 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit/apitest"
 )
 
-// slowDisk is a dispatcher whose Enqueue blocks until a value is received from written.
-type slowDisk struct {
-	*dispatch.Dispatcher
-	begun, written chan struct{}
-}
-
-func (d *slowDisk) Enqueue(ctx context.Context, _ []dispatch.Enqueuing) {
-	d.begun <- struct{}{}
-	select {
-	case <-d.written:
-	case <-ctx.Done():
-	}
-}
-
 func TestEnqueue_BytesInFlightAtLimit_IsRefused(t *testing.T) {
-	disk := &slowDisk{begun: make(chan struct{}), written: make(chan struct{})}
+	disk := &apitest.SlowDisk{Begun: make(chan struct{}), Written: make(chan struct{})}
 	const limit = 10_000
 	h := serveInside(t, dispatch.Options{}, api.Options{MaxEnqueueBytes: limit}, func(d *dispatch.Dispatcher) api.Backend {
 		disk.Dispatcher = d
@@ -42,20 +28,20 @@ func TestEnqueue_BytesInFlightAtLimit_IsRefused(t *testing.T) {
 	}
 	const task = 512 // counted in addition to its payload
 	first := enqueue(limit / 2)
-	<-disk.begun
+	<-disk.Begun
 	second := enqueue(limit/2 - 2*task) // reaches the limit exactly
-	<-disk.begun
+	<-disk.Begun
 	wants(t, <-enqueue(1), refused{code: codes.ResourceExhausted, reason: "QUEUE_FULL", retry: true})
-	disk.written <- struct{}{}
-	disk.written <- struct{}{} // either call may have received the first
+	disk.Written <- struct{}{}
+	disk.Written <- struct{}{} // either call may have received the first
 	for _, done := range []<-chan error{first, second} {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
 	alone := enqueue(2 * limit) // a single call is always accepted
-	<-disk.begun
-	disk.written <- struct{}{}
+	<-disk.Begun
+	disk.Written <- struct{}{}
 	if err := <-alone; err != nil {
 		t.Errorf("alone: %v", err)
 	}

@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"fmt"
@@ -24,8 +24,8 @@ func TestListWorkers_Registered_ReturnsState(t *testing.T) {
 	w := h.register(&pb.Register{WorkerId: "w1", Functions: []string{"sum", "echo"}, Slots: 3,
 		Labels: map[string]string{"zone": "a"}, Build: "v1"})
 	got := submitting(h, &pb.SubmitRequest{Function: "sum", TaskId: "mine"})
-	a := w.task()
-	w.send(&pb.WorkRequest{Progress: []*pb.Progress{{Token: a.Token, Percent: 250, Message: "soon"}, {Token: 1, Percent: 5}}})
+	a := w.Task()
+	w.Send(&pb.WorkRequest{Progress: []*pb.Progress{{Token: a.Token, Percent: 250, Message: "soon"}, {Token: 1, Percent: 5}}})
 	var seen *pb.Worker
 	testkit.Eventually(h.t, "the progress is shown", func() bool {
 		resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{})
@@ -35,7 +35,7 @@ func TestListWorkers_Registered_ReturnsState(t *testing.T) {
 		seen = resp.Workers[0]
 		return seen.Running[0].ProgressPercent == 100
 	})
-	if seen.WorkerId != "w1" || seen.SessionId != w.ack.SessionId || seen.Address == "" || !slices.Equal(seen.Functions, []string{"sum", "echo"}) ||
+	if seen.WorkerId != "w1" || seen.SessionId != w.Ack.SessionId || seen.Address == "" || !slices.Equal(seen.Functions, []string{"sum", "echo"}) ||
 		seen.Slots != 3 || seen.FreeSlots != 2 || seen.Labels["zone"] != "a" || seen.Build != "v1" || seen.Draining ||
 		seen.ConnectedFor.AsDuration() <= 0 || seen.TasksDone != 0 {
 		t.Errorf("worker %v", seen)
@@ -43,8 +43,8 @@ func TestListWorkers_Registered_ReturnsState(t *testing.T) {
 	if r := seen.Running[0]; r.TaskId != "mine" || r.Function != "sum" || r.Attempt != 1 || r.Cancelled || r.ProgressMessage != "soon" {
 		t.Errorf("running %v", r)
 	}
-	w.send(&pb.WorkRequest{Drain: &pb.Drain{}})
-	w.answer(a, "x")
+	w.Send(&pb.WorkRequest{Drain: &pb.Drain{}})
+	w.Answer(a, "x")
 	<-got
 	resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{Function: "echo"})
 	if err != nil || len(resp.Workers) != 1 || resp.Workers[0].TasksDone != 1 || !resp.Workers[0].Draining || len(resp.Workers[0].Running) != 0 {
@@ -122,13 +122,13 @@ func TestListFunctions_QueuedAndRunning_AreCounted(t *testing.T) {
 	h := serve(t, dispatch.Options{}, api.Options{})
 	w := h.worker("w1", 2, "sum")
 	got := submitting(h, &pb.SubmitRequest{Function: "sum"})
-	w.answer(w.task(), "x")
+	w.Answer(w.Task(), "x")
 	<-got
 	got = submitting(h, &pb.SubmitRequest{Function: "sum"})
-	w.fail(w.task(), &pb.Failure{})
+	w.Fail(w.Task(), &pb.Failure{})
 	<-got
 	submitting(h, &pb.SubmitRequest{Function: "sum"})
-	w.task()
+	w.Task()
 	submitting(h, &pb.SubmitRequest{Function: "later", Payload: []byte("12345")})
 	testkit.Eventually(h.t, "the last is queued", func() bool { return h.d.Info().Queued == 1 })
 	resp, err := h.admin.ListFunctions(h.ctx, &pb.ListFunctionsRequest{})

@@ -1,4 +1,4 @@
-package grpcport
+package api_test
 
 import (
 	"fmt"
@@ -15,6 +15,7 @@ import (
 	"reparto/internal/api/textpeers"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/apitest"
 )
 
 // textPeerOf returns a peer for a report.
@@ -71,7 +72,7 @@ func TestTextPeers_Reported_AreListed(t *testing.T) {
 		}
 	}
 	want := textpeers.Counts{Clients: textpeers.Count{Open: 500, Tasks: 1500}, Workers: textpeers.Count{Open: 500, Tasks: 1500}}
-	if c := h.s.services.TextPeers(); c != want {
+	if c := h.services.TextPeers(); c != want {
 		t.Errorf("counts %+v, want %+v", c, want)
 	}
 }
@@ -99,7 +100,7 @@ func TestReportTextPeers_Invalid_IsRefused(t *testing.T) {
 		name := strings.ReplaceAll(strings.ReplaceAll(strings.ToUpper(field), "[1]", ""), ".", "_")
 		wants(t, err, refused{code: codes.InvalidArgument, reason: name, field: field})
 	}
-	if c := h.s.services.TextPeers(); c != (textpeers.Counts{}) {
+	if c := h.services.TextPeers(); c != (textpeers.Counts{}) {
 		t.Errorf("%+v was kept of what was refused", c)
 	}
 	longest := textPeerOf(wireWorker, "fe80:1111:2222:3333:4444:5555:6666:7777%"+strings.Repeat("z", 24))
@@ -130,7 +131,7 @@ func TestListTextPeers_InvalidPage_IsRefused(t *testing.T) {
 // TestReportTextPeers_Rights_AreChecked: each principal that may submit or work may report peers,
 // under adapter IDs of its own.
 func TestReportTextPeers_Rights_AreChecked(t *testing.T) {
-	d, as := principals(t, map[string]string{"text": `submit: [sum]`, "farm": `work: [sum]`, "boss": `administer: true`})
+	d, as := apitest.Principals(t, map[string]string{"text": `submit: [sum]`, "farm": `work: [sum]`, "boss": `administer: true`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	report := func(name, id string) error {
 		_, err := h.admin.ReportTextPeers(as(h.ctx, name), &pb.ReportTextPeersRequest{AdapterId: id, Run: "1"})

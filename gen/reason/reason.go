@@ -247,6 +247,9 @@ const (
 	Wait                  Reason = "WAIT"
 	TaskIDs               Reason = "TASK_IDS"
 	AfterSeq              Reason = "AFTER_SEQ"
+	// FAILED_PRECONDITION: the function has `key_order`, and an earlier task of the same key in the
+	// request was refused.
+	EarlierTaskRefused Reason = "EARLIER_TASK_REFUSED"
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	UnknownMethod Reason = "UNKNOWN_METHOD"
 	// UNIMPLEMENTED: the call has no request message, or more than one.
@@ -444,6 +447,7 @@ func (r Reason) Known() bool {
 		Wait,
 		TaskIDs,
 		AfterSeq,
+		EarlierTaskRefused,
 		UnknownMethod,
 		NotUnary,
 		MetadataTooLarge,

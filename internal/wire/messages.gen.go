@@ -1034,7 +1034,7 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 }
 
 func (w *writer) hintOfEnqueued(m *pb.Enqueued) int {
-	n := 4
+	n := 5
 	n += len(m.TaskId)
 	if m.Error != nil {
 		n += w.hintOfSharedError(m.Error)
@@ -1061,6 +1061,9 @@ func (w *writer) writeEnqueued(m *pb.Enqueued) {
 	if m.RunAt != nil {
 		w.flat(5, m.RunAt)
 	}
+	if m.Ordered {
+		w.varint(10, protowire.EncodeBool(m.Ordered))
+	}
 }
 
 func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
@@ -1078,6 +1081,8 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 			m.State = pb.TaskState(n)
 		case 5<<3 | bytes:
 			d.flat(orNew(&m.RunAt), v)
+		case 10<<3 | varint:
+			m.Ordered = n != 0
 		default:
 			d.useLibrary = true
 			return

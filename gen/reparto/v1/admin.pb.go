@@ -24,6 +24,115 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Scope is where the limits of a function hold.
+type Scope int32
+
+const (
+	// As SCOPE_BALANCER.
+	Scope_SCOPE_UNSPECIFIED Scope = 0
+	// For all balancers that share the store together: one of them holds all tasks of the function.
+	Scope_SCOPE_CLUSTER Scope = 1
+	// Each balancer applies them to its own tasks, wherever these run. Responses have
+	// SCOPE_UNSPECIFIED instead.
+	Scope_SCOPE_BALANCER Scope = 2
+)
+
+// Enum value maps for Scope.
+var (
+	Scope_name = map[int32]string{
+		0: "SCOPE_UNSPECIFIED",
+		1: "SCOPE_CLUSTER",
+		2: "SCOPE_BALANCER",
+	}
+	Scope_value = map[string]int32{
+		"SCOPE_UNSPECIFIED": 0,
+		"SCOPE_CLUSTER":     1,
+		"SCOPE_BALANCER":    2,
+	}
+)
+
+func (x Scope) Enum() *Scope {
+	p := new(Scope)
+	*p = x
+	return p
+}
+
+func (x Scope) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Scope) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+}
+
+func (Scope) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[0]
+}
+
+func (x Scope) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Scope.Descriptor instead.
+func (Scope) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
+// KeyOrder is the order in which the tasks of one key run.
+type KeyOrder int32
+
+const (
+	// As KEY_ORDER_NONE.
+	KeyOrder_KEY_ORDER_UNSPECIFIED KeyOrder = 0
+	// If task A was acknowledged before B was sent, or precedes it in a request, then B is
+	// SCHEDULED until the outcome of A is stored, whatever that outcome is. If a task is refused,
+	// the later ones of its key in that request are refused too.
+	KeyOrder_KEY_ORDER_STRICT KeyOrder = 1
+	// Priorities, delays and retries reorder them. Responses have KEY_ORDER_UNSPECIFIED instead.
+	KeyOrder_KEY_ORDER_NONE KeyOrder = 2
+)
+
+// Enum value maps for KeyOrder.
+var (
+	KeyOrder_name = map[int32]string{
+		0: "KEY_ORDER_UNSPECIFIED",
+		1: "KEY_ORDER_STRICT",
+		2: "KEY_ORDER_NONE",
+	}
+	KeyOrder_value = map[string]int32{
+		"KEY_ORDER_UNSPECIFIED": 0,
+		"KEY_ORDER_STRICT":      1,
+		"KEY_ORDER_NONE":        2,
+	}
+)
+
+func (x KeyOrder) Enum() *KeyOrder {
+	p := new(KeyOrder)
+	*p = x
+	return p
+}
+
+func (x KeyOrder) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (KeyOrder) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
+}
+
+func (KeyOrder) Type() protoreflect.EnumType {
+	return &file_reparto_v1_admin_proto_enumTypes[1]
+}
+
+func (x KeyOrder) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use KeyOrder.Descriptor instead.
+func (KeyOrder) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+}
+
 // OnLimit is what happens to a new task that can't run at once.
 type OnLimit int32
 
@@ -67,11 +176,11 @@ func (x OnLimit) String() string {
 }
 
 func (OnLimit) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[0].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
 }
 
 func (OnLimit) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[0]
+	return &file_reparto_v1_admin_proto_enumTypes[2]
 }
 
 func (x OnLimit) Number() protoreflect.EnumNumber {
@@ -80,7 +189,7 @@ func (x OnLimit) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OnLimit.Descriptor instead.
 func (OnLimit) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 // Admit selects the new tasks that the balancer accepts.
@@ -117,11 +226,11 @@ func (x Admit) String() string {
 }
 
 func (Admit) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[1].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[3].Descriptor()
 }
 
 func (Admit) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[1]
+	return &file_reparto_v1_admin_proto_enumTypes[3]
 }
 
 func (x Admit) Number() protoreflect.EnumNumber {
@@ -130,7 +239,7 @@ func (x Admit) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Admit.Descriptor instead.
 func (Admit) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
 }
 
 // TextPeerKind is the role of a program that speaks the text protocol.
@@ -167,11 +276,11 @@ func (x TextPeerKind) String() string {
 }
 
 func (TextPeerKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_admin_proto_enumTypes[2].Descriptor()
+	return file_reparto_v1_admin_proto_enumTypes[4].Descriptor()
 }
 
 func (TextPeerKind) Type() protoreflect.EnumType {
-	return &file_reparto_v1_admin_proto_enumTypes[2]
+	return &file_reparto_v1_admin_proto_enumTypes[4]
 }
 
 func (x TextPeerKind) Number() protoreflect.EnumNumber {
@@ -180,7 +289,7 @@ func (x TextPeerKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TextPeerKind.Descriptor instead.
 func (TextPeerKind) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 type ListWorkersRequest struct {
@@ -1166,7 +1275,7 @@ func (x *ResumeFunctionResponse) GetWasPaused() bool {
 }
 
 // FunctionLimits limit the tasks of one function, in total and for each key. A field that is
-// 0 or absent is no limit. Each balancer applies them to its own tasks, wherever these run.
+// 0 or absent is no limit.
 type FunctionLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How many attempts may run at a time, at most 1,000,000. An attempt counts until its worker
@@ -1178,11 +1287,22 @@ type FunctionLimits struct {
 	KeyMaxRunning int32 `protobuf:"varint,3,opt,name=key_max_running,json=keyMaxRunning,proto3" json:"key_max_running,omitempty"`
 	KeyRate       *Rate `protobuf:"bytes,4,opt,name=key_rate,json=keyRate,proto3" json:"key_rate,omitempty"`
 	// At most 100. Other keys have the weight 1.
-	KeyWeights    []*KeyWeight `protobuf:"bytes,5,rep,name=key_weights,json=keyWeights,proto3" json:"key_weights,omitempty"`
-	OnLimit       OnLimit      `protobuf:"varint,6,opt,name=on_limit,json=onLimit,proto3,enum=reparto.v1.OnLimit" json:"on_limit,omitempty"`
-	Admit         Admit        `protobuf:"varint,7,opt,name=admit,proto3,enum=reparto.v1.Admit" json:"admit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KeyWeights []*KeyWeight `protobuf:"bytes,5,rep,name=key_weights,json=keyWeights,proto3" json:"key_weights,omitempty"`
+	OnLimit    OnLimit      `protobuf:"varint,6,opt,name=on_limit,json=onLimit,proto3,enum=reparto.v1.OnLimit" json:"on_limit,omitempty"`
+	Admit      Admit        `protobuf:"varint,7,opt,name=admit,proto3,enum=reparto.v1.Admit" json:"admit,omitempty"`
+	Scope      Scope        `protobuf:"varint,8,opt,name=scope,proto3,enum=reparto.v1.Scope" json:"scope,omitempty"`
+	// `key_order` and `key_debounce` imply SCOPE_CLUSTER. They exclude each other, and
+	// ON_LIMIT_KEEP_LATEST. With either, one task of a key runs at a time.
+	KeyOrder KeyOrder `protobuf:"varint,9,opt,name=key_order,json=keyOrder,proto3,enum=reparto.v1.KeyOrder" json:"key_order,omitempty"`
+	// 1 ms to 24 h. A new task is due after this time. Once it is stored, the tasks of its key that
+	// have never started are CANCELLED with the reason SUPERSEDED. It is due at most ten such
+	// periods after the first of those that it replaces was enqueued.
+	KeyDebounce *durationpb.Duration `protobuf:"bytes,10,opt,name=key_debounce,json=keyDebounce,proto3" json:"key_debounce,omitempty"`
+	// At most 100 each. They replace `key_max_running` and `key_rate` for some keys.
+	KeyMaxRunningFor []*KeyMaxRunning `protobuf:"bytes,11,rep,name=key_max_running_for,json=keyMaxRunningFor,proto3" json:"key_max_running_for,omitempty"`
+	KeyRateFor       []*KeyRate       `protobuf:"bytes,12,rep,name=key_rate_for,json=keyRateFor,proto3" json:"key_rate_for,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FunctionLimits) Reset() {
@@ -1264,6 +1384,151 @@ func (x *FunctionLimits) GetAdmit() Admit {
 	return Admit_ADMIT_UNSPECIFIED
 }
 
+func (x *FunctionLimits) GetScope() Scope {
+	if x != nil {
+		return x.Scope
+	}
+	return Scope_SCOPE_UNSPECIFIED
+}
+
+func (x *FunctionLimits) GetKeyOrder() KeyOrder {
+	if x != nil {
+		return x.KeyOrder
+	}
+	return KeyOrder_KEY_ORDER_UNSPECIFIED
+}
+
+func (x *FunctionLimits) GetKeyDebounce() *durationpb.Duration {
+	if x != nil {
+		return x.KeyDebounce
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetKeyMaxRunningFor() []*KeyMaxRunning {
+	if x != nil {
+		return x.KeyMaxRunningFor
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetKeyRateFor() []*KeyRate {
+	if x != nil {
+		return x.KeyRateFor
+	}
+	return nil
+}
+
+// KeyMaxRunning limits the running attempts of each key that matches a pattern.
+type KeyMaxRunning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in KeyWeight.
+	Pattern string `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	// At most 1,000,000. 0: these keys have no limit.
+	MaxRunning    int32 `protobuf:"varint,2,opt,name=max_running,json=maxRunning,proto3" json:"max_running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyMaxRunning) Reset() {
+	*x = KeyMaxRunning{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyMaxRunning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyMaxRunning) ProtoMessage() {}
+
+func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyMaxRunning.ProtoReflect.Descriptor instead.
+func (*KeyMaxRunning) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *KeyMaxRunning) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *KeyMaxRunning) GetMaxRunning() int32 {
+	if x != nil {
+		return x.MaxRunning
+	}
+	return 0
+}
+
+// KeyRate limits the rate of each key that matches a pattern.
+type KeyRate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in KeyWeight.
+	Pattern string `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	// Absent: these keys have no limit.
+	Rate          *Rate `protobuf:"bytes,2,opt,name=rate,proto3" json:"rate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyRate) Reset() {
+	*x = KeyRate{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyRate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyRate) ProtoMessage() {}
+
+func (x *KeyRate) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyRate.ProtoReflect.Descriptor instead.
+func (*KeyRate) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *KeyRate) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *KeyRate) GetRate() *Rate {
+	if x != nil {
+		return x.Rate
+	}
+	return nil
+}
+
 // Rate allows `count` attempts in each `per`, evenly spaced.
 type Rate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1280,7 +1545,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1557,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1570,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Rate) GetCount() int32 {
@@ -1343,7 +1608,7 @@ type KeyWeight struct {
 
 func (x *KeyWeight) Reset() {
 	*x = KeyWeight{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1355,7 +1620,7 @@ func (x *KeyWeight) String() string {
 func (*KeyWeight) ProtoMessage() {}
 
 func (x *KeyWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1368,7 +1633,7 @@ func (x *KeyWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyWeight.ProtoReflect.Descriptor instead.
 func (*KeyWeight) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *KeyWeight) GetPattern() string {
@@ -1397,7 +1662,7 @@ type SetFunctionLimitsRequest struct {
 
 func (x *SetFunctionLimitsRequest) Reset() {
 	*x = SetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1674,7 @@ func (x *SetFunctionLimitsRequest) String() string {
 func (*SetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1687,7 @@ func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetFunctionLimitsRequest) GetFunction() string {
@@ -1447,7 +1712,7 @@ type SetFunctionLimitsResponse struct {
 
 func (x *SetFunctionLimitsResponse) Reset() {
 	*x = SetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1724,7 @@ func (x *SetFunctionLimitsResponse) String() string {
 func (*SetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1737,7 @@ func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 type GetFunctionLimitsRequest struct {
@@ -1485,7 +1750,7 @@ type GetFunctionLimitsRequest struct {
 
 func (x *GetFunctionLimitsRequest) Reset() {
 	*x = GetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1762,7 @@ func (x *GetFunctionLimitsRequest) String() string {
 func (*GetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1775,7 @@ func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetFunctionLimitsRequest) GetFunction() string {
@@ -1532,7 +1797,7 @@ type GetFunctionLimitsResponse struct {
 
 func (x *GetFunctionLimitsResponse) Reset() {
 	*x = GetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1809,7 @@ func (x *GetFunctionLimitsResponse) String() string {
 func (*GetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1822,7 @@ func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
@@ -1588,7 +1853,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1865,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1878,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListKeysRequest) GetFunction() string {
@@ -1648,7 +1913,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1925,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1938,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -1707,14 +1972,16 @@ type Key struct {
 	// Time until `key_rate` allows another attempt; absent if it does now.
 	NextTokenIn *durationpb.Duration `protobuf:"bytes,7,opt,name=next_token_in,json=nextTokenIn,proto3" json:"next_token_in,omitempty"`
 	// As in Function.
-	OldestAge     *durationpb.Duration `protobuf:"bytes,8,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`
+	OldestAge *durationpb.Duration `protobuf:"bytes,8,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`
+	// With `key_order` or `key_debounce`: the tasks that wait behind the first one of the key.
+	Behind        int64 `protobuf:"varint,9,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1993,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +2006,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Key) GetKey() string {
@@ -1798,6 +2065,13 @@ func (x *Key) GetOldestAge() *durationpb.Duration {
 	return nil
 }
 
+func (x *Key) GetBehind() int64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
 type DrainWorkerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// [A-Za-z0-9._:@-]{1,128}.
@@ -1808,7 +2082,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +2094,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +2107,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -1851,7 +2125,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +2137,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +2150,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 type CreateCheckpointRequest struct {
@@ -1887,7 +2161,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +2173,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2186,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 type CreateCheckpointResponse struct {
@@ -1925,7 +2199,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2211,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2224,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -1972,7 +2246,7 @@ type ListTextPeersRequest struct {
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2258,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2271,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -2025,7 +2299,7 @@ type ListTextPeersResponse struct {
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2311,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2324,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -2093,7 +2367,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2379,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2392,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -2193,7 +2467,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2479,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2492,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -2250,7 +2524,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2536,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2549,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 type GetServerInfoRequest struct {
@@ -2290,7 +2564,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2576,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2589,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -2363,7 +2637,9 @@ type GetServerInfoResponse struct {
 	//	blobs           payload_ref
 	//	callbacks       on_finish
 	//	cluster-counts  `cluster` of GetServerInfo and ListFunctions
+	//	cluster-limits  `scope`, `key_order` and `key_debounce` of FunctionLimits
 	//	extended-cron   L, #, ? and full names in Schedule.cron
+	//	key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
 	//	keys            key
 	//	linger          linger, linger_ms
 	//	task-filters    ListTasksRequest.filter, beyond `state` and `function`
@@ -2377,7 +2653,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2389,7 +2665,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2402,7 +2678,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -2558,7 +2834,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2846,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2859,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -2678,7 +2954,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2966,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2979,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 type GetSettingsResponse struct {
@@ -2718,7 +2994,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +3006,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +3019,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -2775,7 +3051,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +3063,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +3076,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Setting) GetName() string {
@@ -2847,7 +3123,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +3135,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +3148,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Principal) GetName() string {
@@ -2939,7 +3215,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3227,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3240,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 type ListNodesResponse struct {
@@ -2979,7 +3255,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3267,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3280,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3049,7 +3325,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3061,7 +3337,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3074,7 +3350,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Node) GetName() string {
@@ -3167,7 +3443,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3455,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3468,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -3270,7 +3546,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3558,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3571,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -3428,7 +3704,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"7\n" +
 	"\x16ResumeFunctionResponse\x12\x1d\n" +
 	"\n" +
-	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xbd\x02\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xd8\x04\n" +
 	"\x0eFunctionLimits\x12\x1f\n" +
 	"\vmax_running\x18\x01 \x01(\x05R\n" +
 	"maxRunning\x12$\n" +
@@ -3438,7 +3714,21 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\vkey_weights\x18\x05 \x03(\v2\x15.reparto.v1.KeyWeightR\n" +
 	"keyWeights\x12.\n" +
 	"\bon_limit\x18\x06 \x01(\x0e2\x13.reparto.v1.OnLimitR\aonLimit\x12'\n" +
-	"\x05admit\x18\a \x01(\x0e2\x11.reparto.v1.AdmitR\x05admit\"_\n" +
+	"\x05admit\x18\a \x01(\x0e2\x11.reparto.v1.AdmitR\x05admit\x12'\n" +
+	"\x05scope\x18\b \x01(\x0e2\x11.reparto.v1.ScopeR\x05scope\x121\n" +
+	"\tkey_order\x18\t \x01(\x0e2\x14.reparto.v1.KeyOrderR\bkeyOrder\x12<\n" +
+	"\fkey_debounce\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\vkeyDebounce\x12H\n" +
+	"\x13key_max_running_for\x18\v \x03(\v2\x19.reparto.v1.KeyMaxRunningR\x10keyMaxRunningFor\x125\n" +
+	"\fkey_rate_for\x18\f \x03(\v2\x13.reparto.v1.KeyRateR\n" +
+	"keyRateFor\"J\n" +
+	"\rKeyMaxRunning\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12\x1f\n" +
+	"\vmax_running\x18\x02 \x01(\x05R\n" +
+	"maxRunning\"I\n" +
+	"\aKeyRate\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12$\n" +
+	"\x04rate\x18\x02 \x01(\v2\x10.reparto.v1.RateR\x04rate\"_\n" +
 	"\x04Rate\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x05R\x05count\x12+\n" +
 	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03per\x12\x14\n" +
@@ -3462,7 +3752,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\"M\n" +
 	"\x10ListKeysResponse\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.reparto.v1.KeyR\x04keys\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x03R\x05total\"\x8a\x02\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"\xa2\x02\n" +
 	"\x03Key\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -3472,7 +3762,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\alimited\x18\x06 \x01(\bR\alimited\x12=\n" +
 	"\rnext_token_in\x18\a \x01(\v2\x19.google.protobuf.DurationR\vnextTokenIn\x128\n" +
 	"\n" +
-	"oldest_age\x18\b \x01(\v2\x19.google.protobuf.DurationR\toldestAge\"1\n" +
+	"oldest_age\x18\b \x01(\v2\x19.google.protobuf.DurationR\toldestAge\x12\x16\n" +
+	"\x06behind\x18\t \x01(\x03R\x06behind\"1\n" +
 	"\x12DrainWorkerRequest\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\"\x15\n" +
 	"\x13DrainWorkerResponse\"\x19\n" +
@@ -3597,7 +3888,15 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch*e\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch*E\n" +
+	"\x05Scope\x12\x15\n" +
+	"\x11SCOPE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rSCOPE_CLUSTER\x10\x01\x12\x12\n" +
+	"\x0eSCOPE_BALANCER\x10\x02*O\n" +
+	"\bKeyOrder\x12\x19\n" +
+	"\x15KEY_ORDER_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10KEY_ORDER_STRICT\x10\x01\x12\x12\n" +
+	"\x0eKEY_ORDER_NONE\x10\x02*e\n" +
 	"\aOnLimit\x12\x18\n" +
 	"\x14ON_LIMIT_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fON_LIMIT_REFUSE\x10\x01\x12\x18\n" +
@@ -3645,142 +3944,152 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_admin_proto_rawDescData
 }
 
-var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_reparto_v1_admin_proto_goTypes = []any{
-	(OnLimit)(0),                       // 0: reparto.v1.OnLimit
-	(Admit)(0),                         // 1: reparto.v1.Admit
-	(TextPeerKind)(0),                  // 2: reparto.v1.TextPeerKind
-	(*ListWorkersRequest)(nil),         // 3: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 4: reparto.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 5: reparto.v1.Worker
-	(*Running)(nil),                    // 6: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 7: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 8: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 9: reparto.v1.Function
-	(*Latency)(nil),                    // 10: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 11: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 12: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 13: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 14: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 15: reparto.v1.FunctionLimits
-	(*Rate)(nil),                       // 16: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 17: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 18: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 19: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 20: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 21: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 22: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 23: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 24: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 25: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 26: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 27: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 28: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 29: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 30: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 31: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 32: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 33: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 34: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 35: reparto.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),               // 36: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 37: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 38: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 39: reparto.v1.Setting
-	(*Principal)(nil),                  // 40: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 41: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 42: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 43: reparto.v1.Node
-	(*NodeLink)(nil),                   // 44: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 45: reparto.v1.Journal
-	nil,                                // 46: reparto.v1.Worker.LabelsEntry
-	nil,                                // 47: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 48: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 49: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 50: google.protobuf.MethodOptions
+	(Scope)(0),                         // 0: reparto.v1.Scope
+	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
+	(OnLimit)(0),                       // 2: reparto.v1.OnLimit
+	(Admit)(0),                         // 3: reparto.v1.Admit
+	(TextPeerKind)(0),                  // 4: reparto.v1.TextPeerKind
+	(*ListWorkersRequest)(nil),         // 5: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 6: reparto.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 7: reparto.v1.Worker
+	(*Running)(nil),                    // 8: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 9: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 10: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 11: reparto.v1.Function
+	(*Latency)(nil),                    // 12: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 13: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 14: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 15: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 16: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 17: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),              // 18: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                    // 19: reparto.v1.KeyRate
+	(*Rate)(nil),                       // 20: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 21: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 22: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 23: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 24: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 25: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 26: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 27: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 28: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 29: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 30: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 31: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 32: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 33: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 34: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 35: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 36: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 37: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 38: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 39: reparto.v1.GetServerInfoResponse
+	(*ServerLimits)(nil),               // 40: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 41: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 42: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 43: reparto.v1.Setting
+	(*Principal)(nil),                  // 44: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 45: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 46: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 47: reparto.v1.Node
+	(*NodeLink)(nil),                   // 48: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 49: reparto.v1.Journal
+	nil,                                // 50: reparto.v1.Worker.LabelsEntry
+	nil,                                // 51: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 52: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 54: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
-	5,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
-	46, // 1: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	48, // 2: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	48, // 3: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	6,  // 4: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	48, // 5: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	9,  // 6: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	48, // 7: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	10, // 8: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	10, // 9: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	15, // 10: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	48, // 11: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	48, // 12: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	16, // 13: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	16, // 14: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	17, // 15: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	0,  // 16: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	1,  // 17: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	48, // 18: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	15, // 19: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	15, // 20: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	24, // 21: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	48, // 22: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	48, // 23: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	31, // 24: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	2,  // 25: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	48, // 26: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	48, // 27: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	31, // 28: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	48, // 29: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	36, // 30: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	49, // 31: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	40, // 32: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	48, // 33: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	48, // 34: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	48, // 35: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	48, // 36: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	39, // 37: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	40, // 38: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	43, // 39: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	48, // 40: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	45, // 41: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	44, // 42: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	47, // 43: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	48, // 44: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	48, // 45: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	50, // 46: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	3,  // 47: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	7,  // 48: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	34, // 49: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	11, // 50: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	13, // 51: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	18, // 52: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	20, // 53: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	22, // 54: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	25, // 55: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	27, // 56: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	41, // 57: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	37, // 58: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	29, // 59: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	32, // 60: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	4,  // 61: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	8,  // 62: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	35, // 63: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	12, // 64: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	14, // 65: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	19, // 66: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	21, // 67: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	23, // 68: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	26, // 69: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	28, // 70: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	42, // 71: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	38, // 72: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	30, // 73: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	33, // 74: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	61, // [61:75] is the sub-list for method output_type
-	47, // [47:61] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	46, // [46:47] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	7,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
+	50, // 1: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	52, // 2: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	52, // 3: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	8,  // 4: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	52, // 5: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	11, // 6: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	52, // 7: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	12, // 8: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	12, // 9: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	17, // 10: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	52, // 11: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	52, // 12: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	20, // 13: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	20, // 14: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	21, // 15: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	2,  // 16: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	3,  // 17: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	0,  // 18: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	1,  // 19: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	52, // 20: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	18, // 21: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	19, // 22: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	20, // 23: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	52, // 24: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	17, // 25: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	17, // 26: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	28, // 27: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	52, // 28: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	52, // 29: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	35, // 30: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	4,  // 31: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	52, // 32: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	52, // 33: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	35, // 34: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	52, // 35: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	40, // 36: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	53, // 37: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	44, // 38: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	52, // 39: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	52, // 40: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	52, // 41: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	52, // 42: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	43, // 43: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	44, // 44: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	47, // 45: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	52, // 46: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	49, // 47: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	48, // 48: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	51, // 49: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	52, // 50: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	52, // 51: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	54, // 52: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	5,  // 53: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	9,  // 54: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	38, // 55: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	13, // 56: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	15, // 57: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	22, // 58: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	24, // 59: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	26, // 60: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	29, // 61: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	31, // 62: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	45, // 63: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	41, // 64: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	33, // 65: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	36, // 66: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	6,  // 67: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	10, // 68: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	39, // 69: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	14, // 70: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	16, // 71: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	23, // 72: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	25, // 73: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	27, // 74: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	30, // 75: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	32, // 76: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	46, // 77: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	42, // 78: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	34, // 79: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	37, // 80: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	67, // [67:81] is the sub-list for method output_type
+	53, // [53:67] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	52, // [52:53] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -3793,8 +4102,8 @@ func file_reparto_v1_admin_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   45,
+			NumEnums:      5,
+			NumMessages:   47,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

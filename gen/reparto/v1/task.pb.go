@@ -29,7 +29,7 @@ type TaskState int32
 
 const (
 	TaskState_TASK_STATE_UNSPECIFIED TaskState = 0
-	// The task waits for `run_at`, or for the backoff after a failed attempt.
+	// The task waits for `run_at`, for the backoff after a failed attempt, or for other tasks.
 	TaskState_TASK_STATE_SCHEDULED TaskState = 1
 	// The task waits for a worker.
 	TaskState_TASK_STATE_QUEUED    TaskState = 2
@@ -1744,7 +1744,10 @@ type Enqueued struct {
 	// run a finished task again; RetryTask does.
 	State TaskState `protobuf:"varint,4,opt,name=state,proto3,enum=reparto.v1.TaskState" json:"state,omitempty"`
 	// When the task may run; absent if it may run at once.
-	RunAt         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	RunAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	// The function has `key_order` or `key_debounce`. To keep the order of its tasks, send the next
+	// request with some of them only after the response to this one.
+	Ordered       bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1812,6 +1815,13 @@ func (x *Enqueued) GetRunAt() *timestamppb.Timestamp {
 		return x.RunAt
 	}
 	return nil
+}
+
+func (x *Enqueued) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
 }
 
 // Task is an enqueued task.
@@ -3000,6 +3010,9 @@ type RetryTasksResponse struct {
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Tasks that were left out, and are not in `matched`, because their functions have `key_order`
+	// or `key_debounce`. Retry these one by one, in the order in which they should run.
+	Ordered       int64 `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3053,6 +3066,13 @@ func (x *RetryTasksResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *RetryTasksResponse) GetOrdered() int64 {
+	if x != nil {
+		return x.Ordered
+	}
+	return 0
 }
 
 // DeleteTasksRequest selects the tasks to delete.
@@ -3459,6 +3479,9 @@ type ExplainTaskResponse struct {
 	// The task waits for a limit of its function or its key; see
 	// AdminService.SetFunctionLimits.
 	Limited bool `protobuf:"varint,30,opt,name=limited,proto3" json:"limited,omitempty"`
+	// With `key_order` or `key_debounce`: the first task of the key, if this one waits behind it.
+	// `position` then counts the tasks of the key that are ahead.
+	BehindTaskId string `protobuf:"bytes,31,opt,name=behind_task_id,json=behindTaskId,proto3" json:"behind_task_id,omitempty"`
 	// How many of `slots` are stuck; see Worker.stuck_slots.
 	StuckSlots int32 `protobuf:"varint,14,opt,name=stuck_slots,json=stuckSlots,proto3" json:"stuck_slots,omitempty"`
 	// The schedule that enqueued the task, and the time of its tick or trigger. These are also
@@ -3595,6 +3618,13 @@ func (x *ExplainTaskResponse) GetLimited() bool {
 		return x.Limited
 	}
 	return false
+}
+
+func (x *ExplainTaskResponse) GetBehindTaskId() string {
+	if x != nil {
+		return x.BehindTaskId
+	}
+	return ""
 }
 
 func (x *ExplainTaskResponse) GetStuckSlots() int32 {
@@ -4007,13 +4037,15 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x14EnqueueStreamRequest\x12-\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"G\n" +
 	"\x15EnqueueStreamResponse\x12.\n" +
-	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"\xc6\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"\xe0\x01\n" +
 	"\bEnqueued\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12'\n" +
 	"\x05error\x18\x03 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12+\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x121\n" +
-	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\xc1\b\n" +
+	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12\x18\n" +
+	"\aordered\x18\n" +
+	" \x01(\bR\aordered\"\xc1\b\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -4113,11 +4145,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"p\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x8a\x01\n" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"|\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x18\n" +
+	"\aordered\x18\n" +
+	" \x01(\x03R\aordered\"|\n" +
 	"\x12DeleteTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
@@ -4145,7 +4179,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"lastTaskId\x12!\n" +
 	"\flast_message\x18\x06 \x01(\tR\vlastMessage\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x86\x05\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xac\x05\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -4163,7 +4197,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"runningFor\x12?\n" +
 	"\x0elast_heard_ago\x18\f \x01(\v2\x19.google.protobuf.DurationR\flastHeardAgo\x12\x18\n" +
 	"\aattempt\x18\r \x01(\x05R\aattempt\x12\x18\n" +
-	"\alimited\x18\x1e \x01(\bR\alimited\x12\x1f\n" +
+	"\alimited\x18\x1e \x01(\bR\alimited\x12$\n" +
+	"\x0ebehind_task_id\x18\x1f \x01(\tR\fbehindTaskId\x12\x1f\n" +
 	"\vstuck_slots\x18\x0e \x01(\x05R\n" +
 	"stuckSlots\x12\x1f\n" +
 	"\vschedule_id\x18+ \x01(\tR\n" +

@@ -207,18 +207,20 @@ class EnqueueTask(_message.Message):
     def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ...) -> None: ...
 
 class Enqueued(_message.Message):
-    __slots__ = ["error", "existed", "run_at", "state", "task_id"]
+    __slots__ = ["error", "existed", "ordered", "run_at", "state", "task_id"]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     EXISTED_FIELD_NUMBER: _ClassVar[int]
+    ORDERED_FIELD_NUMBER: _ClassVar[int]
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     error: Error
     existed: bool
+    ordered: bool
     run_at: _timestamp_pb2.Timestamp
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., existed: bool = ..., error: _Optional[_Union[Error, _Mapping]] = ..., state: _Optional[_Union[TaskState, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., existed: bool = ..., error: _Optional[_Union[Error, _Mapping]] = ..., state: _Optional[_Union[TaskState, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ordered: bool = ...) -> None: ...
 
 class Error(_message.Message):
     __slots__ = ["code", "message", "metadata", "reason", "retry_after_ms"]
@@ -248,8 +250,9 @@ class ExplainTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ...) -> None: ...
 
 class ExplainTaskResponse(_message.Message):
-    __slots__ = ["attempt", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck_slots", "task_id", "worker_id", "workers"]
+    __slots__ = ["attempt", "behind_task_id", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck_slots", "task_id", "worker_id", "workers"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    BEHIND_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
     FREE_SLOTS_FIELD_NUMBER: _ClassVar[int]
     LAST_HEARD_AGO_FIELD_NUMBER: _ClassVar[int]
@@ -267,6 +270,7 @@ class ExplainTaskResponse(_message.Message):
     WORKERS_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     attempt: int
+    behind_task_id: str
     explanation: str
     free_slots: int
     last_heard_ago: _duration_pb2.Duration
@@ -283,7 +287,7 @@ class ExplainTaskResponse(_message.Message):
     task_id: str
     worker_id: str
     workers: int
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Failure(_message.Message):
     __slots__ = ["message", "reason", "retry", "retry_after_ms", "status"]
@@ -394,14 +398,16 @@ class RetryTasksRequest(_message.Message):
     def __init__(self, filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., dry_run: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class RetryTasksResponse(_message.Message):
-    __slots__ = ["changed", "matched", "next_page_token"]
+    __slots__ = ["changed", "matched", "next_page_token", "ordered"]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     MATCHED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ORDERED_FIELD_NUMBER: _ClassVar[int]
     changed: int
     matched: int
     next_page_token: str
-    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+    ordered: int
+    def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., ordered: _Optional[int] = ...) -> None: ...
 
 class RunTaskRequest(_message.Message):
     __slots__ = ["task", "wait"]

@@ -24,6 +24,10 @@ func needs(request any) (s feature.Set) {
 		// The request has these two conditions beside the filter too, where every balancer reads them.
 		beside := &pb.TaskFilter{State: r.GetState(), Function: r.GetFunction()}
 		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside))
+	case *pb.SetFunctionLimitsRequest:
+		l := r.GetLimits()
+		return feature.ClusterLimits.If(l.GetScope() == pb.Scope_SCOPE_CLUSTER || l.GetKeyOrder() == pb.KeyOrder_KEY_ORDER_STRICT || l.GetKeyDebounce().AsDuration() != 0) |
+			feature.KeyPatterns.If(len(l.GetKeyMaxRunningFor())+len(l.GetKeyRateFor()) > 0)
 	case *pb.ListFunctionsRequest:
 		return feature.ClusterCounts.If(r.GetCluster())
 	case *pb.GetServerInfoRequest:

@@ -13,8 +13,7 @@ import (
 )
 
 // FunctionLimits limit the tasks of one function, in total and for each key (see
-// client.Task.Key). The zero value of a field is no limit. Each balancer applies them to its
-// own tasks.
+// client.Task.Key). The zero value of a field is no limit.
 type FunctionLimits struct {
 	// MaxRunning is how many attempts may run at a time, at most 1,000,000. Rate is how often
 	// one may begin.
@@ -28,6 +27,18 @@ type FunctionLimits struct {
 	KeyWeights []KeyWeight `json:"key_weights"`
 	OnLimit    OnLimit     `json:"on_limit"`
 	Admit      Admit       `json:"admit"`
+	Scope      Scope       `json:"scope"`
+	// KeyOrder and KeyDebounce imply ScopeCluster. They exclude each other, and KeepLatest. With
+	// either, one task of a key runs at a time.
+	KeyOrder KeyOrder `json:"key_order"`
+	// KeyDebounce (1 ms to 24 h) delays each new task, which cancels the tasks of its key that
+	// have never started, with the reason SUPERSEDED. Constant traffic postpones the run of a key
+	// by at most ten such periods.
+	KeyDebounce time.Duration `json:"key_debounce"`
+	// KeyMaxRunningFor and KeyRateFor replace KeyMaxRunning and KeyRate for some keys. Each has at
+	// most 100 entries.
+	KeyMaxRunningFor []KeyMaxRunning `json:"key_max_running_for"`
+	KeyRateFor       []KeyRate       `json:"key_rate_for"`
 }
 
 // Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
@@ -111,11 +122,21 @@ func (a *Admin) FunctionLimits(ctx context.Context, function string) (l Function
 // SetFunctionLimits replaces all limits of a function; zero limits remove them. They apply to
 // queued tasks too, and running tasks continue. They survive a restart, and reach all
 // balancers that share the store. The error has reason LIMITS if a value is out of range, and
-// LIMITS_IN_FILE if the balancer's file of --functions names the function.
+// LIMITS_IN_FILE if the balancer's file of --functions names the function. It has reason
+// FEATURE_MISSING if a balancer of the store is too old for a setting.
 func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l FunctionLimits) error {
 	to := &pb.FunctionLimits{
 		MaxRunning: convert.Int32(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: convert.Int32(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
-		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit),
+		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
+	}
+	if l.KeyDebounce != 0 {
+		to.KeyDebounce = durationpb.New(l.KeyDebounce)
+	}
+	for _, m := range l.KeyMaxRunningFor {
+		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, &pb.KeyMaxRunning{Pattern: m.Pattern, MaxRunning: convert.Int32(m.MaxRunning)})
+	}
+	for _, r := range l.KeyRateFor {
+		to.KeyRateFor = append(to.KeyRateFor, &pb.KeyRate{Pattern: r.Pattern, Rate: r.Rate.wire()})
 	}
 	for _, w := range l.KeyWeights {
 		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: convert.Int32(w.Weight)})
@@ -141,6 +162,9 @@ type Key struct {
 	NextToken time.Duration `json:"next_token_in"`
 	// OldestAge is how long the oldest queued task has waited; 0 if none is queued.
 	OldestAge time.Duration `json:"oldest_age"`
+	// Behind counts the tasks that wait behind the first one of the key; see
+	// FunctionLimits.KeyOrder.
+	Behind int64 `json:"behind"`
 }
 
 // Keys returns the keys of a function that begin with prefix, which may be empty: the n keys
@@ -152,7 +176,7 @@ func (a *Admin) Keys(ctx context.Context, function string, n int, prefix string)
 	for _, k := range resp.GetKeys() {
 		keys = append(keys, Key{
 			Key: k.GetKey(), Owner: k.GetOwner(), Queued: k.GetQueued(), Running: k.GetRunning(), Weight: int(k.GetWeight()),
-			Limited: k.GetLimited(), NextToken: k.GetNextTokenIn().AsDuration(), OldestAge: k.GetOldestAge().AsDuration(),
+			Limited: k.GetLimited(), NextToken: k.GetNextTokenIn().AsDuration(), OldestAge: k.GetOldestAge().AsDuration(), Behind: k.GetBehind(),
 		})
 	}
 	return keys, resp.GetTotal(), err
@@ -170,6 +194,13 @@ func functionLimitsOf(l *pb.FunctionLimits) FunctionLimits {
 	to := FunctionLimits{
 		MaxRunning: int(l.GetMaxRunning()), Rate: rateOf(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateOf(l.GetKeyRate()),
 		OnLimit: OnLimit(l.GetOnLimit()), Admit: Admit(l.GetAdmit()),
+		Scope: Scope(l.GetScope()), KeyOrder: KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
+	}
+	for _, m := range l.GetKeyMaxRunningFor() {
+		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, KeyMaxRunning{Pattern: m.GetPattern(), MaxRunning: int(m.GetMaxRunning())})
+	}
+	for _, r := range l.GetKeyRateFor() {
+		to.KeyRateFor = append(to.KeyRateFor, KeyRate{Pattern: r.GetPattern(), Rate: rateOf(r.GetRate())})
 	}
 	for _, w := range l.GetKeyWeights() {
 		to.KeyWeights = append(to.KeyWeights, KeyWeight{Pattern: w.GetPattern(), Weight: int(w.GetWeight())})

@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,14 +17,20 @@ import (
 )
 
 const limitsLong = `limits changes the limits of a function that the flags name, and prints all its
-limits. The value 0 removes a limit; --key-weight '' removes the weights.
+limits. The value 0 removes a limit. Values of the form PATTERN=VALUE replace
+all such values of their flag, and an empty value removes them: --key-weight ''.
 
 Limits apply to queued tasks too; running tasks continue. They survive a restart
 and reach all balancers that share the store. Each balancer applies them to its
-own tasks. See docs/guides/limits.md.`
+own tasks, unless the function has --scope cluster, --key-order or
+--key-debounce. See docs/guides/limits.md.`
 
 const limitsExamples = `  client functions limits sum --key-max-running 3 --key-rate 50/s
   client functions limits sum --key-weight 'paid-*=5' --on-limit refuse
+  client functions limits sum --key-max-running 3 --key-max-running 'paid-*=10'
+  client functions limits call-bank --scope cluster --rate 50/s
+  client functions limits apply-event --key-order strict
+  client functions limits reindex --key-debounce 10s
   client functions limits sum
   client functions limits sum --clear`
 
@@ -41,23 +49,31 @@ func newLimits() *cobra.Command {
 	}
 	f.addFlags(cmd.Flags())
 	for _, part := range limitform.Fields {
+		if part.Under != "" {
+			continue
+		}
 		cmd.Flags().Func(part.Name, part.Usage, func(text string) error {
-			if part.Name == limitform.Weights {
-				text = f.given[part.Name] + "\n" + text
-			}
-			f.given[part.Name] = text
+			limitform.AddFlag(f.given, part.Name, text)
 			return nil
 		})
 		_ = cmd.RegisterFlagCompletionFunc(part.Name, cobra.FixedCompletions(part.Choices, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	}
 	cmd.Flags().BoolVar(&f.clear, "clear", false, "remove all limits that the other flags don't name")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := f.apply(&task.FunctionLimits{}); err != nil {
+		if err := f.checkSyntax(); err != nil {
 			return cli.Exit(cli.Usage, err)
 		}
 		return f.with(cmd, func(ctx context.Context) error { return f.run(ctx, args[0]) })
 	}
 	return cmd
+}
+
+// checkSyntax checks the flags before the balancer is asked for the limits that they change.
+func (f *limitsFlags) checkSyntax() error {
+	if err := f.apply(&task.FunctionLimits{}); !errors.Is(err, limitform.ErrNoSuchRate) {
+		return err
+	}
+	return nil
 }
 
 // apply changes l as the flags say.
@@ -98,22 +114,46 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 	if l.IsZero() {
 		f.printf("%s has no limits\n", clean(function))
 	}
-	l.Rate.Burst, l.KeyRate.Burst = l.Rate.EffectiveBurst(), l.KeyRate.EffectiveBurst()
-	for _, part := range limitform.Fields {
-		for line := range strings.Lines(part.Get(&l)) {
-			f.printf("%-16s %s\n", part.Name, clean(strings.TrimSuffix(line, "\n")))
-		}
-	}
+	f.print(ctx, &l)
 	if inFile {
 		f.notef("These limits come from the balancer's file of --functions.")
 	}
 	return nil
 }
 
+// print prints the limits in force, and changes l to them.
+func (f *limitsFlags) print(ctx context.Context, l *task.FunctionLimits) {
+	l.Rate.Burst, l.KeyRate.Burst = l.Rate.EffectiveBurst(), l.KeyRate.EffectiveBurst()
+	for i := range l.KeyRateFor {
+		l.KeyRateFor[i].Rate.Burst = l.KeyRateFor[i].Rate.EffectiveBurst()
+	}
+	if l.ClusterWide() {
+		l.Scope = task.ScopeCluster
+	}
+	for _, part := range limitform.Fields {
+		for line := range strings.Lines(part.Get(l)) {
+			f.printf("%-16s %s\n", part.Key(), clean(strings.TrimSuffix(line, "\n")))
+		}
+	}
+	if l.IsZero() || l.ClusterWide() {
+		return
+	}
+	nodes, _ := f.admin.Nodes(ctx) // the limits are right without the note
+	if n := len(slices.DeleteFunc(nodes, func(n admin.Node) bool { return n.Name == "" })); n > 1 {
+		f.printf("%-16s balancer: each of the %d balancers applies these limits to its own tasks; see --scope cluster\n", "scope", n)
+	}
+}
+
 func limitsFromSDK(l *admin.FunctionLimits) task.FunctionLimits {
 	to := task.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: task.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: task.Rate(l.KeyRate),
-		OnLimit: task.OnLimit(l.OnLimit), Admit: task.Admit(l.Admit),
+		OnLimit: task.OnLimit(l.OnLimit), Admit: task.Admit(l.Admit), Scope: task.Scope(l.Scope), KeyOrder: task.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
+	}
+	for _, m := range l.KeyMaxRunningFor {
+		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, task.KeyMaxRunning(m))
+	}
+	for _, r := range l.KeyRateFor {
+		to.KeyRateFor = append(to.KeyRateFor, task.KeyRate{Pattern: r.Pattern, Rate: task.Rate(r.Rate)})
 	}
 	for _, w := range l.KeyWeights {
 		to.Weights = append(to.Weights, task.KeyWeight(w))
@@ -124,7 +164,13 @@ func limitsFromSDK(l *admin.FunctionLimits) task.FunctionLimits {
 func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
 	to := admin.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: admin.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: admin.Rate(l.KeyRate),
-		OnLimit: admin.OnLimit(l.OnLimit), Admit: admin.Admit(l.Admit),
+		OnLimit: admin.OnLimit(l.OnLimit), Admit: admin.Admit(l.Admit), Scope: admin.Scope(l.Scope), KeyOrder: admin.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
+	}
+	for _, m := range l.KeyMaxRunningFor {
+		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, admin.KeyMaxRunning(m))
+	}
+	for _, r := range l.KeyRateFor {
+		to.KeyRateFor = append(to.KeyRateFor, admin.KeyRate{Pattern: r.Pattern, Rate: admin.Rate(r.Rate)})
 	}
 	for _, w := range l.Weights {
 		to.KeyWeights = append(to.KeyWeights, admin.KeyWeight(w))
@@ -135,7 +181,8 @@ func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
 const keysLong = `keys lists the keys of a function that are in use at this balancer, those with
 the most queued and running tasks first. The key - stands for tasks without one.
 TOKEN is how long it takes until the key's rate allows another task, and OLDEST
-how long its oldest queued task has waited.`
+how long its oldest queued task has waited. With --key-order or --key-debounce,
+BEHIND counts the tasks that wait behind the first one of the key.`
 
 func newKeys() *cobra.Command {
 	c := &caller{}
@@ -174,6 +221,13 @@ func (c *caller) printKeys(keys []admin.Key) error {
 		}
 		return nil
 	}
+	columns := []column{
+		{head: "KEY", least: 16}, {head: "OWNER", least: 8, rank: 2}, {head: "STATE"}, {head: "QUEUED", numeric: true}, {head: "RUNNING", numeric: true},
+		{head: "WEIGHT", numeric: true, rank: 3}, {head: "TOKEN", numeric: true}, {head: "OLDEST", numeric: true, rank: 1},
+	}
+	if slices.ContainsFunc(keys, func(k admin.Key) bool { return k.Behind > 0 }) {
+		columns = append(columns, column{head: "BEHIND", numeric: true})
+	}
 	var rows [][]string
 	for _, k := range keys {
 		state := "open"
@@ -182,11 +236,8 @@ func (c *caller) printKeys(keys []admin.Key) error {
 		}
 		rows = append(rows, []string{
 			cmp.Or(clean(k.Key), "-"), cmp.Or(clean(k.Owner), "-"), state, strconv.FormatInt(k.Queued, 10), strconv.FormatInt(k.Running, 10),
-			strconv.Itoa(k.Weight), oldest(k.NextToken), oldest(k.OldestAge),
-		})
+			strconv.Itoa(k.Weight), oldest(k.NextToken), oldest(k.OldestAge), strconv.FormatInt(k.Behind, 10),
+		}[:len(columns)])
 	}
-	return c.table([]column{
-		{head: "KEY", least: 16}, {head: "OWNER", least: 8, rank: 2}, {head: "STATE"}, {head: "QUEUED", numeric: true}, {head: "RUNNING", numeric: true},
-		{head: "WEIGHT", numeric: true, rank: 3}, {head: "TOKEN", numeric: true}, {head: "OLDEST", numeric: true, rank: 1},
-	}, rows)
+	return c.table(columns, rows)
 }

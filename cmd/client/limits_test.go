@@ -31,6 +31,13 @@ func TestFunctionsLimits_EachCommand_ShowsTheirEffect(t *testing.T) {
 		{"functions limits sum --rate 50", cli.Usage, `.*such as 50/s.*`},
 		{"functions limits sum --burst 5", cli.Usage, `.*give the rate too.*`},
 		{"functions keys sum --top 1001", cli.Usage, `.*give 1 to 1000.*`},
+		{"functions limits f --key-max-running 3 --key-max-running a*=9 --key-rate b=1/s", cli.OK, `key-max-running +3\nkey-max-running +a\*=9\nkey-rate +b=1/s\nkey-burst +b=1\n`},
+		{"functions limits f --key-max-running 0 --key-burst b=4", cli.OK, `key-max-running +a\*=9\nkey-rate +b=1/s\nkey-burst +b=4\n`},
+		{"functions limits f --key-burst c=4", cli.Usage, `.*give key-rate that pattern too.*`},
+		{"functions limits f --key-max-running= --key-rate= --key-order strict", cli.OK, `scope +cluster\nkey-order +strict\n`},
+		{"functions limits f --key-debounce 10s", cli.Usage, `.*remove one of them.*`},
+		{"functions limits f --key-debounce 10s --key-order none --output json", cli.OK, `.*"key_debounce":"10s".*`},
+		{"functions limits f --key-debounce 0", cli.OK, `f has no limits\n`},
 		{"functions limits sum --clear", cli.OK, `sum has no limits\n`},
 		{"wait second", cli.OK, `7\n`},
 	} {

@@ -10,10 +10,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/limitform"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/feature"
 )
 
 func (s *Admin) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRequest) (*pb.GetFunctionLimitsResponse, error) {
@@ -26,8 +28,12 @@ func (s *Admin) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRe
 
 func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
 	l := limitform.FromWire(req.GetLimits())
-	if err := cmp.Or(task.CheckFunction(req.GetFunction()), l.Check()); err != nil {
+	if err := limitform.Check(req.GetFunction(), &l); err != nil {
 		return nil, Refuse(err)
+	}
+	if missing := (feature.ClusterLimits.If(l.ClusterWide()) | feature.KeyPatterns.If(l.LimitsByPattern())) &^ s.features(); missing != 0 {
+		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
+			"another balancer on this store is too old for "+missing.List()[0].Option+": update that balancer first")
 	}
 	if err := s.backend.SetFunctionLimits(ctx, req.GetFunction(), l); err != nil {
 		return nil, failed(ctx, s.log.log, err)

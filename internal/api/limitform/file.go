@@ -38,7 +38,7 @@ func ParseFile(path string, text []byte) (map[string]task.FunctionLimits, error)
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		l, line, err := parseEntry(entries[name])
 		if err == nil {
-			err = task.CheckFunction(name)
+			err = Check(name, &l)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: %.128s: %w", path, line, name, err)
@@ -80,13 +80,15 @@ func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
 	}
 	var names []string
 	for _, f := range Fields {
-		names = append(names, f.Name)
-		value, given := values[f.Name]
-		if !given {
-			continue
+		value, given := values[f.Key()]
+		if f.Under == "" {
+			names = append(names, f.Name)
 		}
-		delete(values, f.Name)
-		text, err := textOf(f.Name, value)
+		if !given || !f.Lines && value.Kind == yaml.MappingNode && takesPatterns(f.Name) {
+			continue // the field with the patterns follows
+		}
+		delete(values, f.Key())
+		text, err := textOf(&f, value)
 		if err == nil {
 			err = f.Set(&l, text)
 		}
@@ -101,21 +103,24 @@ func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
 }
 
 // textOf returns a value in the form that Field.Set reads.
-func textOf(name string, value *yaml.Node) (text string, err error) {
-	if name != Weights {
+func textOf(f *Field, value *yaml.Node) (text string, err error) {
+	if !f.Lines {
 		if text, _ = yamlfile.Text(value); text == "" {
-			return "", fmt.Errorf("%s wants one value", name)
+			return "", fmt.Errorf("%s wants one value", f.Name)
 		}
 		return text, nil
 	}
-	weights, err := byKey(value)
+	values, err := byKey(value)
 	if err != nil {
-		return "", fmt.Errorf("%s wants lines of PATTERN: WEIGHT below it, each pattern once", name)
+		return "", fmt.Errorf("%s wants lines of PATTERN: VALUE below it, each pattern once", f.Key())
 	}
 	var lines []string
-	for _, pattern := range slices.Sorted(maps.Keys(weights)) {
-		weight, _ := yamlfile.Text(weights[pattern]) // Field.Set refuses an empty one
-		lines = append(lines, pattern+"="+weight)
+	for _, pattern := range slices.Sorted(maps.Keys(values)) {
+		text, _ := yamlfile.Text(values[pattern]) // Field.Set refuses an empty one
+		if strings.ContainsAny(pattern+text, "\r\n") {
+			return "", fmt.Errorf("%s has a line break in the entry %.64q", f.Key(), pattern)
+		}
+		lines = append(lines, pattern+"="+text)
 	}
 	return strings.Join(lines, "\n"), nil
 }

@@ -23,6 +23,13 @@ const example = `functions:
     admit: WOULD_MEET_DEADLINE
   /pkg.Service/Method: *all
   free: {}
+  ordered:
+    scope: cluster
+    key_order: strict
+    key-max-running: {"*": 1, vip: 0}
+    key-rate: {"paid-*": 5/s, vip: 0}
+    key-burst: {"paid-*": 9}
+  debounced: {key-debounce: 1m 30s}
 `
 
 func TestParseFile_EveryField_IsRead(t *testing.T) {
@@ -31,13 +38,23 @@ func TestParseFile_EveryField_IsRead(t *testing.T) {
 		Weights: []task.KeyWeight{{Pattern: "a=b", Weight: 2}, {Pattern: "paid-*", Weight: 5}}, OnLimit: task.KeepLatest, Admit: task.AdmitInTime,
 	}
 	all, err := ParseFile("f.yaml", []byte(example))
-	if err != nil || len(all) != 3 || !want.Equal(new(all["sum"])) || !want.Equal(new(all["/pkg.Service/Method"])) {
+	if err != nil || len(all) != 5 || !want.Equal(new(all["sum"])) || !want.Equal(new(all["/pkg.Service/Method"])) {
 		t.Errorf("%+v, %v", all, err)
+	}
+	ordered := task.FunctionLimits{
+		Scope: task.ScopeCluster, KeyOrder: task.StrictOrder, KeyMaxRunningFor: []task.KeyMaxRunning{{Pattern: "*", MaxRunning: 1}, {Pattern: "vip"}},
+		KeyRateFor: []task.KeyRate{{Pattern: "paid-*", Rate: task.Rate{Count: 5, Per: time.Second, Burst: 9}}, {Pattern: "vip"}},
+	}
+	if !ordered.Equal(new(all["ordered"])) || all["debounced"].KeyDebounce != 90*time.Second {
+		t.Errorf("%+v", all)
+	}
+	if w := ToWire(&ordered); w.Scope != pb.Scope_SCOPE_CLUSTER || w.KeyOrder != pb.KeyOrder_KEY_ORDER_STRICT {
+		t.Errorf("on the wire: %v", w)
 	}
 	if w := ToWire(&want); w.OnLimit != pb.OnLimit_ON_LIMIT_KEEP_LATEST || w.Admit != pb.Admit_ADMIT_WOULD_MEET_DEADLINE {
 		t.Errorf("on the wire: %v", w)
 	}
-	if l := FromWire(&pb.FunctionLimits{OnLimit: pb.OnLimit_ON_LIMIT_WAIT}); !l.IsZero() {
+	if l := FromWire(&pb.FunctionLimits{OnLimit: pb.OnLimit_ON_LIMIT_WAIT, Scope: pb.Scope_SCOPE_BALANCER, KeyOrder: pb.KeyOrder_KEY_ORDER_NONE}); !l.IsZero() {
 		t.Errorf("WAIT became %+v", l)
 	}
 }
@@ -61,6 +78,13 @@ func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 		"key-weight: {'*a': 1}": "followed by *", "key-weight: {a: 1, a: 2}": "each pattern once", "key-weight: {a: b}": "whole number",
 		"on-limit: drop": "one of wait, refuse, keep-latest", "keyrate: 1/s": `no key "keyrate"`, "rate: 1/s, rate: 2/s": "already defined",
 		"key_rate: 1/s, key-rate: 2/s": "given twice",
+		"scope: world":                 "one of balancer, cluster", "key-order: fifo": "one of none, strict", "key-debounce: 10": "such as 10s",
+		"key-debounce: 0": "", "key-debounce: 1d": "", "key-debounce: 25h": "1ms to 24h", "key-debounce: -1s": "1ms to 24h",
+		"key-order: strict, key-debounce: 1s": "remove one", "key-order: strict, on-limit: keep-latest": "remove one",
+		"key-debounce: 1s, on-limit: keep-latest": "by itself", "scope: cluster, on-limit: keep-latest": "",
+		"key-max-running: {a: -1}": `for "a" is -1`, "key-max-running: {a: }": "whole number", "key-max-running: {'a*b': 1}": "followed by *",
+		"key-rate: {a: 5}": "a pattern and a rate", "key-rate: {a: 1/25h}": `key_rate for "a"`, "key-burst: {a: 5}": "that pattern too",
+		`key-rate: {"a=1/s\nb": 1/s}`: "line break", "rate: {a: 1/s}": "wants one value", "key-rate-for: {a: 1/s}": "no key",
 	} {
 		_, err := ParseFile("f.yaml", []byte("functions:\n  sum: {"+entry+"}"))
 		if (err == nil) != (problem == "") || err != nil && (!strings.HasPrefix(err.Error(), "f.yaml:2: sum: ") || !strings.Contains(err.Error(), problem)) {
@@ -72,7 +96,7 @@ func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 func TestParseFile_WrongShape_IsRefused(t *testing.T) {
 	for _, text := range []string{
 		"", "# soon", "functions:", "sum: {}", "functions: {}\nmore: 1", "functions: {}\n---\nfunctions: {}", "[", "functions: {a: {}, a: {}}",
-		"functions: {a b: {}}", "functions: {a: 1}",
+		"functions: {a b: {}}", "functions: {a: 1}", "functions: {/pkg.Service/Method: {scope: cluster}}",
 	} {
 		if all, err := ParseFile("f.yaml", []byte(text)); err == nil {
 			t.Errorf("%q was read as %v", text, all)

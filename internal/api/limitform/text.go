@@ -4,7 +4,7 @@
 //	for _, f := range limitform.Fields {
 //		err := f.Set(&l, form[f.Name])
 //	}
-//	err = l.Check()
+//	err = limitform.Check(function, &l)
 //
 // Package balance applies them.
 package limitform
@@ -18,6 +18,7 @@ import (
 
 	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/method"
 )
 
 // Field is one part of the limits as text. The empty text is its default.
@@ -28,27 +29,42 @@ type Field struct {
 	Usage string
 	// Choices are the allowed texts, the default first; nil if there are too many to list.
 	Choices []string
-	Get     func(*task.FunctionLimits) string
+	// Lines means that the text has a line PATTERN=VALUE for each of some keys.
+	Lines bool
+	// Under is the Name of the Field whose flag and key also take these lines; then Name is only
+	// that of the console's input.
+	Under string
+	Get   func(*task.FunctionLimits) string
 	// Set checks only the syntax; see task.FunctionLimits.Check.
 	Set func(l *task.FunctionLimits, text string) error
 }
 
-// Weights is the name of the Field that has a line PATTERN=WEIGHT for each weight.
-const Weights = "key-weight"
+// Key returns the name of the flag and of the key in the file that set the field.
+func (f *Field) Key() string { return cmp.Or(f.Under, f.Name) }
 
 // Fields are all parts of the limits, in the order in which they are shown.
 var Fields = []Field{
 	number("max-running", "at most `N` tasks of the function run at a time", func(l *task.FunctionLimits) *int { return &l.MaxRunning }),
 	rate("rate", "tasks of the function start at this `RATE` at most, such as 50/s or 100/15m", func(l *task.FunctionLimits) *task.Rate { return &l.Rate }),
 	number("burst", "after a pause, `N` tasks may start at once (default 1 more than the rate allows in 100ms)", func(l *task.FunctionLimits) *int { return &l.Rate.Burst }),
-	number("key-max-running", "at most `N` tasks of each key run at a time", func(l *task.FunctionLimits) *int { return &l.KeyMaxRunning }),
-	rate("key-rate", "tasks of each key start at this `RATE` at most", func(l *task.FunctionLimits) *task.Rate { return &l.KeyRate }),
-	number("key-burst", "after a pause, `N` tasks of a key may start at once (default as for --burst)", func(l *task.FunctionLimits) *int { return &l.KeyRate.Burst }),
-	{Name: Weights, Usage: "give keys more turns by a `PATTERN=WEIGHT`, such as acme=2 or paid-*=5; repeat it for each weight", Get: getWeights, Set: setWeights},
+	number("key-max-running", "at most `N` tasks of each key run at a time; repeat it as PATTERN=N for keys with another limit, such as paid-*=10",
+		func(l *task.FunctionLimits) *int { return &l.KeyMaxRunning }),
+	byPattern("key-max-running", getMaxRunningFor, setMaxRunningFor),
+	rate("key-rate", "tasks of each key start at this `RATE` at most; repeat it as PATTERN=RATE for keys with another", func(l *task.FunctionLimits) *task.Rate { return &l.KeyRate }),
+	byPattern("key-rate", getRatesFor, setRatesFor),
+	number("key-burst", "after a pause, `N` tasks of a key may start at once (default as for --burst); PATTERN=N for a pattern of --key-rate",
+		func(l *task.FunctionLimits) *int { return &l.KeyRate.Burst }),
+	byPattern("key-burst", getBurstsFor, setBurstsFor),
+	{Name: "key-weight", Lines: true, Usage: "give keys more turns by a `PATTERN=WEIGHT`, such as acme=2 or paid-*=5; repeat it for each weight", Get: getWeights, Set: setWeights},
 	choice("on-limit", "`ACTION` for a new task at a limit: wait, refuse, or keep-latest, which cancels older queued tasks of its key",
 		[]string{"wait", "refuse", "keep-latest"}, func(l *task.FunctionLimits) *task.OnLimit { return &l.OnLimit }),
 	choice("admit", "which `TASKS` are accepted: all, or would-meet-deadline",
 		[]string{"all", "would-meet-deadline"}, func(l *task.FunctionLimits) *task.Admit { return &l.Admit }),
+	choice("scope", "`WHERE` the limits hold: at each balancer, or in the whole cluster",
+		[]string{"balancer", "cluster"}, func(l *task.FunctionLimits) *task.Scope { return &l.Scope }),
+	choice("key-order", "`ORDER` of the tasks of a key: none, or strict, which starts each only after the one before has its outcome",
+		[]string{"none", "strict"}, func(l *task.FunctionLimits) *task.KeyOrder { return &l.KeyOrder }),
+	{Name: "key-debounce", Usage: "a task waits for this `DURATION`, and a newer one of its key replaces it", Get: getDebounce, Set: setDebounce},
 }
 
 func number(name, usage string, at func(*task.FunctionLimits) *int) Field {
@@ -69,18 +85,22 @@ func rate(name, usage string, at func(*task.FunctionLimits) *task.Rate) Field {
 	return Field{Name: name, Usage: usage,
 		Get: func(l *task.FunctionLimits) string { return at(l).String() },
 		Set: func(l *task.FunctionLimits, text string) error {
-			if text = strings.TrimSpace(text); text == "" || text == "0" {
-				*at(l) = task.Rate{}
-				return nil
-			}
-			n, per, err := parse.Rate(text)
-			if err != nil || n == 0 {
-				return fmt.Errorf("%s is %.64q; give a number of tasks per time, such as 50/s, 100/15m or 1000/1d, or 0 for no limit", name, text)
-			}
-			at(l).Count, at(l).Per = n, per
-			return nil
+			return setRate(name, at(l), text)
 		},
 	}
+}
+
+func setRate(name string, r *task.Rate, text string) error {
+	if text = strings.TrimSpace(text); text == "" || text == "0" {
+		*r = task.Rate{}
+		return nil
+	}
+	n, per, err := parse.Rate(text)
+	if err != nil || n == 0 {
+		return fmt.Errorf("%s is %.64q; give a number of tasks per time, such as 50/s, 100/15m or 1000/1d, or 0 for no limit", name, text)
+	}
+	r.Count, r.Per = n, per
+	return nil
 }
 
 // choice returns the Field of an enumeration. It also accepts the spelling of the contract,
@@ -104,23 +124,24 @@ func choice[T ~int32](name, usage string, choices []string, at func(*task.Functi
 	}
 }
 
-func getWeights(l *task.FunctionLimits) string {
-	var lines []string
-	for _, w := range l.Weights {
-		lines = append(lines, w.Pattern+"="+strconv.Itoa(w.Weight))
+func getDebounce(l *task.FunctionLimits) string {
+	if l.KeyDebounce == 0 {
+		return ""
 	}
-	return strings.Join(lines, "\n")
+	return l.KeyDebounce.String()
 }
 
-func setWeights(l *task.FunctionLimits, text string) error {
-	l.Weights = nil
-	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		i := strings.LastIndexByte(line, '=')
-		weight, err := parse.Int(line[i+1:], strconv.IntSize)
-		if i < 0 || err != nil {
-			return fmt.Errorf("%s is %.64q; give a pattern and a whole number, such as paid-*=5", Weights, line)
-		}
-		l.Weights = append(l.Weights, task.KeyWeight{Pattern: line[:i], Weight: int(weight)})
+func setDebounce(l *task.FunctionLimits, text string) (err error) {
+	if l.KeyDebounce, err = parse.Duration(cmp.Or(strings.TrimSpace(text), "0")); err != nil {
+		return fmt.Errorf("key-debounce is %.64q; give a duration such as 10s or 5m, or 0 for none", text)
 	}
 	return nil
+}
+
+// Check returns a *task.InvalidError unless a function can have these limits.
+func Check(function string, l *task.FunctionLimits) error {
+	if _, isMethod := method.Service(function); isMethod && l.ClusterWide() {
+		return &task.InvalidError{Field: "limits", Problem: "scope, key_order and key_debounce need tasks that are stored, and calls of a gRPC method are not; remove them"}
+	}
+	return cmp.Or(task.CheckFunction(function), l.Check())
 }

@@ -14,7 +14,16 @@ func ToWire(l *task.FunctionLimits) *pb.FunctionLimits {
 	}
 	to := &pb.FunctionLimits{
 		MaxRunning: int32(l.MaxRunning), Rate: rateToWire(l.Rate), KeyMaxRunning: int32(l.KeyMaxRunning), KeyRate: rateToWire(l.KeyRate),
-		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit),
+		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
+	}
+	if l.KeyDebounce != 0 {
+		to.KeyDebounce = durationpb.New(l.KeyDebounce)
+	}
+	for _, m := range l.KeyMaxRunningFor {
+		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, &pb.KeyMaxRunning{Pattern: m.Pattern, MaxRunning: int32(m.MaxRunning)})
+	}
+	for _, r := range l.KeyRateFor {
+		to.KeyRateFor = append(to.KeyRateFor, &pb.KeyRate{Pattern: r.Pattern, Rate: rateToWire(r.Rate)})
 	}
 	for _, w := range l.Weights {
 		to.KeyWeights = append(to.KeyWeights, &pb.KeyWeight{Pattern: w.Pattern, Weight: int32(w.Weight)})
@@ -34,6 +43,19 @@ func FromWire(l *pb.FunctionLimits) task.FunctionLimits {
 	to := task.FunctionLimits{
 		MaxRunning: int(l.GetMaxRunning()), Rate: rateFromWire(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateFromWire(l.GetKeyRate()),
 		OnLimit: task.OnLimit(l.GetOnLimit()), Admit: task.Admit(l.GetAdmit()),
+		Scope: task.Scope(l.GetScope()), KeyOrder: task.KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
+	}
+	if l.GetScope() == pb.Scope_SCOPE_BALANCER {
+		to.Scope = task.ScopeBalancer
+	}
+	if l.GetKeyOrder() == pb.KeyOrder_KEY_ORDER_NONE {
+		to.KeyOrder = task.AnyOrder
+	}
+	for _, m := range l.GetKeyMaxRunningFor() {
+		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, task.KeyMaxRunning{Pattern: m.GetPattern(), MaxRunning: int(m.GetMaxRunning())})
+	}
+	for _, r := range l.GetKeyRateFor() {
+		to.KeyRateFor = append(to.KeyRateFor, task.KeyRate{Pattern: r.GetPattern(), Rate: rateFromWire(r.GetRate())})
 	}
 	if l.GetOnLimit() == pb.OnLimit_ON_LIMIT_WAIT {
 		to.OnLimit = task.Wait

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -16,7 +17,9 @@ import (
 // limitLabels are the keys of the words for limitform.Fields.
 var limitLabels = map[string]string{
 	"max-running": "MaxRunning", "rate": "Rate", "burst": "Burst", "key-max-running": "KeyMaxRunning", "key-rate": "KeyRate",
-	"key-burst": "KeyBurst", limitform.Weights: "KeyWeights", "on-limit": "OnLimit", "admit": "Admit",
+	"key-burst": "KeyBurst", "key-weight": "KeyWeights", "on-limit": "OnLimit", "admit": "Admit",
+	"key-max-running-for": "KeyMaxRunningFor", "key-rate-for": "KeyRateFor", "key-burst-for": "KeyBurstFor",
+	"scope": "LimitsScope", "key-order": "KeyOrder", "key-debounce": "KeyDebounce",
 }
 
 // limitField is a field of the form.
@@ -29,7 +32,8 @@ type limitField struct {
 // limitsData is the data of the template "limits".
 type limitsData struct {
 	Name, Function, KeysTitle string
-	InFile, ReadOnly          bool
+	PerBalancer               string // the note that each of several balancers applies the limits
+	InFile, ReadOnly, Lined   bool
 	Fields                    []limitField
 	Keys                      []keyRow
 }
@@ -60,15 +64,29 @@ func (p *page) limits() (any, error) {
 		KeysTitle: fmt.Sprintf(p.T["BusiestKeys"], len(keys.Keys), p.number(keys.Total)),
 	}
 	l := limitform.FromWire(resp.Limits)
+	if d.Lined = l.Lined(); !l.IsZero() && !l.ClusterWide() {
+		d.PerBalancer = p.perBalancer()
+	}
 	for _, f := range limitform.Fields {
-		d.Fields = append(d.Fields, limitField{f.Name, p.T[limitLabels[f.Name]], f.Get(&l), f.Choices, f.Name == limitform.Weights})
+		d.Fields = append(d.Fields, limitField{f.Name, p.T[limitLabels[f.Name]], f.Get(&l), f.Choices, f.Lines})
 	}
 	for _, k := range keys.Keys {
-		d.Keys = append(d.Keys, keyRow{cmp.Or(clean(k.Key), "–"), cmp.Or(clean(k.Owner), "–"), k.Limited, []string{
-			p.number(k.Queued), p.number(k.Running), p.number(int64(k.Weight)), p.span(k.OldestAge),
-		}})
+		numbers := []string{p.number(k.Queued), p.number(k.Running), p.number(int64(k.Weight)), p.span(k.OldestAge)}
+		if d.Lined {
+			numbers = append(numbers, p.number(k.Behind))
+		}
+		d.Keys = append(d.Keys, keyRow{cmp.Or(clean(k.Key), "–"), cmp.Or(clean(k.Owner), "–"), k.Limited, numbers})
 	}
 	return d, nil
+}
+
+// perBalancer returns the note for limits without the scope of the cluster; empty with one balancer.
+func (p *page) perBalancer() string {
+	resp, _ := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{}) // the limits are right without the note
+	if n := len(slices.DeleteFunc(resp.GetNodes(), func(n *pb.Node) bool { return n.GetName() == "" })); n > 1 {
+		return fmt.Sprintf(p.T["LimitsPerBalancer"], n)
+	}
+	return ""
 }
 
 func (p *page) setLimits() (next string, err error) {

@@ -29,6 +29,12 @@ func TestLimits_Form_SetsThemForAdministrators(t *testing.T) {
 	if code, _, text := s.post("limits", "function", "sum", "rate", "fast"); code != http.StatusBadRequest || !strings.Contains(text, "such as 50/s") {
 		t.Errorf("an invalid rate: %d\n%s", code, text)
 	}
+	_, _, text = s.post("limits", "function", "sum", "key-rate", "50/s", "key-order", "strict", "key-rate-for", "a*=1/s\r\n", "key-burst-for", "a*=4")
+	for _, want := range []string{"selected>strict", ">a*=1/s</", ">a*=4</", "Behind the first"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the page lacks %q:\n%s", want, text)
+		}
+	}
 	s.post("signin", "token", s.tokens["viewer"])
 	if code, _, _ := s.post("limits", "function", "sum"); code != http.StatusForbidden {
 		t.Errorf("an observer's form: %d", code)

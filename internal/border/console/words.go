@@ -25,7 +25,7 @@ var words = map[string]text{
 
 	// Limits of a function.
 	"LimitsAndKeys": {"Limits and keys", "Límites y claves"},
-	"LimitsHow":     {"An empty field sets no limit. Each balancer applies the limits to its own tasks.", "Un campo vacío no fija ningún límite. Cada balanceador aplica los límites a sus propias tareas."},
+	"LimitsHow":     {"An empty field sets no limit.", "Un campo vacío no fija ningún límite."},
 	"LimitsInFile":  {"These limits come from the file of --functions. Change them there.", "Estos límites vienen del archivo de --functions. Cámbialos allí."},
 	"MaxRunning":    {"Tasks at a time", "Tareas a la vez"},
 	"Rate":          {"Rate, such as 50/s or 100/15m", "Ritmo, como 50/s o 100/15m"},
@@ -43,6 +43,16 @@ var words = map[string]text{
 	"Keys":          {"Keys", "Claves"},
 	"Weight":        {"Weight", "Peso"},
 	"AtLimit":       {"At a limit", "En el límite"},
+
+	// Limits by pattern, scope and order.
+	"KeyMaxRunningFor":  {"Tasks at a time for some keys, one per line, such as paid-*=10", "Tareas a la vez para algunas claves, una por línea, como paid-*=10"},
+	"KeyRateFor":        {"Rates for some keys, one per line, such as paid-*=50/s", "Ritmos para algunas claves, uno por línea, como paid-*=50/s"},
+	"KeyBurstFor":       {"Bursts of those rates, one per line, such as paid-*=20", "Ráfagas de esos ritmos, una por línea, como paid-*=20"},
+	"LimitsScope":       {"Scope (an order or a debounce implies cluster)", "Ámbito (un orden o una espera implican cluster)"},
+	"KeyOrder":          {"Order of the tasks of a key", "Orden de las tareas de una clave"},
+	"KeyDebounce":       {"Debounce: wait for a newer task of the key, such as 10s", "Espera por una tarea más nueva de la clave, como 10s"},
+	"Behind":            {"Behind the first", "Tras la primera"},
+	"LimitsPerBalancer": {"Each of the %d balancers applies these limits to its own tasks. With the scope cluster, they hold for all together.", "Cada uno de los %d balanceadores aplica estos límites a sus propias tareas. Con el ámbito cluster, valen para todos juntos."},
 
 	// Signing in.
 	"SignIn":          {"Sign in", "Iniciar sesión"},

@@ -1,15 +1,12 @@
 package task
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strconv"
-	"strings"
 	"time"
 )
-
-// LimitedFunction is the setting with the limits of the function Name. Body is their JSON.
-const LimitedFunction SettingKind = 8
 
 // FunctionLimits limit the attempts of one function, in total and for each key of each
 // owner. The zero value of a field is no limit. The JSON form is stored: only add to it.
@@ -24,13 +21,16 @@ type FunctionLimits struct {
 	Weights []KeyWeight `json:"key_weights,omitempty"`
 	OnLimit OnLimit     `json:"on_limit,omitzero"`
 	Admit   Admit       `json:"admit,omitzero"`
-}
 
-// KeyWeight gives keys Weight turns for each turn of a key without a weight.
-type KeyWeight struct {
-	// Pattern is a key, or the beginning of keys followed by *.
-	Pattern string `json:"pattern"`
-	Weight  int    `json:"weight"`
+	// The fields below are stored apart; see takeLater.
+
+	Scope    Scope    `json:"scope,omitzero"`
+	KeyOrder KeyOrder `json:"key_order,omitzero"`
+	// KeyDebounce delays each new task, which then replaces those of its key that have not begun.
+	KeyDebounce time.Duration `json:"key_debounce_ns,omitzero"`
+	// KeyMaxRunningFor and KeyRateFor must not be modified.
+	KeyMaxRunningFor []KeyMaxRunning `json:"key_max_running_for,omitempty"`
+	KeyRateFor       []KeyRate       `json:"key_rate_for,omitempty"`
 }
 
 // OnLimit is what happens to a new task that can't run at once. The values are those of the
@@ -60,7 +60,6 @@ const (
 const (
 	MaxLimit      = 1_000_000 // of running attempts, and of the count and the burst of a rate
 	MaxRatePeriod = 24 * time.Hour
-	MaxWeights    = 100
 	MaxWeight     = 1000
 	// maxRefill is how long a rate may take to earn its burst.
 	maxRefill = 365 * 24 * time.Hour
@@ -116,23 +115,13 @@ func (l *FunctionLimits) Equal(other *FunctionLimits) bool {
 	if len(a.Weights)+len(b.Weights) == 0 {
 		a.Weights, b.Weights = nil, nil
 	}
-	return reflect.DeepEqual(a, b)
-}
-
-// Weight returns the weight of a key: that of its own entry, else that of the longest
-// pattern that matches, else 1.
-func (l *FunctionLimits) Weight(key string) int {
-	weight, longest := 1, -1
-	for _, w := range l.Weights {
-		prefix, isPrefix := strings.CutSuffix(w.Pattern, "*")
-		if !isPrefix && prefix == key {
-			return w.Weight
-		}
-		if isPrefix && len(prefix) > longest && strings.HasPrefix(key, prefix) {
-			weight, longest = w.Weight, len(prefix)
-		}
+	if len(a.KeyMaxRunningFor)+len(b.KeyMaxRunningFor) == 0 {
+		a.KeyMaxRunningFor, b.KeyMaxRunningFor = nil, nil
 	}
-	return weight
+	if len(a.KeyRateFor)+len(b.KeyRateFor) == 0 {
+		a.KeyRateFor, b.KeyRateFor = nil, nil
+	}
+	return reflect.DeepEqual(a, b)
 }
 
 // Check returns an *InvalidError unless all fields are within their bounds.
@@ -147,13 +136,8 @@ func (l *FunctionLimits) Check() error {
 	case l.Admit < AdmitAll || l.Admit > AdmitInTime:
 		return badLimit("admit is %d, which this balancer does not know", l.Admit)
 	}
-	if err := l.Rate.check("rate"); err != nil {
-		return err
-	}
-	if err := l.KeyRate.check("key_rate"); err != nil {
-		return err
-	}
-	return checkWeights(l.Weights)
+	return cmp.Or(l.Rate.check("rate"), l.KeyRate.check("key_rate"), l.checkOrder(), checkPatterns("key_weights", l.Weights),
+		checkPatterns("key_max_running_for", l.KeyMaxRunningFor), checkPatterns("key_rate_for", l.KeyRateFor))
 }
 
 func badLimit(format string, args ...any) error {
@@ -173,25 +157,6 @@ func (r Rate) check(name string) error {
 		return badLimit("the burst of %s is %d; give 1 to %d, or 0 for the default", name, r.Burst, MaxLimit)
 	case time.Duration(r.Burst) > maxRefill/r.Interval():
 		return badLimit("the burst of %s is %d; give at most %d, the tasks of a year", name, r.Burst, int64(maxRefill/r.Interval()))
-	}
-	return nil
-}
-
-func checkWeights(all []KeyWeight) error {
-	if len(all) > MaxWeights {
-		return badLimit("key_weights has %d entries; at most %d are allowed", len(all), MaxWeights)
-	}
-	seen := map[string]bool{}
-	for _, w := range all {
-		switch prefix := strings.TrimSuffix(w.Pattern, "*"); {
-		case w.Pattern == "" || CheckKey(prefix) != nil || strings.Contains(prefix, "*"):
-			return badLimit("key_weights has the pattern %.64q; give a key, or the beginning of keys followed by *", w.Pattern)
-		case w.Weight < 1 || w.Weight > MaxWeight:
-			return badLimit("the weight of %q is %d; give 1 to %d", w.Pattern, w.Weight, MaxWeight)
-		case seen[w.Pattern]:
-			return badLimit("key_weights has the pattern %q twice", w.Pattern)
-		}
-		seen[w.Pattern] = true
 	}
 	return nil
 }

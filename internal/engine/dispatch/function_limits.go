@@ -1,8 +1,8 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 
 	"reparto/internal/core/balance"
@@ -60,17 +60,10 @@ func (d *Dispatcher) SetFileLimits(all map[string]task.FunctionLimits) {
 // applyStoredLimits applies the limits among all settings of the store. The caller holds d.mu
 // and must settle.
 func (d *Dispatcher) applyStoredLimits(settings []task.Setting) {
-	all := map[string]task.FunctionLimits{}
-	for _, s := range settings {
-		if s.Kind != task.LimitedFunction {
-			continue
-		}
-		var l task.FunctionLimits
-		if err := errors.Join(json.Unmarshal(s.Body, &l), l.Check()); err != nil {
-			d.log.Error("the stored limits of a function are invalid, or those of a newer balancer; set them again", "function", s.Name, "error", err)
-			l = d.limits.stored[s.Name]
-		}
-		all[s.Name] = l
+	all, invalid := task.StoredLimits(settings)
+	for name, err := range invalid {
+		d.log.Error("the stored limits of a function are invalid, or those of a newer balancer; set them again", "function", name, "error", err)
+		all[name] = d.limits.stored[name]
 	}
 	d.replaceLimits(&d.limits.stored, all)
 }
@@ -87,19 +80,18 @@ func (d *Dispatcher) FunctionLimits(name string) (l task.FunctionLimits, inFile 
 // It returns once the change is on disk. After a *StoreError or the end of ctx, the change may
 // be in force all the same; it is then written later.
 func (d *Dispatcher) SetFunctionLimits(ctx context.Context, name string, l task.FunctionLimits) error {
-	body, err := json.Marshal(l)
+	changes, err := l.Changes(name)
 	if err != nil {
 		return err
 	}
-	c := task.Change{Setting: &task.Setting{Kind: task.LimitedFunction, Name: name, Body: body}, Unset: l.IsZero()}
-	was, g, err := d.changeLimits(c, l)
+	was, g, err := d.changeLimits(name, l, changes)
 	if g == nil {
 		return err
 	}
 	if err := g.await(ctx); err != nil {
 		return err
 	}
-	if err = g.refusal(c.Key()); err != nil {
+	if err = cmp.Or(g.refusal(changes[0].Key()), g.refusal(changes[1].Key())); err != nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if now := d.limits.stored[name]; now.Equal(&l) { // else a later call has replaced them
@@ -109,12 +101,11 @@ func (d *Dispatcher) SetFunctionLimits(ctx context.Context, name string, l task.
 	return err
 }
 
-// changeLimits applies the limits and returns the group that writes c; nil after an error, or
-// without a store.
-func (d *Dispatcher) changeLimits(c task.Change, l task.FunctionLimits) (was task.FunctionLimits, g *group, err error) {
+// changeLimits applies the limits and returns the group that writes their changes; nil after an
+// error, or without a store.
+func (d *Dispatcher) changeLimits(name string, l task.FunctionLimits, changes []task.Change) (was task.FunctionLimits, g *group, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	name := c.Setting.Name
 	if _, inFile := d.limits.file[name]; inFile {
 		return was, nil, ErrLimitsInFile
 	}
@@ -125,7 +116,10 @@ func (d *Dispatcher) changeLimits(c task.Change, l task.FunctionLimits) (was tas
 	if d.putLimits(name, l); d.opt.Store == nil {
 		return was, nil, nil
 	}
-	return was, d.committer.addSetting(c), nil
+	for _, c := range changes {
+		g = d.committer.addSetting(c)
+	}
+	return was, g, nil
 }
 
 // putLimits replaces the stored limits of a function in memory. The caller holds d.mu.

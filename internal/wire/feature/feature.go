@@ -17,6 +17,8 @@ const (
 	Linger
 	TaskFilters
 	ExtendedCron
+	ClusterLimits
+	KeyPatterns
 
 	end
 )
@@ -45,6 +47,8 @@ var features = []Feature{
 	{"linger", "a task that lingers"},
 	{"task-filters", "a filter other than state and function"},
 	{"extended-cron", "L, #, ? or a full name in a cron expression"},
+	{"cluster-limits", "a scope, an order or a debounce in the limits of a function"},
+	{"key-patterns", "a limit for a key or a pattern"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -1,0 +1,55 @@
+package task
+
+import "time"
+
+// Scope is where the limits of a function hold. The values are those of the contract.
+type Scope int32
+
+const (
+	// ScopeBalancer applies the limits to the tasks of each balancer.
+	ScopeBalancer Scope = iota
+	// ScopeCluster applies them to the tasks of all balancers that share a store.
+	ScopeCluster
+)
+
+// KeyOrder is the order in which the tasks of one key run. The values are those of the contract.
+type KeyOrder int32
+
+const (
+	// AnyOrder lets priorities, delays and retries reorder them.
+	AnyOrder KeyOrder = iota
+	// StrictOrder starts a task only after all earlier ones have their outcomes on disk.
+	StrictOrder
+)
+
+// Bounds of FunctionLimits.KeyDebounce.
+const (
+	MinDebounce = time.Millisecond
+	MaxDebounce = 24 * time.Hour
+	// MaxDebouncePeriods is how many periods constant traffic can postpone the run of a key.
+	MaxDebouncePeriods = 10
+)
+
+// Lined reports whether the tasks of each key form a line, of which only the first may run.
+func (l *FunctionLimits) Lined() bool { return l.KeyOrder == StrictOrder || l.KeyDebounce > 0 }
+
+// ClusterWide reports whether one balancer must hold all tasks of the function.
+func (l *FunctionLimits) ClusterWide() bool { return l.Scope == ScopeCluster || l.Lined() }
+
+func (l *FunctionLimits) checkOrder() error {
+	switch {
+	case l.Scope < ScopeBalancer || l.Scope > ScopeCluster:
+		return badLimit("scope is %d, which this balancer does not know", l.Scope)
+	case l.KeyOrder < AnyOrder || l.KeyOrder > StrictOrder:
+		return badLimit("key_order is %d, which this balancer does not know", l.KeyOrder)
+	case l.KeyDebounce != 0 && (l.KeyDebounce < MinDebounce || l.KeyDebounce > MaxDebounce):
+		return badLimit("key_debounce is %v; give 1ms to 24h, or 0 for none", l.KeyDebounce)
+	case l.KeyOrder == StrictOrder && l.KeyDebounce > 0:
+		return badLimit("key_order runs every task of a key, and key_debounce only the latest; remove one of them")
+	case l.KeyOrder == StrictOrder && l.OnLimit == KeepLatest:
+		return badLimit("key_order runs every task of a key, and on_limit keep-latest only the latest; remove one of them")
+	case l.KeyDebounce > 0 && l.OnLimit == KeepLatest:
+		return badLimit("key_debounce replaces older tasks by itself; remove it, or on_limit keep-latest")
+	}
+	return nil
+}

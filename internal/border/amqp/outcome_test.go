@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/test/testkit"
@@ -50,17 +51,17 @@ func (s *scripted) GetTask(context.Context, *pb.GetTaskRequest) (*pb.GetTaskResp
 }
 
 func (s *scripted) WaitTask(_ context.Context, req *pb.WaitTaskRequest) (*pb.WaitTaskResponse, error) {
-	way, reason, _ := strings.Cut(req.TaskId, ".")
+	way, why, _ := strings.Cut(req.TaskId, ".")
 	t := &pb.Task{TaskId: req.TaskId, State: pb.TaskState_TASK_STATE_SUCCEEDED}
 	switch way {
 	case "FAILED", "CANCELLED", "EXPIRED":
-		t.State, t.Failure = pb.TaskState(pb.TaskState_value["TASK_STATE_"+way]), &pb.Failure{Reason: reason}
+		t.State, t.Failure = pb.TaskState(pb.TaskState_value["TASK_STATE_"+way]), &pb.Failure{Reason: why}
 	case "withheld":
 		t.ContentWithheld = true
 	case "missing":
-		return nil, api.NewRefusal(codes.NotFound, reason, "")
+		return nil, api.NewRefusal(codes.NotFound, reason.Reason(why), "")
 	case "unreadable":
-		return nil, api.NewRefusal(codes.FailedPrecondition, reason, "")
+		return nil, api.NewRefusal(codes.FailedPrecondition, reason.Reason(why), "")
 	}
 	return &pb.WaitTaskResponse{Task: t, Done: true}, nil
 }

@@ -295,6 +295,18 @@ const (
 	ScheduleUnreadable Reason = "SCHEDULE_UNREADABLE"
 	// PERMISSION_DENIED: the principal may not use this schedule, or any.
 	MayNotSchedule Reason = "MAY_NOT_SCHEDULE"
+	// INVALID_ARGUMENT, about EnqueueTask.after.
+	After Reason = "AFTER"
+	// FAILED_PRECONDITION: the dependency in the metadata key "dependency" is not stored, belongs
+	// to another principal, or comes later in the request. If it was refused in this request,
+	// "dependency_reason" says why; if that is worth another try, so is this, with the same code.
+	DependencyNotFound Reason = "DEPENDENCY_NOT_FOUND"
+	// A failure: a dependency did not succeed, so the task is CANCELLED; see Task.cause.
+	DependencyFailed Reason = "DEPENDENCY_FAILED"
+	// A failure, in Input and Cause: the dependency was deleted before its outcome was copied.
+	DependencyMissing Reason = "DEPENDENCY_MISSING"
+	// A failure: payload and inputs together are larger than `max_payload_bytes`.
+	NotesTooLarge Reason = "NOTES_TOO_LARGE"
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Header Reason = "HEADER"
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -480,6 +492,11 @@ func (r Reason) Known() bool {
 		ScheduleLimit,
 		ScheduleUnreadable,
 		MayNotSchedule,
+		After,
+		DependencyNotFound,
+		DependencyFailed,
+		DependencyMissing,
+		NotesTooLarge,
 		Header,
 		Body,
 		BodyTimeout,

@@ -818,6 +818,9 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 	if m.PayloadDownload != nil {
 		n += 4 + w.hintOfDownload(m.PayloadDownload)
 	}
+	for _, e := range m.Inputs {
+		n += taskHint + w.hintOfInput(e)
+	}
 	return n
 }
 
@@ -855,6 +858,12 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	if m.UploadResult {
 		w.varint(10, protowire.EncodeBool(m.UploadResult))
 	}
+	for _, e := range m.Inputs {
+		hint := w.hintOfInput(e)
+		at := w.open(11, hint)
+		w.writeInput(e)
+		w.close(at, hint)
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -882,6 +891,13 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			d.readDownload(orNew(&m.PayloadDownload), v)
 		case 10<<3 | varint:
 			m.UploadResult = n != 0
+		case 11<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Input
+			d.readInput(orNew(&e), v)
+			m.Inputs = append(m.Inputs, e)
 		default:
 			d.useLibrary = true
 			return
@@ -921,6 +937,9 @@ func (w *writer) hintOfEnqueueTask(m *pb.EnqueueTask) int {
 	n += len(m.Key)
 	if m.OnFinish != nil {
 		n += 4 + w.hintOfCallback(m.OnFinish)
+	}
+	if m.After != nil {
+		n += 4 + w.hintOfAfter(m.After)
 	}
 	return n
 }
@@ -983,6 +1002,12 @@ func (w *writer) writeEnqueueTask(m *pb.EnqueueTask) {
 		w.writeCallback(m.OnFinish)
 		w.close(at, hint)
 	}
+	if m.After != nil {
+		hint := w.hintOfAfter(m.After)
+		at := w.open(41, hint)
+		w.writeAfter(m.After)
+		w.close(at, hint)
+	}
 }
 
 func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
@@ -1026,6 +1051,8 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 			m.Key = d.string(v)
 		case 40<<3 | bytes:
 			d.readCallback(orNew(&m.OnFinish), v)
+		case 41<<3 | bytes:
+			d.readAfter(orNew(&m.After), v)
 		default:
 			d.useLibrary = true
 			return
@@ -1101,6 +1128,9 @@ func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
 		n += flatHint
 	}
 	n += len(m.Key)
+	for _, e := range m.Inputs {
+		n += taskHint + w.hintOfLinkInput(e)
+	}
 	return n
 }
 
@@ -1147,6 +1177,12 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	if len(m.Key) > 0 {
 		w.string(30, m.Key)
 	}
+	for _, e := range m.Inputs {
+		hint := w.hintOfLinkInput(e)
+		at := w.open(40, hint)
+		w.writeLinkInput(e)
+		w.close(at, hint)
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1182,6 +1218,13 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			m.TakesBlob = n != 0
 		case 30<<3 | bytes:
 			m.Key = d.string(v)
+		case 40<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.Input
+			d.readLinkInput(orNew(&e), v)
+			m.Inputs = append(m.Inputs, e)
 		default:
 			d.useLibrary = true
 			return
@@ -1390,6 +1433,62 @@ func (d *decoder) readDownload(m *pb.Download, b []byte) {
 	}
 }
 
+func (w *writer) hintOfInput(m *pb.Input) int {
+	n := 5
+	n += len(m.TaskId)
+	n += len(m.Result)
+	if m.ResultDownload != nil {
+		n += 4 + w.hintOfDownload(m.ResultDownload)
+	}
+	if m.Failure != nil {
+		n += flatHint
+	}
+	return n
+}
+
+func (w *writer) writeInput(m *pb.Input) {
+	if len(m.TaskId) > 0 {
+		w.string(1, m.TaskId)
+	}
+	if m.State != 0 {
+		w.varint(2, uint64(m.State))
+	}
+	if len(m.Result) > 0 {
+		w.bytes(3, m.Result)
+	}
+	if m.ResultDownload != nil {
+		hint := w.hintOfDownload(m.ResultDownload)
+		at := w.open(4, hint)
+		w.writeDownload(m.ResultDownload)
+		w.close(at, hint)
+	}
+	if m.Failure != nil {
+		w.flat(5, m.Failure)
+	}
+}
+
+func (d *decoder) readInput(m *pb.Input, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			m.TaskId = d.string(v)
+		case 2<<3 | varint:
+			m.State = pb.TaskState(n)
+		case 3<<3 | bytes:
+			m.Result = d.payload(v)
+		case 4<<3 | bytes:
+			d.readDownload(orNew(&m.ResultDownload), v)
+		case 5<<3 | bytes:
+			d.flat(orNew(&m.Failure), v)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
 func (w *writer) hintOfCallback(m *pb.Callback) int {
 	n := 2
 	n += len(m.Function)
@@ -1415,6 +1514,117 @@ func (d *decoder) readCallback(m *pb.Callback, b []byte) {
 			m.Function = d.interned(v)
 		case 2<<3 | bytes:
 			d.entry(&m.Metadata, v)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfAfter(m *pb.After) int {
+	n := 3
+	for _, e := range m.TaskIds {
+		n += 4 + len(e)
+	}
+	return n
+}
+
+func (w *writer) writeAfter(m *pb.After) {
+	for _, e := range m.TaskIds {
+		w.string(1, e)
+	}
+	if m.Always {
+		w.varint(2, protowire.EncodeBool(m.Always))
+	}
+	if m.Pipe {
+		w.varint(3, protowire.EncodeBool(m.Pipe))
+	}
+	if m.OmitResults {
+		w.varint(4, protowire.EncodeBool(m.OmitResults))
+	}
+}
+
+func (d *decoder) readAfter(m *pb.After, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.TaskIds = append(m.TaskIds, d.string(v))
+		case 2<<3 | varint:
+			m.Always = n != 0
+		case 3<<3 | varint:
+			m.Pipe = n != 0
+		case 4<<3 | varint:
+			m.OmitResults = n != 0
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfLinkInput(m *linkpb.Input) int {
+	n := 7
+	n += len(m.TaskId)
+	n += len(m.Result)
+	if m.ResultBlob != nil {
+		n += flatHint
+	}
+	n += len(m.ResultUrl)
+	n += hintOfMap(m.ResultHeaders)
+	if m.Failure != nil {
+		n += flatHint
+	}
+	return n
+}
+
+func (w *writer) writeLinkInput(m *linkpb.Input) {
+	if len(m.TaskId) > 0 {
+		w.string(1, m.TaskId)
+	}
+	if m.State != 0 {
+		w.varint(2, uint64(m.State))
+	}
+	if len(m.Result) > 0 {
+		w.bytes(3, m.Result)
+	}
+	if m.ResultBlob != nil {
+		w.flat(4, m.ResultBlob)
+	}
+	if len(m.ResultUrl) > 0 {
+		w.string(6, m.ResultUrl)
+	}
+	if len(m.ResultHeaders) > 0 {
+		w.entries(7, m.ResultHeaders)
+	}
+	if m.Failure != nil {
+		w.flat(5, m.Failure)
+	}
+}
+
+func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			m.TaskId = d.string(v)
+		case 2<<3 | varint:
+			m.State = int32(n)
+		case 3<<3 | bytes:
+			m.Result = d.payload(v)
+		case 4<<3 | bytes:
+			d.flat(orNew(&m.ResultBlob), v)
+		case 6<<3 | bytes:
+			m.ResultUrl = d.string(v)
+		case 7<<3 | bytes:
+			d.entry(&m.ResultHeaders, v)
+		case 5<<3 | bytes:
+			d.flat(orNew(&m.Failure), v)
 		default:
 			d.useLibrary = true
 			return

@@ -2634,6 +2634,7 @@ type GetServerInfoResponse struct {
 	// balancers have. A balancer ignores fields that it does not know, so a client must not
 	// send an option whose feature is missing here: the SDKs fail with FEATURE_MISSING.
 	//
+	//	after           EnqueueTask.after, TaskFilter.waiting
 	//	blobs           payload_ref
 	//	callbacks       on_finish
 	//	cluster-counts  `cluster` of GetServerInfo and ListFunctions

@@ -320,6 +320,18 @@ const (
 	Reason_SCHEDULE_UNREADABLE Reason = 234
 	// PERMISSION_DENIED: the principal may not use this schedule, or any.
 	Reason_MAY_NOT_SCHEDULE Reason = 235
+	// INVALID_ARGUMENT, about EnqueueTask.after.
+	Reason_AFTER Reason = 320
+	// FAILED_PRECONDITION: the dependency in the metadata key "dependency" is not stored, belongs
+	// to another principal, or comes later in the request. If it was refused in this request,
+	// "dependency_reason" says why; if that is worth another try, so is this, with the same code.
+	Reason_DEPENDENCY_NOT_FOUND Reason = 321
+	// A failure: a dependency did not succeed, so the task is CANCELLED; see Task.cause.
+	Reason_DEPENDENCY_FAILED Reason = 322
+	// A failure, in Input and Cause: the dependency was deleted before its outcome was copied.
+	Reason_DEPENDENCY_MISSING Reason = 323
+	// A failure: payload and inputs together are larger than `max_payload_bytes`.
+	Reason_NOTES_TOO_LARGE Reason = 324
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Reason_HEADER Reason = 220
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -506,6 +518,11 @@ var (
 		233: "SCHEDULE_LIMIT",
 		234: "SCHEDULE_UNREADABLE",
 		235: "MAY_NOT_SCHEDULE",
+		320: "AFTER",
+		321: "DEPENDENCY_NOT_FOUND",
+		322: "DEPENDENCY_FAILED",
+		323: "DEPENDENCY_MISSING",
+		324: "NOTES_TOO_LARGE",
 		220: "HEADER",
 		221: "BODY",
 		222: "BODY_TIMEOUT",
@@ -682,6 +699,11 @@ var (
 		"SCHEDULE_LIMIT":               233,
 		"SCHEDULE_UNREADABLE":          234,
 		"MAY_NOT_SCHEDULE":             235,
+		"AFTER":                        320,
+		"DEPENDENCY_NOT_FOUND":         321,
+		"DEPENDENCY_FAILED":            322,
+		"DEPENDENCY_MISSING":           323,
+		"NOTES_TOO_LARGE":              324,
 		"HEADER":                       220,
 		"BODY":                         221,
 		"BODY_TIMEOUT":                 222,
@@ -723,7 +745,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xa0\x19\n" +
+	"reparto.v1*\x8e\x1a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -915,7 +937,13 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x10SCHEDULE_CHANGED\x10\xe8\x01\x12\x13\n" +
 	"\x0eSCHEDULE_LIMIT\x10\xe9\x01\x12\x18\n" +
 	"\x13SCHEDULE_UNREADABLE\x10\xea\x01\x12\x15\n" +
-	"\x10MAY_NOT_SCHEDULE\x10\xeb\x01\x12\v\n" +
+	"\x10MAY_NOT_SCHEDULE\x10\xeb\x01\x12\n" +
+	"\n" +
+	"\x05AFTER\x10\xc0\x02\x12\x19\n" +
+	"\x14DEPENDENCY_NOT_FOUND\x10\xc1\x02\x12\x16\n" +
+	"\x11DEPENDENCY_FAILED\x10\xc2\x02\x12\x17\n" +
+	"\x12DEPENDENCY_MISSING\x10\xc3\x02\x12\x14\n" +
+	"\x0fNOTES_TOO_LARGE\x10\xc4\x02\x12\v\n" +
 	"\x06HEADER\x10\xdc\x01\x12\t\n" +
 	"\x04BODY\x10\xdd\x01\x12\x11\n" +
 	"\fBODY_TIMEOUT\x10\xde\x01\x12\x15\n" +

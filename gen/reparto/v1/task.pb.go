@@ -1273,7 +1273,10 @@ type EnqueueTask struct {
 	Key        string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	// A task to enqueue when this one gets its outcome. It is part of the content that two
 	// tasks of the same id must share.
-	OnFinish      *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
+	OnFinish *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
+	// The tasks that must finish first. It is part of the content too. Needs the feature
+	// `after`. A schedule's task can't have it.
+	After         *After `protobuf:"bytes,41,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1443,6 +1446,13 @@ func (x *EnqueueTask) GetOnFinish() *Callback {
 	return nil
 }
 
+func (x *EnqueueTask) GetAfter() *After {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
 type isEnqueueTask_OptionalText interface {
 	isEnqueueTask_OptionalText()
 }
@@ -1453,13 +1463,306 @@ type EnqueueTask_Text struct {
 
 func (*EnqueueTask_Text) isEnqueueTask_OptionalText() {}
 
+// After makes a task wait for other enqueued tasks, its dependencies. That gives chains,
+// joins and any graph without cycles.
+//
+// A dependency has the task's owner, and is stored already or comes earlier in the same
+// request. Otherwise the task is refused with DEPENDENCY_NOT_FOUND. So a client that splits a
+// graph into several requests sends each after the response to the one before, or sends all
+// on one EnqueueStream. If a dependency is refused, its dependents are too; the same request
+// again, with the same ids, completes the graph.
+//
+// The task is SCHEDULED while it waits, with Task.waiting. Its time to live includes the
+// wait, and its delay runs at the same time. Its worker gets the outcomes of the dependencies
+// as AssignTask.inputs. They are copied, so a dependency may be deleted once it has finished;
+// but a result in the blob store lasts only as long as its own task. If payload, ids and
+// outcomes together exceed `max_payload_bytes`, the task fails with NOTES_TOO_LARGE.
+//
+// When a dependency fails, is cancelled or expires, the task is CANCELLED at once with
+// DEPENDENCY_FAILED and Task.cause, and so are its own dependents. Cancelling a task does not
+// affect its dependencies.
+type After struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 10,000 distinct ids, without the task's own.
+	TaskIds []string `protobuf:"bytes,1,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	// Run when all dependencies have ended, also if some did not succeed.
+	Always bool `protobuf:"varint,2,opt,name=always,proto3" json:"always,omitempty"`
+	// The result of the only dependency is the task's payload, and there are no inputs, so any
+	// worker can run it. Not with `always`, `omit_results` or a payload.
+	Pipe bool `protobuf:"varint,3,opt,name=pipe,proto3" json:"pipe,omitempty"`
+	// The inputs have no results. Any worker can run the task; one without Register.notes gets
+	// no inputs.
+	OmitResults   bool `protobuf:"varint,4,opt,name=omit_results,json=omitResults,proto3" json:"omit_results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *After) Reset() {
+	*x = After{}
+	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *After) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*After) ProtoMessage() {}
+
+func (x *After) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use After.ProtoReflect.Descriptor instead.
+func (*After) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *After) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
+func (x *After) GetAlways() bool {
+	if x != nil {
+		return x.Always
+	}
+	return false
+}
+
+func (x *After) GetPipe() bool {
+	if x != nil {
+		return x.Pipe
+	}
+	return false
+}
+
+func (x *After) GetOmitResults() bool {
+	if x != nil {
+		return x.OmitResults
+	}
+	return false
+}
+
+// Input is the outcome of a dependency.
+type Input struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// A final state. Without After.always, it is SUCCEEDED.
+	State TaskState `protobuf:"varint,2,opt,name=state,proto3,enum=reparto.v1.TaskState" json:"state,omitempty"`
+	// The output, unless `result_download` or `failure` is set.
+	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	// Where to get the output, if that is in the blob store. As AssignTask.payload_download.
+	ResultDownload *Download `protobuf:"bytes,4,opt,name=result_download,json=resultDownload,proto3" json:"result_download,omitempty"`
+	// Set unless the state is SUCCEEDED. Its message has at most 1024 bytes.
+	Failure       *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Input) Reset() {
+	*x = Input{}
+	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Input) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Input) ProtoMessage() {}
+
+func (x *Input) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Input.ProtoReflect.Descriptor instead.
+func (*Input) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Input) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *Input) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *Input) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *Input) GetResultDownload() *Download {
+	if x != nil {
+		return x.ResultDownload
+	}
+	return nil
+}
+
+func (x *Input) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+// Waiting describes the dependencies that a task still waits for.
+type Waiting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many have no outcome yet.
+	Open int32 `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`
+	// The first 100 of them. Only from GetTask and ExplainTask.
+	TaskIds       []string `protobuf:"bytes,2,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Waiting) Reset() {
+	*x = Waiting{}
+	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiting) ProtoMessage() {}
+
+func (x *Waiting) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
+func (*Waiting) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Waiting) GetOpen() int32 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *Waiting) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
+// Cause is the task at which a failure began: a dependency, or one of its own, that did not
+// succeed for another reason than DEPENDENCY_FAILED.
+type Cause struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// FAILED, CANCELLED or EXPIRED.
+	State TaskState `protobuf:"varint,2,opt,name=state,proto3,enum=reparto.v1.TaskState" json:"state,omitempty"`
+	// Its reason, and at most 1024 bytes of its message.
+	Failure       *Failure `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cause) Reset() {
+	*x = Cause{}
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cause) ProtoMessage() {}
+
+func (x *Cause) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cause.ProtoReflect.Descriptor instead.
+func (*Cause) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Cause) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *Cause) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *Cause) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
 // Callback is a task that the balancer stores in the same write as an outcome of another
 // one: exactly one for each outcome, in any final state. After RetryTask, the next outcome
 // has a callback of its own. Like any task, a callback may run more than once.
 //
 // Its payload is the result, and empty if there is none. The balancer adds the metadata
 // "finished-task-id", "finished-function" and "finished-state", such as SUCCEEDED; in the
-// other states also "finished-reason" and "finished-message".
+// other states also "finished-reason" and "finished-message". With DEPENDENCY_FAILED it adds
+// Task.cause, as "finished-cause-task-id", "finished-cause-state" and "finished-cause-reason".
 //
 // It has the owner, key, priority, backoff and retention of the finished task. It also has
 // its `max_attempts` and time to live, but at least the balancer's defaults. A full queue
@@ -1476,7 +1779,7 @@ type Callback struct {
 
 func (x *Callback) Reset() {
 	*x = Callback{}
-	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1791,7 @@ func (x *Callback) String() string {
 func (*Callback) ProtoMessage() {}
 
 func (x *Callback) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[11]
+	mi := &file_reparto_v1_task_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1804,7 @@ func (x *Callback) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Callback.ProtoReflect.Descriptor instead.
 func (*Callback) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Callback) GetFunction() string {
@@ -1537,7 +1840,7 @@ type Backoff struct {
 
 func (x *Backoff) Reset() {
 	*x = Backoff{}
-	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1852,7 @@ func (x *Backoff) String() string {
 func (*Backoff) ProtoMessage() {}
 
 func (x *Backoff) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[12]
+	mi := &file_reparto_v1_task_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1865,7 @@ func (x *Backoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backoff.ProtoReflect.Descriptor instead.
 func (*Backoff) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Backoff) GetInitial() *durationpb.Duration {
@@ -1603,7 +1906,7 @@ type EnqueueResponse struct {
 
 func (x *EnqueueResponse) Reset() {
 	*x = EnqueueResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1918,7 @@ func (x *EnqueueResponse) String() string {
 func (*EnqueueResponse) ProtoMessage() {}
 
 func (x *EnqueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[13]
+	mi := &file_reparto_v1_task_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1931,7 @@ func (x *EnqueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueResponse.ProtoReflect.Descriptor instead.
 func (*EnqueueResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EnqueueResponse) GetResults() []*Enqueued {
@@ -1649,7 +1952,7 @@ type EnqueueStreamRequest struct {
 
 func (x *EnqueueStreamRequest) Reset() {
 	*x = EnqueueStreamRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1661,7 +1964,7 @@ func (x *EnqueueStreamRequest) String() string {
 func (*EnqueueStreamRequest) ProtoMessage() {}
 
 func (x *EnqueueStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[14]
+	mi := &file_reparto_v1_task_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1674,7 +1977,7 @@ func (x *EnqueueStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueStreamRequest.ProtoReflect.Descriptor instead.
 func (*EnqueueStreamRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EnqueueStreamRequest) GetTasks() []*EnqueueTask {
@@ -1695,7 +1998,7 @@ type EnqueueStreamResponse struct {
 
 func (x *EnqueueStreamResponse) Reset() {
 	*x = EnqueueStreamResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +2010,7 @@ func (x *EnqueueStreamResponse) String() string {
 func (*EnqueueStreamResponse) ProtoMessage() {}
 
 func (x *EnqueueStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[15]
+	mi := &file_reparto_v1_task_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +2023,7 @@ func (x *EnqueueStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnqueueStreamResponse.ProtoReflect.Descriptor instead.
 func (*EnqueueStreamResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EnqueueStreamResponse) GetResults() []*Enqueued {
@@ -1754,7 +2057,7 @@ type Enqueued struct {
 
 func (x *Enqueued) Reset() {
 	*x = Enqueued{}
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +2069,7 @@ func (x *Enqueued) String() string {
 func (*Enqueued) ProtoMessage() {}
 
 func (x *Enqueued) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[16]
+	mi := &file_reparto_v1_task_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +2082,7 @@ func (x *Enqueued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enqueued.ProtoReflect.Descriptor instead.
 func (*Enqueued) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Enqueued) GetTaskId() string {
@@ -1868,13 +2171,21 @@ type Task struct {
 	OnFinish *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
 	// The id of the callback for this outcome; empty without one of them.
 	CallbackTaskId string `protobuf:"bytes,41,opt,name=callback_task_id,json=callbackTaskId,proto3" json:"callback_task_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set while the task waits for dependencies.
+	Waiting *Waiting `protobuf:"bytes,42,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// As in EnqueueTask. GetTask returns all of its ids, other calls the first 16.
+	After *After `protobuf:"bytes,45,opt,name=after,proto3" json:"after,omitempty"`
+	// How many dependencies the task has.
+	AfterCount int32 `protobuf:"varint,46,opt,name=after_count,json=afterCount,proto3" json:"after_count,omitempty"`
+	// Set if the reason of `failure` is DEPENDENCY_FAILED.
+	Cause         *Cause `protobuf:"bytes,47,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2197,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[17]
+	mi := &file_reparto_v1_task_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2210,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Task) GetTaskId() string {
@@ -2070,6 +2381,34 @@ func (x *Task) GetCallbackTaskId() string {
 	return ""
 }
 
+func (x *Task) GetWaiting() *Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *Task) GetAfter() *After {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *Task) GetAfterCount() int32 {
+	if x != nil {
+		return x.AfterCount
+	}
+	return 0
+}
+
+func (x *Task) GetCause() *Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
 // Attempt is one assignment of a task to a worker.
 type Attempt struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2086,7 +2425,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2437,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[18]
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2450,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2163,7 +2502,7 @@ type GetTaskRequest struct {
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2514,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[19]
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2527,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -2221,7 +2560,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2572,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[20]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2585,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2271,7 +2610,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2622,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[21]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2635,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -2338,7 +2677,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2689,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2702,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -2398,7 +2737,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2749,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2762,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -2482,14 +2821,16 @@ type TaskFilter struct {
 	EnqueuedBefore *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=enqueued_before,json=enqueuedBefore,proto3" json:"enqueued_before,omitempty"`
 	// Pairs that the task has among its metadata. This is the slowest condition: combine it
 	// with others where many tasks are stored.
-	Metadata      map[string]string `protobuf:"bytes,9,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Metadata map[string]string `protobuf:"bytes,9,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Only tasks that wait for dependencies. Needs the feature `after`.
+	Waiting       bool `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2842,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2855,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -2580,6 +2921,13 @@ func (x *TaskFilter) GetMetadata() map[string]string {
 	return nil
 }
 
+func (x *TaskFilter) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
 type ListTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Without metadata, payloads, results and attempts.
@@ -2592,7 +2940,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2952,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2965,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -2644,7 +2992,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +3004,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +3017,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -2688,7 +3036,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2700,7 +3048,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2713,7 +3061,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
@@ -2733,7 +3081,7 @@ type RetryTaskRequest struct {
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +3093,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +3106,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -2777,7 +3125,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2789,7 +3137,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2802,7 +3150,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -2826,7 +3174,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +3186,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +3199,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -2889,7 +3237,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +3249,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +3262,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -2952,7 +3300,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3312,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3325,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -3019,7 +3367,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3379,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3392,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -3090,7 +3438,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3450,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3463,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -3154,7 +3502,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3514,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3527,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -3215,7 +3563,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3575,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3588,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -3270,7 +3618,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3630,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3643,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -3336,7 +3684,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3696,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3709,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -3416,7 +3764,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3776,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3789,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -3488,13 +3836,19 @@ type ExplainTaskResponse struct {
 	// set if the task has an outcome.
 	ScheduleId    string                 `protobuf:"bytes,43,opt,name=schedule_id,json=scheduleId,proto3" json:"schedule_id,omitempty"`
 	ScheduledTime *timestamppb.Timestamp `protobuf:"bytes,44,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// As in Task.
+	Waiting *Waiting `protobuf:"bytes,45,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Cause   *Cause   `protobuf:"bytes,46,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Connected workers that offer the function, but can't get the task because it has inputs;
+	// see Register.notes. They are not among `workers`.
+	WorkersWithoutInputs int32 `protobuf:"varint,47,opt,name=workers_without_inputs,json=workersWithoutInputs,proto3" json:"workers_without_inputs,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3860,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3873,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -3648,6 +4002,27 @@ func (x *ExplainTaskResponse) GetScheduledTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ExplainTaskResponse) GetWaiting() *Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *ExplainTaskResponse) GetCause() *Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *ExplainTaskResponse) GetWorkersWithoutInputs() int32 {
+	if x != nil {
+		return x.WorkersWithoutInputs
+	}
+	return 0
+}
+
 type RunTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Choose its `task_id` and store it before the first call: without it, a repeated call
@@ -3662,7 +4037,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3674,7 +4049,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3687,7 +4062,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -3719,7 +4094,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +4106,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +4119,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -3783,7 +4158,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +4170,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +4183,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -3846,7 +4221,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3858,7 +4233,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3871,7 +4246,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -3991,7 +4366,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x0eEnqueueRequest\x12-\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\xcd\x06\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\xf6\x06\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -4014,11 +4389,30 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\vpayload_ref\x18\x10 \x01(\tR\n" +
 	"payloadRef\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
-	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x1a;\n" +
+	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12'\n" +
+	"\x05after\x18) \x01(\v2\x11.reparto.v1.AfterR\x05after\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\xa3\x01\n" +
+	"\roptional_text\"q\n" +
+	"\x05After\x12\x19\n" +
+	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x16\n" +
+	"\x06always\x18\x02 \x01(\bR\x06always\x12\x12\n" +
+	"\x04pipe\x18\x03 \x01(\bR\x04pipe\x12!\n" +
+	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xd3\x01\n" +
+	"\x05Input\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x16\n" +
+	"\x06result\x18\x03 \x01(\fR\x06result\x12=\n" +
+	"\x0fresult_download\x18\x04 \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12-\n" +
+	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\"8\n" +
+	"\aWaiting\x12\x12\n" +
+	"\x04open\x18\x01 \x01(\x05R\x04open\x12\x19\n" +
+	"\btask_ids\x18\x02 \x03(\tR\ataskIds\"|\n" +
+	"\x05Cause\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12-\n" +
+	"\afailure\x18\x03 \x01(\v2\x13.reparto.v1.FailureR\afailure\"\xa3\x01\n" +
 	"\bCallback\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12>\n" +
 	"\bmetadata\x18\x02 \x03(\v2\".reparto.v1.Callback.MetadataEntryR\bmetadata\x1a;\n" +
@@ -4045,7 +4439,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x121\n" +
 	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12\x18\n" +
 	"\aordered\x18\n" +
-	" \x01(\bR\aordered\"\xc1\b\n" +
+	" \x01(\bR\aordered\"\xe3\t\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -4075,7 +4469,12 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"resultBlob\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
 	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12(\n" +
-	"\x10callback_task_id\x18) \x01(\tR\x0ecallbackTaskId\x1a;\n" +
+	"\x10callback_task_id\x18) \x01(\tR\x0ecallbackTaskId\x12-\n" +
+	"\awaiting\x18* \x01(\v2\x13.reparto.v1.WaitingR\awaiting\x12'\n" +
+	"\x05after\x18- \x01(\v2\x11.reparto.v1.AfterR\x05after\x12\x1f\n" +
+	"\vafter_count\x18. \x01(\x05R\n" +
+	"afterCount\x12'\n" +
+	"\x05cause\x18/ \x01(\v2\x11.reparto.v1.CauseR\x05cause\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
@@ -4106,7 +4505,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
-	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\"\xc2\x03\n" +
+	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\"\xdc\x03\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -4117,7 +4516,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tid_prefix\x18\x06 \x01(\tR\bidPrefix\x12?\n" +
 	"\renqueued_from\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fenqueuedFrom\x12C\n" +
 	"\x0fenqueued_before\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x0eenqueuedBefore\x12@\n" +
-	"\bmetadata\x18\t \x03(\v2$.reparto.v1.TaskFilter.MetadataEntryR\bmetadata\x1a;\n" +
+	"\bmetadata\x18\t \x03(\v2$.reparto.v1.TaskFilter.MetadataEntryR\bmetadata\x12\x18\n" +
+	"\awaiting\x18\n" +
+	" \x01(\bR\awaiting\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -4179,7 +4580,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"lastTaskId\x12!\n" +
 	"\flast_message\x18\x06 \x01(\tR\vlastMessage\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xac\x05\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xba\x06\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12 \n" +
@@ -4203,7 +4604,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"stuckSlots\x12\x1f\n" +
 	"\vschedule_id\x18+ \x01(\tR\n" +
 	"scheduleId\x12A\n" +
-	"\x0escheduled_time\x18, \x01(\v2\x1a.google.protobuf.TimestampR\rscheduledTime\"l\n" +
+	"\x0escheduled_time\x18, \x01(\v2\x1a.google.protobuf.TimestampR\rscheduledTime\x12-\n" +
+	"\awaiting\x18- \x01(\v2\x13.reparto.v1.WaitingR\awaiting\x12'\n" +
+	"\x05cause\x18. \x01(\v2\x11.reparto.v1.CauseR\x05cause\x124\n" +
+	"\x16workers_without_inputs\x18/ \x01(\x05R\x14workersWithoutInputs\"l\n" +
 	"\x0eRunTaskRequest\x12+\n" +
 	"\x04task\x18\x01 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12-\n" +
 	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"e\n" +
@@ -4275,7 +4679,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(TaskView)(0),                      // 1: reparto.v1.TaskView
@@ -4290,168 +4694,183 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*Error)(nil),                      // 10: reparto.v1.Error
 	(*EnqueueRequest)(nil),             // 11: reparto.v1.EnqueueRequest
 	(*EnqueueTask)(nil),                // 12: reparto.v1.EnqueueTask
-	(*Callback)(nil),                   // 13: reparto.v1.Callback
-	(*Backoff)(nil),                    // 14: reparto.v1.Backoff
-	(*EnqueueResponse)(nil),            // 15: reparto.v1.EnqueueResponse
-	(*EnqueueStreamRequest)(nil),       // 16: reparto.v1.EnqueueStreamRequest
-	(*EnqueueStreamResponse)(nil),      // 17: reparto.v1.EnqueueStreamResponse
-	(*Enqueued)(nil),                   // 18: reparto.v1.Enqueued
-	(*Task)(nil),                       // 19: reparto.v1.Task
-	(*Attempt)(nil),                    // 20: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 21: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 22: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 23: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 24: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 25: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 26: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 27: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 28: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 29: reparto.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),           // 30: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 31: reparto.v1.RetryTaskResponse
-	(*CancelTasksRequest)(nil),         // 32: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 33: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 34: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 35: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 36: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 37: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 38: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 39: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 40: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 41: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 42: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 43: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 44: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 45: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 46: reparto.v1.WatchTasksResponse
-	nil,                                // 47: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 48: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 49: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 50: reparto.v1.Error.MetadataEntry
-	nil,                                // 51: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 52: reparto.v1.Callback.MetadataEntry
-	nil,                                // 53: reparto.v1.Task.MetadataEntry
-	nil,                                // 54: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 55: google.protobuf.Duration
-	(*Download)(nil),                   // 56: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 57: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 58: reparto.v1.Blob
+	(*After)(nil),                      // 13: reparto.v1.After
+	(*Input)(nil),                      // 14: reparto.v1.Input
+	(*Waiting)(nil),                    // 15: reparto.v1.Waiting
+	(*Cause)(nil),                      // 16: reparto.v1.Cause
+	(*Callback)(nil),                   // 17: reparto.v1.Callback
+	(*Backoff)(nil),                    // 18: reparto.v1.Backoff
+	(*EnqueueResponse)(nil),            // 19: reparto.v1.EnqueueResponse
+	(*EnqueueStreamRequest)(nil),       // 20: reparto.v1.EnqueueStreamRequest
+	(*EnqueueStreamResponse)(nil),      // 21: reparto.v1.EnqueueStreamResponse
+	(*Enqueued)(nil),                   // 22: reparto.v1.Enqueued
+	(*Task)(nil),                       // 23: reparto.v1.Task
+	(*Attempt)(nil),                    // 24: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 25: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 26: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 27: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 28: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 29: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 30: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 31: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 32: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 33: reparto.v1.CancelTaskResponse
+	(*RetryTaskRequest)(nil),           // 34: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 35: reparto.v1.RetryTaskResponse
+	(*CancelTasksRequest)(nil),         // 36: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 37: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 38: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 39: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 40: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 41: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 42: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 43: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 44: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 45: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 46: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 47: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 48: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 49: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 50: reparto.v1.WatchTasksResponse
+	nil,                                // 51: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 52: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 53: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 54: reparto.v1.Error.MetadataEntry
+	nil,                                // 55: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 56: reparto.v1.Callback.MetadataEntry
+	nil,                                // 57: reparto.v1.Task.MetadataEntry
+	nil,                                // 58: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 59: google.protobuf.Duration
+	(*Download)(nil),                   // 60: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 61: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 62: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	47, // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	55, // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	55, // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	55, // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
-	4,  // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	56, // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	48, // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
-	6,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	49, // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
-	8,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
-	9,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
-	4,  // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
-	10, // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	50, // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	12, // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	51, // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	57, // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	55, // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	14, // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	55, // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	57, // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	55, // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	55, // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	13, // 23: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	52, // 24: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	55, // 25: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	55, // 26: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	18, // 27: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	12, // 28: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	18, // 29: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	10, // 30: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,  // 31: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	57, // 32: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,  // 33: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	57, // 34: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	57, // 35: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	57, // 36: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	57, // 37: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	57, // 38: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	20, // 39: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	53, // 40: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	4,  // 41: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	58, // 42: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	58, // 43: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	13, // 44: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	57, // 45: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	57, // 46: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	4,  // 47: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	1,  // 48: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	19, // 49: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	55, // 50: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	1,  // 51: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	19, // 52: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,  // 53: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	26, // 54: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	0,  // 55: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	57, // 56: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	57, // 57: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	54, // 58: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	19, // 59: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	19, // 60: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	19, // 61: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	26, // 62: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	26, // 63: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	26, // 64: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	26, // 65: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	40, // 66: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	57, // 67: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 68: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	57, // 69: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	55, // 70: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	55, // 71: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	57, // 72: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	12, // 73: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	55, // 74: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	19, // 75: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	19, // 76: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,  // 77: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,  // 78: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11, // 79: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	16, // 80: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	21, // 81: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	23, // 82: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	25, // 83: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	28, // 84: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	30, // 85: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	32, // 86: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	34, // 87: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	36, // 88: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	38, // 89: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	41, // 90: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	43, // 91: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	45, // 92: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,  // 93: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,  // 94: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	15, // 95: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	17, // 96: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	22, // 97: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	24, // 98: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	27, // 99: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	29, // 100: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	31, // 101: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	33, // 102: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	35, // 103: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	37, // 104: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	39, // 105: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	42, // 106: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	44, // 107: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	46, // 108: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	93, // [93:109] is the sub-list for method output_type
-	77, // [77:93] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	51,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	59,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	59,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	59,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	4,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
+	60,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	52,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	6,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
+	53,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	8,   // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
+	9,   // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
+	4,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
+	10,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
+	54,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	12,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	55,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	61,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	59,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	18,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	59,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	61,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	59,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	59,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	17,  // 23: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	13,  // 24: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
+	0,   // 25: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
+	60,  // 26: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	4,   // 27: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	0,   // 28: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
+	4,   // 29: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	56,  // 30: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	59,  // 31: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	59,  // 32: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	22,  // 33: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	12,  // 34: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	22,  // 35: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	10,  // 36: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,   // 37: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	61,  // 38: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,   // 39: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	61,  // 40: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	61,  // 41: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	61,  // 42: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	61,  // 43: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	61,  // 44: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	24,  // 45: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	57,  // 46: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	4,   // 47: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	62,  // 48: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	62,  // 49: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	17,  // 50: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	15,  // 51: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	13,  // 52: reparto.v1.Task.after:type_name -> reparto.v1.After
+	16,  // 53: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	61,  // 54: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	61,  // 55: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	4,   // 56: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	1,   // 57: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	23,  // 58: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	59,  // 59: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	1,   // 60: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	23,  // 61: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 62: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	30,  // 63: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	0,   // 64: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	61,  // 65: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	61,  // 66: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	58,  // 67: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	23,  // 68: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	23,  // 69: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	23,  // 70: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	30,  // 71: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	30,  // 72: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	30,  // 73: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	30,  // 74: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	44,  // 75: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	61,  // 76: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 77: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	61,  // 78: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	59,  // 79: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	59,  // 80: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	61,  // 81: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	15,  // 82: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	16,  // 83: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	12,  // 84: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	59,  // 85: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	23,  // 86: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	23,  // 87: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	2,   // 88: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	5,   // 89: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	11,  // 90: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	20,  // 91: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	25,  // 92: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	27,  // 93: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	29,  // 94: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	32,  // 95: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	34,  // 96: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	36,  // 97: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	38,  // 98: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	40,  // 99: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	42,  // 100: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	45,  // 101: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	47,  // 102: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	49,  // 103: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	3,   // 104: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	7,   // 105: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	19,  // 106: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	21,  // 107: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	26,  // 108: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	28,  // 109: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	31,  // 110: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	33,  // 111: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	35,  // 112: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	37,  // 113: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	39,  // 114: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	41,  // 115: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	43,  // 116: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	46,  // 117: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	48,  // 118: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	50,  // 119: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	104, // [104:120] is the sub-list for method output_type
+	88,  // [88:104] is the sub-list for method input_type
+	88,  // [88:88] is the sub-list for extension type_name
+	88,  // [88:88] is the sub-list for extension extendee
+	0,   // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -4481,7 +4900,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   53,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -120,7 +120,7 @@ type TaskServiceClient interface {
 	SubmitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubmitStreamRequest, SubmitStreamResponse], error)
 	// Enqueue stores up to 1,000 tasks and returns when they are on disk. An acknowledged
 	// task is never lost. Each task has a result of its own, in the order of the request;
-	// a refused task does not affect the others.
+	// a refused task does not affect the others, except those that name it in `after`.
 	Enqueue(ctx context.Context, in *EnqueueRequest, opts ...grpc.CallOption) (*EnqueueResponse, error)
 	// EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
 	// cost of a call for each batch.
@@ -150,7 +150,8 @@ type TaskServiceClient interface {
 	// changes and the response has that outcome.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
 	// RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
-	// to live start anew.
+	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
+	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some
@@ -464,7 +465,7 @@ type TaskServiceServer interface {
 	SubmitStream(grpc.BidiStreamingServer[SubmitStreamRequest, SubmitStreamResponse]) error
 	// Enqueue stores up to 1,000 tasks and returns when they are on disk. An acknowledged
 	// task is never lost. Each task has a result of its own, in the order of the request;
-	// a refused task does not affect the others.
+	// a refused task does not affect the others, except those that name it in `after`.
 	Enqueue(context.Context, *EnqueueRequest) (*EnqueueResponse, error)
 	// EnqueueStream is Enqueue for a client that sends one batch after another. It saves the
 	// cost of a call for each batch.
@@ -494,7 +495,8 @@ type TaskServiceServer interface {
 	// changes and the response has that outcome.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
 	// RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
-	// to live start anew.
+	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
+	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some

@@ -225,8 +225,13 @@ type Register struct {
 	// number that rises with each of its registrations, from 1. A registration never replaces
 	// a session of the same run with a higher number: the worker has abandoned it, and it was
 	// delayed on its way.
-	RunId         string `protobuf:"bytes,11,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
-	Attempt       uint64 `protobuf:"varint,12,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	RunId   string `protobuf:"bytes,11,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	Attempt uint64 `protobuf:"varint,12,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// The worker knows AssignTask.inputs, with their `result_download`. Only such workers get
+	// tasks with `after`, except those with `pipe` or `omit_results`. Without one, a task stays
+	// QUEUED until it expires, and ExplainTask says why. `max_payload_bytes` applies to payload
+	// and inputs together.
+	Notes         bool `protobuf:"varint,13,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +362,13 @@ func (x *Register) GetAttempt() uint64 {
 		return x.Attempt
 	}
 	return 0
+}
+
+func (x *Register) GetNotes() bool {
+	if x != nil {
+		return x.Notes
+	}
+	return false
 }
 
 // RunningTask is an assignment of an earlier session whose result is not acknowledged.
@@ -643,7 +655,10 @@ type AssignTask struct {
 	PayloadDownload *Download `protobuf:"bytes,9,opt,name=payload_download,json=payloadDownload,proto3" json:"payload_download,omitempty"`
 	// The result may be uploaded; see PayloadService. It should be if it has at least
 	// `limits.min_blob_bytes`.
-	UploadResult  bool `protobuf:"varint,10,opt,name=upload_result,json=uploadResult,proto3" json:"upload_result,omitempty"`
+	UploadResult bool `protobuf:"varint,10,opt,name=upload_result,json=uploadResult,proto3" json:"upload_result,omitempty"`
+	// The outcomes of the task's dependencies, in the order of After.task_ids. Only for a worker
+	// with Register.notes, and not with After.pipe.
+	Inputs        []*Input `protobuf:"bytes,11,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +761,13 @@ func (x *AssignTask) GetUploadResult() bool {
 		return x.UploadResult
 	}
 	return false
+}
+
+func (x *AssignTask) GetInputs() []*Input {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
 }
 
 // TaskResult is the answer to an assignment.
@@ -1083,7 +1105,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\fcancel_tasks\x18\x03 \x03(\v2\x16.reparto.v1.CancelTaskR\vcancelTasks\x123\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
 	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12!\n" +
-	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\"\x9b\x04\n" +
+	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\"\xb1\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -1099,7 +1121,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\vdescriptors\x18# \x01(\fR\vdescriptors\x121\n" +
 	"\x14repeatable_functions\x18$ \x03(\tR\x13repeatableFunctions\x12\x15\n" +
 	"\x06run_id\x18\v \x01(\tR\x05runId\x12\x18\n" +
-	"\aattempt\x18\f \x01(\x04R\aattempt\x1a9\n" +
+	"\aattempt\x18\f \x01(\x04R\aattempt\x12\x14\n" +
+	"\x05notes\x18\r \x01(\bR\x05notes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
@@ -1122,7 +1145,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xce\x03\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xf9\x03\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1135,7 +1158,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x14attempt_remaining_ms\x18\b \x01(\x03R\x12attemptRemainingMs\x12?\n" +
 	"\x10payload_download\x18\t \x01(\v2\x14.reparto.v1.DownloadR\x0fpayloadDownload\x12#\n" +
 	"\rupload_result\x18\n" +
-	" \x01(\bR\fuploadResult\x1a;\n" +
+	" \x01(\bR\fuploadResult\x12)\n" +
+	"\x06inputs\x18\v \x03(\v2\x11.reparto.v1.InputR\x06inputs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x02\n" +
@@ -1198,7 +1222,8 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	nil,                  // 13: reparto.v1.AssignTask.MetadataEntry
 	nil,                  // 14: reparto.v1.TaskResult.ResultMetadataEntry
 	(*Download)(nil),     // 15: reparto.v1.Download
-	(*Failure)(nil),      // 16: reparto.v1.Failure
+	(*Input)(nil),        // 16: reparto.v1.Input
+	(*Failure)(nil),      // 17: reparto.v1.Failure
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
@@ -1216,15 +1241,16 @@ var file_reparto_v1_worker_proto_depIdxs = []int32{
 	5,  // 12: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
 	13, // 13: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
 	15, // 14: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	16, // 15: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	14, // 16: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
-	0,  // 17: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 18: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	18, // [18:19] is the sub-list for method output_type
-	17, // [17:18] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	16, // 15: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
+	17, // 16: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	14, // 17: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	0,  // 18: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 19: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	19, // [19:20] is the sub-list for method output_type
+	18, // [18:19] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }

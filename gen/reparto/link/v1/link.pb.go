@@ -227,7 +227,9 @@ type Offer struct {
 	// The same for payloads in the blob store.
 	MaxBlobBytes int64 `protobuf:"varint,5,opt,name=max_blob_bytes,json=maxBlobBytes,proto3" json:"max_blob_bytes,omitempty"`
 	// The gRPC methods that may run again after a loss.
-	Repeatable    []string `protobuf:"bytes,35,rep,name=repeatable,proto3" json:"repeatable,omitempty"`
+	Repeatable []string `protobuf:"bytes,35,rep,name=repeatable,proto3" json:"repeatable,omitempty"`
+	// The workers and their balancer take Task.inputs.
+	Notes         bool `protobuf:"varint,40,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -302,6 +304,13 @@ func (x *Offer) GetRepeatable() []string {
 		return x.Repeatable
 	}
 	return nil
+}
+
+func (x *Offer) GetNotes() bool {
+	if x != nil {
+		return x.Notes
+	}
+	return false
 }
 
 // Hello opens a conversation with a peer, and ends the one before.
@@ -685,7 +694,9 @@ type Task struct {
 	// The worker may put the result there.
 	TakesBlob bool `protobuf:"varint,13,opt,name=takes_blob,json=takesBlob,proto3" json:"takes_blob,omitempty"`
 	// The key of the task. Only the owner applies limits to it.
-	Key           string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	Key string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
+	// The outcomes of the task's dependencies. Only for an offer with `notes`.
+	Inputs        []*Input `protobuf:"bytes,40,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +829,108 @@ func (x *Task) GetKey() string {
 	return ""
 }
 
+func (x *Task) GetInputs() []*Input {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+// Input is as reparto.v1.Input.
+type Input struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// A reparto.v1.TaskState.
+	State  int32  `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"`
+	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	// The result, if it is in the owner's blob store. The worker gets it with this request.
+	ResultBlob    *Blob             `protobuf:"bytes,4,opt,name=result_blob,json=resultBlob,proto3" json:"result_blob,omitempty"`
+	ResultUrl     string            `protobuf:"bytes,6,opt,name=result_url,json=resultUrl,proto3" json:"result_url,omitempty"`
+	ResultHeaders map[string]string `protobuf:"bytes,7,rep,name=result_headers,json=resultHeaders,proto3" json:"result_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Failure       *Failure          `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Input) Reset() {
+	*x = Input{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Input) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Input) ProtoMessage() {}
+
+func (x *Input) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Input.ProtoReflect.Descriptor instead.
+func (*Input) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Input) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *Input) GetState() int32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *Input) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *Input) GetResultBlob() *Blob {
+	if x != nil {
+		return x.ResultBlob
+	}
+	return nil
+}
+
+func (x *Input) GetResultUrl() string {
+	if x != nil {
+		return x.ResultUrl
+	}
+	return ""
+}
+
+func (x *Input) GetResultHeaders() map[string]string {
+	if x != nil {
+		return x.ResultHeaders
+	}
+	return nil
+}
+
+func (x *Input) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
 // Blob is an object in the blob store.
 type Blob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -830,7 +943,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +955,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +968,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{9}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Blob) GetKey() string {
@@ -891,7 +1004,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1016,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1029,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{10}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Cancel) GetToken() uint64 {
@@ -952,7 +1065,7 @@ type Results struct {
 
 func (x *Results) Reset() {
 	*x = Results{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1077,7 @@ func (x *Results) String() string {
 func (*Results) ProtoMessage() {}
 
 func (x *Results) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1090,7 @@ func (x *Results) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Results.ProtoReflect.Descriptor instead.
 func (*Results) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Results) GetConversation() uint64 {
@@ -1060,7 +1173,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1185,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1198,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Result) GetTaskId() string {
@@ -1166,7 +1279,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1291,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1304,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Failure) GetReason() string {
@@ -1240,7 +1353,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1365,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1378,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -1296,7 +1409,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1421,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1434,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -1366,7 +1479,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1491,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1504,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -1442,7 +1555,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1567,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1580,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -1501,7 +1614,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1626,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1639,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -1554,7 +1667,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
 	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x14\n" +
-	"\x05blobs\x18\x05 \x01(\tR\x05blobs\"\xbb\x01\n" +
+	"\x05blobs\x18\x05 \x01(\tR\x05blobs\"\xd1\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -1563,7 +1676,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x0emax_blob_bytes\x18\x05 \x01(\x03R\fmaxBlobBytes\x12\x1e\n" +
 	"\n" +
 	"repeatable\x18# \x03(\tR\n" +
-	"repeatable\"u\n" +
+	"repeatable\x12\x14\n" +
+	"\x05notes\x18( \x01(\bR\x05notes\"u\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
@@ -1588,7 +1702,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05tasks\x18\x04 \x03(\v2\x15.reparto.link.v1.TaskR\x05tasks\x121\n" +
 	"\acancels\x18\x05 \x03(\v2\x17.reparto.link.v1.CancelR\acancels\x12\x14\n" +
 	"\x05acked\x18\x06 \x03(\x06R\x05acked\x12\x16\n" +
-	"\x06answer\x18\a \x01(\bR\x06answer\"\x97\x04\n" +
+	"\x06answer\x18\a \x01(\bR\x06answer\"\xc7\x04\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -1605,8 +1719,22 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\fpayload_blob\x18\f \x01(\v2\x15.reparto.link.v1.BlobR\vpayloadBlob\x12\x1d\n" +
 	"\n" +
 	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12\x10\n" +
-	"\x03key\x18\x1e \x01(\tR\x03key\x1a;\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x12.\n" +
+	"\x06inputs\x18( \x03(\v2\x16.reparto.link.v1.InputR\x06inputs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xed\x02\n" +
+	"\x05Input\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +
+	"\x06result\x18\x03 \x01(\fR\x06result\x126\n" +
+	"\vresult_blob\x18\x04 \x01(\v2\x15.reparto.link.v1.BlobR\n" +
+	"resultBlob\x12\x1d\n" +
+	"\n" +
+	"result_url\x18\x06 \x01(\tR\tresultUrl\x12P\n" +
+	"\x0eresult_headers\x18\a \x03(\v2).reparto.link.v1.Input.ResultHeadersEntryR\rresultHeaders\x122\n" +
+	"\afailure\x18\x05 \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x1a@\n" +
+	"\x12ResultHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
 	"\x04Blob\x12\x10\n" +
@@ -1679,7 +1807,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),     // 0: reparto.link.v1.Message
 	(*Report)(nil),      // 1: reparto.link.v1.Report
@@ -1690,47 +1818,53 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*RunningTask)(nil), // 6: reparto.link.v1.RunningTask
 	(*Assign)(nil),      // 7: reparto.link.v1.Assign
 	(*Task)(nil),        // 8: reparto.link.v1.Task
-	(*Blob)(nil),        // 9: reparto.link.v1.Blob
-	(*Cancel)(nil),      // 10: reparto.link.v1.Cancel
-	(*Results)(nil),     // 11: reparto.link.v1.Results
-	(*Result)(nil),      // 12: reparto.link.v1.Result
-	(*Failure)(nil),     // 13: reparto.link.v1.Failure
-	(*Returned)(nil),    // 14: reparto.link.v1.Returned
-	(*Lost)(nil),        // 15: reparto.link.v1.Lost
-	(*Progress)(nil),    // 16: reparto.link.v1.Progress
-	(*Slots)(nil),       // 17: reparto.link.v1.Slots
-	(*Resume)(nil),      // 18: reparto.link.v1.Resume
-	nil,                 // 19: reparto.link.v1.Task.MetadataEntry
-	nil,                 // 20: reparto.link.v1.Result.MetadataEntry
+	(*Input)(nil),       // 9: reparto.link.v1.Input
+	(*Blob)(nil),        // 10: reparto.link.v1.Blob
+	(*Cancel)(nil),      // 11: reparto.link.v1.Cancel
+	(*Results)(nil),     // 12: reparto.link.v1.Results
+	(*Result)(nil),      // 13: reparto.link.v1.Result
+	(*Failure)(nil),     // 14: reparto.link.v1.Failure
+	(*Returned)(nil),    // 15: reparto.link.v1.Returned
+	(*Lost)(nil),        // 16: reparto.link.v1.Lost
+	(*Progress)(nil),    // 17: reparto.link.v1.Progress
+	(*Slots)(nil),       // 18: reparto.link.v1.Slots
+	(*Resume)(nil),      // 19: reparto.link.v1.Resume
+	nil,                 // 20: reparto.link.v1.Task.MetadataEntry
+	nil,                 // 21: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                 // 22: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
 	3,  // 1: reparto.link.v1.Message.hello:type_name -> reparto.link.v1.Hello
 	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
-	11, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	18, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	12, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
+	19, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
 	2,  // 6: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
 	4,  // 7: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
 	2,  // 8: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
 	6,  // 9: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
 	8,  // 10: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
-	10, // 11: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
-	19, // 12: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	9,  // 13: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	12, // 14: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	14, // 15: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	15, // 16: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	16, // 17: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	17, // 18: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	13, // 19: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	9,  // 20: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	20, // 21: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	11, // 11: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
+	20, // 12: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	10, // 13: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	9,  // 14: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	10, // 15: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	21, // 16: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	14, // 17: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	13, // 18: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	15, // 19: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	16, // 20: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	17, // 21: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	18, // 22: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	14, // 23: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	10, // 24: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	22, // 25: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -1744,7 +1878,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -20,6 +20,18 @@ TASK_VIEW_BASIC: TaskView
 TASK_VIEW_FULL: TaskView
 TASK_VIEW_UNSPECIFIED: TaskView
 
+class After(_message.Message):
+    __slots__ = ["always", "omit_results", "pipe", "task_ids"]
+    ALWAYS_FIELD_NUMBER: _ClassVar[int]
+    OMIT_RESULTS_FIELD_NUMBER: _ClassVar[int]
+    PIPE_FIELD_NUMBER: _ClassVar[int]
+    TASK_IDS_FIELD_NUMBER: _ClassVar[int]
+    always: bool
+    omit_results: bool
+    pipe: bool
+    task_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, task_ids: _Optional[_Iterable[str]] = ..., always: bool = ..., pipe: bool = ..., omit_results: bool = ...) -> None: ...
+
 class Attempt(_message.Message):
     __slots__ = ["attempt", "end_time", "failure", "start_time", "worker_id"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
@@ -93,6 +105,16 @@ class CancelTasksResponse(_message.Message):
     next_page_token: str
     def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
+class Cause(_message.Message):
+    __slots__ = ["failure", "state", "task_id"]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    failure: Failure
+    state: TaskState
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+
 class ClientLimits(_message.Message):
     __slots__ = ["answers_heartbeats", "features", "heartbeat_interval_ms", "max_frame_tasks", "max_in_flight", "max_message_bytes", "max_payload_bytes", "max_timeout_ms", "server_id"]
     ANSWERS_HEARTBEATS_FIELD_NUMBER: _ClassVar[int]
@@ -160,7 +182,7 @@ class EnqueueStreamResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueTask(_message.Message):
-    __slots__ = ["attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "key", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    __slots__ = ["after", "attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "key", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -168,6 +190,7 @@ class EnqueueTask(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    AFTER_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_FIELD_NUMBER: _ClassVar[int]
     DELAY_FIELD_NUMBER: _ClassVar[int]
@@ -186,6 +209,7 @@ class EnqueueTask(_message.Message):
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     TIME_TO_LIVE_FIELD_NUMBER: _ClassVar[int]
+    after: After
     attempt_timeout: _duration_pb2.Duration
     backoff: Backoff
     delay: _duration_pb2.Duration
@@ -204,7 +228,7 @@ class EnqueueTask(_message.Message):
     task_id: str
     text: str
     time_to_live: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ...) -> None: ...
 
 class Enqueued(_message.Message):
     __slots__ = ["error", "existed", "ordered", "run_at", "state", "task_id"]
@@ -250,9 +274,10 @@ class ExplainTaskRequest(_message.Message):
     def __init__(self, task_id: _Optional[str] = ...) -> None: ...
 
 class ExplainTaskResponse(_message.Message):
-    __slots__ = ["attempt", "behind_task_id", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck_slots", "task_id", "worker_id", "workers"]
+    __slots__ = ["attempt", "behind_task_id", "cause", "explanation", "free_slots", "last_heard_ago", "limited", "paused", "position", "run_at", "running_for", "schedule_id", "scheduled_time", "slots", "state", "stuck_slots", "task_id", "waiting", "worker_id", "workers", "workers_without_inputs"]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     BEHIND_TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
     FREE_SLOTS_FIELD_NUMBER: _ClassVar[int]
     LAST_HEARD_AGO_FIELD_NUMBER: _ClassVar[int]
@@ -267,10 +292,13 @@ class ExplainTaskResponse(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     STUCK_SLOTS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
+    WORKERS_WITHOUT_INPUTS_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     attempt: int
     behind_task_id: str
+    cause: Cause
     explanation: str
     free_slots: int
     last_heard_ago: _duration_pb2.Duration
@@ -285,9 +313,11 @@ class ExplainTaskResponse(_message.Message):
     state: TaskState
     stuck_slots: int
     task_id: str
+    waiting: Waiting
     worker_id: str
     workers: int
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    workers_without_inputs: int
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ...) -> None: ...
 
 class Failure(_message.Message):
     __slots__ = ["message", "reason", "retry", "retry_after_ms", "status"]
@@ -334,6 +364,20 @@ class GetTaskResponse(_message.Message):
     TASK_FIELD_NUMBER: _ClassVar[int]
     task: Task
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
+class Input(_message.Message):
+    __slots__ = ["failure", "result", "result_download", "state", "task_id"]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    RESULT_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    failure: Failure
+    result: bytes
+    result_download: _payload_pb2.Download
+    state: TaskState
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
 
 class ListFailureReasonsRequest(_message.Message):
     __slots__ = ["filter", "page_token"]
@@ -567,7 +611,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["attempts", "callback_task_id", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "on_finish", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id"]
+    __slots__ = ["after", "after_count", "attempts", "callback_task_id", "cause", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "on_finish", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -575,8 +619,11 @@ class Task(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    AFTER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     CALLBACK_TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
     CONTENT_WITHHELD_FIELD_NUMBER: _ClassVar[int]
     ENQUEUE_TIME_FIELD_NUMBER: _ClassVar[int]
     EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
@@ -599,8 +646,12 @@ class Task(_message.Message):
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
+    after: After
+    after_count: int
     attempts: _containers.RepeatedCompositeFieldContainer[Attempt]
     callback_task_id: str
+    cause: Cause
     content_withheld: bool
     enqueue_time: _timestamp_pb2.Timestamp
     expire_time: _timestamp_pb2.Timestamp
@@ -623,10 +674,11 @@ class Task(_message.Message):
     run_at: _timestamp_pb2.Timestamp
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ...) -> None: ...
+    waiting: Waiting
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
-    __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "metadata", "owner", "reason", "state", "worker_id"]
+    __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -642,6 +694,7 @@ class TaskFilter(_message.Message):
     OWNER_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     enqueued_before: _timestamp_pb2.Timestamp
     enqueued_from: _timestamp_pb2.Timestamp
@@ -651,8 +704,9 @@ class TaskFilter(_message.Message):
     owner: str
     reason: str
     state: TaskState
+    waiting: bool
     worker_id: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ...) -> None: ...
 
 class WaitTaskRequest(_message.Message):
     __slots__ = ["blobs", "task_id", "timeout", "view"]
@@ -673,6 +727,14 @@ class WaitTaskResponse(_message.Message):
     done: bool
     task: Task
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., done: bool = ...) -> None: ...
+
+class Waiting(_message.Message):
+    __slots__ = ["open", "task_ids"]
+    OPEN_FIELD_NUMBER: _ClassVar[int]
+    TASK_IDS_FIELD_NUMBER: _ClassVar[int]
+    open: int
+    task_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, open: _Optional[int] = ..., task_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class WatchTasksRequest(_message.Message):
     __slots__ = ["after_seq", "all", "task_ids"]

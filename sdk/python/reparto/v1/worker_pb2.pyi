@@ -28,7 +28,7 @@ class Ack(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "metadata", "payload", "payload_download", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "metadata", "payload", "payload_download", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -39,6 +39,7 @@ class AssignTask(_message.Message):
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
@@ -49,6 +50,7 @@ class AssignTask(_message.Message):
     attempt: int
     attempt_remaining_ms: int
     function: str
+    inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
     metadata: _containers.ScalarMap[str, str]
     payload: bytes
     payload_download: _payload_pb2.Download
@@ -56,7 +58,7 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["reason", "task_id", "token"]
@@ -91,7 +93,7 @@ class Progress(_message.Message):
     def __init__(self, token: _Optional[int] = ..., percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "repeatable_functions", "run_id", "running", "slots", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "repeatable_functions", "run_id", "running", "slots", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -107,6 +109,7 @@ class Register(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     MAX_BLOB_BYTES_FIELD_NUMBER: _ClassVar[int]
     MAX_PAYLOAD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     REPEATABLE_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
@@ -121,13 +124,14 @@ class Register(_message.Message):
     labels: _containers.ScalarMap[str, str]
     max_blob_bytes: int
     max_payload_bytes: int
+    notes: bool
     repeatable_functions: _containers.RepeatedScalarFieldContainer[str]
     run_id: str
     running: _containers.RepeatedCompositeFieldContainer[RunningTask]
     slots: int
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ...) -> None: ...
 
 class RunningTask(_message.Message):
     __slots__ = ["attempt", "finished", "task_id", "token"]

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/task.proto.
  */
 export const file_reparto_v1_task: GenFile = /*@__PURE__*/
-  fileDesc("ChVyZXBhcnRvL3YxL3Rhc2sucHJvdG8SCnJlcGFydG8udjEi0QMKDVN1Ym1pdFJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSDwoHcGF5bG9hZBgCIAEoDBIOCgR0ZXh0GAMgASgJSAASDwoHdGFza19pZBgEIAEoCRI5CghtZXRhZGF0YRgFIAMoCzInLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdC5NZXRhZGF0YUVudHJ5EioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMgoPYXR0ZW1wdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIRCglmYWlsX2Zhc3QYCSABKAgSEAoIcHJpb3JpdHkYCiABKAUSEwoLcGF5bG9hZF9yZWYYCyABKAkSFwoPZG93bmxvYWRfcmVzdWx0GAwgASgIEikKBmxpbmdlchgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiuAIKDlN1Ym1pdFJlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSDgoGcmVzdWx0GAIgASgMEg4KBHRleHQYAyABKAlIABIkCgdmYWlsdXJlGAQgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEg8KB2F0dGVtcHQYBSABKAUSEQoJd29ya2VyX2lkGAYgASgJEi0KD3Jlc3VsdF9kb3dubG9hZBgHIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSOgoIbWV0YWRhdGEYIyADKAsyKC5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiYQoHRmFpbHVyZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRINCgVyZXRyeRgDIAEoCBIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIOCgZzdGF0dXMYIyABKAwiVAoTU3VibWl0U3RyZWFtUmVxdWVzdBIlCgV0YXNrcxgBIAMoCzIWLnJlcGFydG8udjEuU3RyZWFtVGFzaxIWCg5jYW5jZWxfbnVtYmVycxgCIAMoBCLlAgoKU3RyZWFtVGFzaxIOCgZudW1iZXIYASABKAQSEAoIZnVuY3Rpb24YAiABKAkSDwoHcGF5bG9hZBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASDwoHdGFza19pZBgFIAEoCRI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuU3RyZWFtVGFzay5NZXRhZGF0YUVudHJ5EhIKCnRpbWVvdXRfbXMYByABKAMSGgoSYXR0ZW1wdF90aW1lb3V0X21zGAggASgDEhQKDG1heF9hdHRlbXB0cxgJIAEoBRIRCglmYWlsX2Zhc3QYCiABKAgSEAoIcHJpb3JpdHkYCyABKAUSEQoJbGluZ2VyX21zGA8gASgDEgsKA2tleRgeIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJtChRTdWJtaXRTdHJlYW1SZXNwb25zZRIoCgZsaW1pdHMYASABKAsyGC5yZXBhcnRvLnYxLkNsaWVudExpbWl0cxIrCghvdXRjb21lcxgCIAMoCzIZLnJlcGFydG8udjEuU3RyZWFtT3V0Y29tZSLsAQoMQ2xpZW50TGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIVCg1tYXhfaW5fZmxpZ2h0GAQgASgFEhEKCXNlcnZlcl9pZBgFIAEoCRIWCg5tYXhfdGltZW91dF9tcxgGIAEoAxIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYByABKAMSEAoIZmVhdHVyZXMYCCADKAkSGgoSYW5zd2Vyc19oZWFydGJlYXRzGAkgASgIIs0BCg1TdHJlYW1PdXRjb21lEg4KBm51bWJlchgBIAEoBBIPCgd0YXNrX2lkGAIgASgJEg4KBnJlc3VsdBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRIgCgVlcnJvchgGIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISDwoHYXR0ZW1wdBgHIAEoBRIRCgl3b3JrZXJfaWQYCCABKAlCDwoNb3B0aW9uYWxfdGV4dCKyAQoFRXJyb3ISDAoEY29kZRgBIAEoBRIOCgZyZWFzb24YAiABKAkSDwoHbWVzc2FnZRgDIAEoCRIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIxCghtZXRhZGF0YRgFIAMoCzIfLnJlcGFydG8udjEuRXJyb3IuTWV0YWRhdGFFbnRyeRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOAoORW5xdWV1ZVJlcXVlc3QSJgoFdGFza3MYASADKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrIpEFCgtFbnF1ZXVlVGFzaxIQCghmdW5jdGlvbhgBIAEoCRIPCgdwYXlsb2FkGAIgASgMEg4KBHRleHQYAyABKAlIABIPCgd0YXNrX2lkGAQgASgJEjcKCG1ldGFkYXRhGAUgAygLMiUucmVwYXJ0by52MS5FbnF1ZXVlVGFzay5NZXRhZGF0YUVudHJ5EioKBnJ1bl9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoFZGVsYXkYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIcHJpb3JpdHkYCCABKAUSFAoMbWF4X2F0dGVtcHRzGAkgASgFEiQKB2JhY2tvZmYYCiABKAsyEy5yZXBhcnRvLnYxLkJhY2tvZmYSMgoPYXR0ZW1wdF90aW1lb3V0GAsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KC2V4cGlyZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgx0aW1lX3RvX2xpdmUYDSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLAoJcmV0ZW50aW9uGA4gASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhAKCGZyZXNoX2lkGA8gASgIEhMKC3BheWxvYWRfcmVmGBAgASgJEgsKA2tleRgeIAEoCRInCglvbl9maW5pc2gYKCABKAsyFC5yZXBhcnRvLnYxLkNhbGxiYWNrGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIPCg1vcHRpb25hbF90ZXh0IoMBCghDYWxsYmFjaxIQCghmdW5jdGlvbhgBIAEoCRI0CghtZXRhZGF0YRgCIAMoCzIiLnJlcGFydG8udjEuQ2FsbGJhY2suTWV0YWRhdGFFbnRyeRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEihQEKB0JhY2tvZmYSKgoHaW5pdGlhbBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhISCgptdWx0aXBsaWVyGAIgASgBEioKB21heGltdW0YAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGaml0dGVyGAQgASgBIjgKD0VucXVldWVSZXNwb25zZRIlCgdyZXN1bHRzGAEgAygLMhQucmVwYXJ0by52MS5FbnF1ZXVlZCI+ChRFbnF1ZXVlU3RyZWFtUmVxdWVzdBImCgV0YXNrcxgBIAMoCzIXLnJlcGFydG8udjEuRW5xdWV1ZVRhc2siPgoVRW5xdWV1ZVN0cmVhbVJlc3BvbnNlEiUKB3Jlc3VsdHMYASADKAsyFC5yZXBhcnRvLnYxLkVucXVldWVkIrEBCghFbnF1ZXVlZBIPCgd0YXNrX2lkGAEgASgJEg8KB2V4aXN0ZWQYAiABKAgSIAoFZXJyb3IYAyABKAsyES5yZXBhcnRvLnYxLkVycm9yEiQKBXN0YXRlGAQgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSKgoGcnVuX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdvcmRlcmVkGAogASgIIrEGCgRUYXNrEg8KB3Rhc2tfaWQYASABKAkSEAoIZnVuY3Rpb24YAiABKAkSJAoFc3RhdGUYAyABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghwcmlvcml0eRgEIAEoBRIwCgxlbnF1ZXVlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBnJ1bl9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmb3JnZXRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMbWF4X2F0dGVtcHRzGAogASgFEhcKD2ZhaWxlZF9hdHRlbXB0cxgLIAEoBRIVCg1sb3N0X2F0dGVtcHRzGAwgASgFEiUKCGF0dGVtcHRzGA0gAygLMhMucmVwYXJ0by52MS5BdHRlbXB0EjAKCG1ldGFkYXRhGA4gAygLMh4ucmVwYXJ0by52MS5UYXNrLk1ldGFkYXRhRW50cnkSDwoHcGF5bG9hZBgPIAEoDBIOCgZyZXN1bHQYECABKAwSJAoHZmFpbHVyZRgRIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRINCgVvd25lchgSIAEoCRIYChBjb250ZW50X3dpdGhoZWxkGBMgASgIEiYKDHBheWxvYWRfYmxvYhgUIAEoCzIQLnJlcGFydG8udjEuQmxvYhIlCgtyZXN1bHRfYmxvYhgVIAEoCzIQLnJlcGFydG8udjEuQmxvYhILCgNrZXkYHiABKAkSJwoJb25fZmluaXNoGCggASgLMhQucmVwYXJ0by52MS5DYWxsYmFjaxIYChBjYWxsYmFja190YXNrX2lkGCkgASgJGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKxAQoHQXR0ZW1wdBIPCgdhdHRlbXB0GAEgASgFEhEKCXdvcmtlcl9pZBgCIAEoCRIuCgpzdGFydF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZSJUCg5HZXRUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJEiIKBHZpZXcYAiABKA4yFC5yZXBhcnRvLnYxLlRhc2tWaWV3Eg0KBWJsb2JzGAMgASgIIjEKD0dldFRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrIoEBCg9XYWl0VGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCRIqCgd0aW1lb3V0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiIKBHZpZXcYAyABKA4yFC5yZXBhcnRvLnYxLlRhc2tWaWV3Eg0KBWJsb2JzGAQgASgIIkAKEFdhaXRUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzaxIMCgRkb25lGAIgASgIIpkBChBMaXN0VGFza3NSZXF1ZXN0EiQKBXN0YXRlGAEgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIZnVuY3Rpb24YAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSJgoGZmlsdGVyGAUgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyItoCCgpUYXNrRmlsdGVyEiQKBXN0YXRlGAEgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIZnVuY3Rpb24YAiABKAkSDQoFb3duZXIYAyABKAkSEQoJd29ya2VyX2lkGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIRCglpZF9wcmVmaXgYBiABKAkSMQoNZW5xdWV1ZWRfZnJvbRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMwoPZW5xdWV1ZWRfYmVmb3JlGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI2CghtZXRhZGF0YRgJIAMoCzIkLnJlcGFydG8udjEuVGFza0ZpbHRlci5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJNChFMaXN0VGFza3NSZXNwb25zZRIfCgV0YXNrcxgBIAMoCzIQLnJlcGFydG8udjEuVGFzaxIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJAoRQ2FuY2VsVGFza1JlcXVlc3QSDwoHdGFza19pZBgBIAEoCSI0ChJDYW5jZWxUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzayIjChBSZXRyeVRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkiMwoRUmV0cnlUYXNrUmVzcG9uc2USHgoEdGFzaxgBIAEoCzIQLnJlcGFydG8udjEuVGFzayJhChJDYW5jZWxUYXNrc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEg8KB2RyeV9ydW4YAiABKAgSEgoKcGFnZV90b2tlbhgDIAEoCSJQChNDYW5jZWxUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkiYAoRUmV0cnlUYXNrc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEg8KB2RyeV9ydW4YAiABKAgSEgoKcGFnZV90b2tlbhgDIAEoCSJgChJSZXRyeVRhc2tzUmVzcG9uc2USDwoHbWF0Y2hlZBgBIAEoAxIPCgdjaGFuZ2VkGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCRIPCgdvcmRlcmVkGAogASgDImEKEkRlbGV0ZVRhc2tzUmVxdWVzdBImCgZmaWx0ZXIYASABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXISDwoHZHJ5X3J1bhgCIAEoCBISCgpwYWdlX3Rva2VuGAMgASgJIlAKE0RlbGV0ZVRhc2tzUmVzcG9uc2USDwoHbWF0Y2hlZBgBIAEoAxIPCgdjaGFuZ2VkGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSJXChlMaXN0RmFpbHVyZVJlYXNvbnNSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchISCgpwYWdlX3Rva2VuGAIgASgJInYKGkxpc3RGYWlsdXJlUmVhc29uc1Jlc3BvbnNlEioKB3JlYXNvbnMYASADKAsyGS5yZXBhcnRvLnYxLkZhaWx1cmVSZWFzb24SEwoLb3RoZXJfdGFza3MYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJIpsBCg1GYWlsdXJlUmVhc29uEhAKCGZ1bmN0aW9uGAEgASgJEg4KBnJlYXNvbhgCIAEoCRINCgV0YXNrcxgDIAEoAxItCglsYXN0X3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhQKDGxhc3RfdGFza19pZBgFIAEoCRIUCgxsYXN0X21lc3NhZ2UYBiABKAkiJQoSRXhwbGFpblRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAki8QMKE0V4cGxhaW5UYXNrUmVzcG9uc2USDwoHdGFza19pZBgBIAEoCRIkCgVzdGF0ZRgCIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEhMKC2V4cGxhbmF0aW9uGAMgASgJEg8KB3dvcmtlcnMYBCABKAUSDQoFc2xvdHMYBSABKAUSEgoKZnJlZV9zbG90cxgGIAEoBRIOCgZwYXVzZWQYByABKAgSEAoIcG9zaXRpb24YCCABKAMSKgoGcnVuX2F0GAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl3b3JrZXJfaWQYCiABKAkSLgoLcnVubmluZ19mb3IYCyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMQoObGFzdF9oZWFyZF9hZ28YDCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHYXR0ZW1wdBgNIAEoBRIPCgdsaW1pdGVkGB4gASgIEhYKDmJlaGluZF90YXNrX2lkGB8gASgJEhMKC3N0dWNrX3Nsb3RzGA4gASgFEhMKC3NjaGVkdWxlX2lkGCsgASgJEjIKDnNjaGVkdWxlZF90aW1lGCwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJgCg5SdW5UYXNrUmVxdWVzdBIlCgR0YXNrGAEgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIlAKD1J1blRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrEgwKBGRvbmUYAiABKAgSDwoHZXhpc3RlZBgDIAEoCCJFChFXYXRjaFRhc2tzUmVxdWVzdBIQCgh0YXNrX2lkcxgBIAMoCRILCgNhbGwYAiABKAgSEQoJYWZ0ZXJfc2VxGAMgASgEIkEKEldhdGNoVGFza3NSZXNwb25zZRILCgNzZXEYASABKAQSHgoEdGFzaxgCIAEoCzIQLnJlcGFydG8udjEuVGFzayrTAQoJVGFza1N0YXRlEhoKFlRBU0tfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRUQVNLX1NUQVRFX1NDSEVEVUxFRBABEhUKEVRBU0tfU1RBVEVfUVVFVUVEEAISFgoSVEFTS19TVEFURV9SVU5OSU5HEAMSGAoUVEFTS19TVEFURV9TVUNDRUVERUQQBBIVChFUQVNLX1NUQVRFX0ZBSUxFRBAFEhgKFFRBU0tfU1RBVEVfQ0FOQ0VMTEVEEAYSFgoSVEFTS19TVEFURV9FWFBJUkVEEAcqTgoIVGFza1ZpZXcSGQoVVEFTS19WSUVXX1VOU1BFQ0lGSUVEEAASEgoOVEFTS19WSUVXX0ZVTEwQARITCg9UQVNLX1ZJRVdfQkFTSUMQAjKnCwoLVGFza1NlcnZpY2USSwoGU3VibWl0EhkucmVwYXJ0by52MS5TdWJtaXRSZXF1ZXN0GhoucmVwYXJ0by52MS5TdWJtaXRSZXNwb25zZSIK6vEoBnN1Ym1pdBJhCgxTdWJtaXRTdHJlYW0SHy5yZXBhcnRvLnYxLlN1Ym1pdFN0cmVhbVJlcXVlc3QaIC5yZXBhcnRvLnYxLlN1Ym1pdFN0cmVhbVJlc3BvbnNlIgrq8SgGc3VibWl0KAEwARJOCgdFbnF1ZXVlEhoucmVwYXJ0by52MS5FbnF1ZXVlUmVxdWVzdBobLnJlcGFydG8udjEuRW5xdWV1ZVJlc3BvbnNlIgrq8SgGc3VibWl0EmQKDUVucXVldWVTdHJlYW0SIC5yZXBhcnRvLnYxLkVucXVldWVTdHJlYW1SZXF1ZXN0GiEucmVwYXJ0by52MS5FbnF1ZXVlU3RyZWFtUmVzcG9uc2UiCurxKAZzdWJtaXQoATABEk8KB0dldFRhc2sSGi5yZXBhcnRvLnYxLkdldFRhc2tSZXF1ZXN0GhsucmVwYXJ0by52MS5HZXRUYXNrUmVzcG9uc2UiC5ACAerxKARyZWFkElIKCFdhaXRUYXNrEhsucmVwYXJ0by52MS5XYWl0VGFza1JlcXVlc3QaHC5yZXBhcnRvLnYxLldhaXRUYXNrUmVzcG9uc2UiC5ACAerxKARyZWFkElUKCUxpc3RUYXNrcxIcLnJlcGFydG8udjEuTGlzdFRhc2tzUmVxdWVzdBodLnJlcGFydG8udjEuTGlzdFRhc2tzUmVzcG9uc2UiC5ACAerxKARyZWFkElcKCkNhbmNlbFRhc2sSHS5yZXBhcnRvLnYxLkNhbmNlbFRhc2tSZXF1ZXN0Gh4ucmVwYXJ0by52MS5DYW5jZWxUYXNrUmVzcG9uc2UiCurxKAZtYW5hZ2USVAoJUmV0cnlUYXNrEhwucmVwYXJ0by52MS5SZXRyeVRhc2tSZXF1ZXN0Gh0ucmVwYXJ0by52MS5SZXRyeVRhc2tSZXNwb25zZSIK6vEoBm1hbmFnZRJaCgtDYW5jZWxUYXNrcxIeLnJlcGFydG8udjEuQ2FuY2VsVGFza3NSZXF1ZXN0Gh8ucmVwYXJ0by52MS5DYW5jZWxUYXNrc1Jlc3BvbnNlIgrq8SgGbWFuYWdlElcKClJldHJ5VGFza3MSHS5yZXBhcnRvLnYxLlJldHJ5VGFza3NSZXF1ZXN0Gh4ucmVwYXJ0by52MS5SZXRyeVRhc2tzUmVzcG9uc2UiCurxKAZtYW5hZ2USWgoLRGVsZXRlVGFza3MSHi5yZXBhcnRvLnYxLkRlbGV0ZVRhc2tzUmVxdWVzdBofLnJlcGFydG8udjEuRGVsZXRlVGFza3NSZXNwb25zZSIK6vEoBm1hbmFnZRJwChJMaXN0RmFpbHVyZVJlYXNvbnMSJS5yZXBhcnRvLnYxLkxpc3RGYWlsdXJlUmVhc29uc1JlcXVlc3QaJi5yZXBhcnRvLnYxLkxpc3RGYWlsdXJlUmVhc29uc1Jlc3BvbnNlIguQAgHq8SgEcmVhZBJbCgtFeHBsYWluVGFzaxIeLnJlcGFydG8udjEuRXhwbGFpblRhc2tSZXF1ZXN0Gh8ucmVwYXJ0by52MS5FeHBsYWluVGFza1Jlc3BvbnNlIguQAgHq8SgEcmVhZBJOCgdSdW5UYXNrEhoucmVwYXJ0by52MS5SdW5UYXNrUmVxdWVzdBobLnJlcGFydG8udjEuUnVuVGFza1Jlc3BvbnNlIgrq8SgGc3VibWl0ElcKCldhdGNoVGFza3MSHS5yZXBhcnRvLnYxLldhdGNoVGFza3NSZXF1ZXN0Gh4ucmVwYXJ0by52MS5XYXRjaFRhc2tzUmVzcG9uc2UiCOrxKARyZWFkMAFCIlogcmVwYXJ0by9nZW4vcmVwYXJ0by92MTtyZXBhcnRvdjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_reparto_v1_payload]);
+  fileDesc("ChVyZXBhcnRvL3YxL3Rhc2sucHJvdG8SCnJlcGFydG8udjEi0QMKDVN1Ym1pdFJlcXVlc3QSEAoIZnVuY3Rpb24YASABKAkSDwoHcGF5bG9hZBgCIAEoDBIOCgR0ZXh0GAMgASgJSAASDwoHdGFza19pZBgEIAEoCRI5CghtZXRhZGF0YRgFIAMoCzInLnJlcGFydG8udjEuU3VibWl0UmVxdWVzdC5NZXRhZGF0YUVudHJ5EioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMgoPYXR0ZW1wdF90aW1lb3V0GAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIRCglmYWlsX2Zhc3QYCSABKAgSEAoIcHJpb3JpdHkYCiABKAUSEwoLcGF5bG9hZF9yZWYYCyABKAkSFwoPZG93bmxvYWRfcmVzdWx0GAwgASgIEikKBmxpbmdlchgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhILCgNrZXkYHiABKAkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiuAIKDlN1Ym1pdFJlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSDgoGcmVzdWx0GAIgASgMEg4KBHRleHQYAyABKAlIABIkCgdmYWlsdXJlGAQgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEg8KB2F0dGVtcHQYBSABKAUSEQoJd29ya2VyX2lkGAYgASgJEi0KD3Jlc3VsdF9kb3dubG9hZBgHIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSOgoIbWV0YWRhdGEYIyADKAsyKC5yZXBhcnRvLnYxLlN1Ym1pdFJlc3BvbnNlLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQg8KDW9wdGlvbmFsX3RleHQiYQoHRmFpbHVyZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRINCgVyZXRyeRgDIAEoCBIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIOCgZzdGF0dXMYIyABKAwiVAoTU3VibWl0U3RyZWFtUmVxdWVzdBIlCgV0YXNrcxgBIAMoCzIWLnJlcGFydG8udjEuU3RyZWFtVGFzaxIWCg5jYW5jZWxfbnVtYmVycxgCIAMoBCLlAgoKU3RyZWFtVGFzaxIOCgZudW1iZXIYASABKAQSEAoIZnVuY3Rpb24YAiABKAkSDwoHcGF5bG9hZBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASDwoHdGFza19pZBgFIAEoCRI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuU3RyZWFtVGFzay5NZXRhZGF0YUVudHJ5EhIKCnRpbWVvdXRfbXMYByABKAMSGgoSYXR0ZW1wdF90aW1lb3V0X21zGAggASgDEhQKDG1heF9hdHRlbXB0cxgJIAEoBRIRCglmYWlsX2Zhc3QYCiABKAgSEAoIcHJpb3JpdHkYCyABKAUSEQoJbGluZ2VyX21zGA8gASgDEgsKA2tleRgeIAEoCRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJtChRTdWJtaXRTdHJlYW1SZXNwb25zZRIoCgZsaW1pdHMYASABKAsyGC5yZXBhcnRvLnYxLkNsaWVudExpbWl0cxIrCghvdXRjb21lcxgCIAMoCzIZLnJlcGFydG8udjEuU3RyZWFtT3V0Y29tZSLsAQoMQ2xpZW50TGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIVCg1tYXhfaW5fZmxpZ2h0GAQgASgFEhEKCXNlcnZlcl9pZBgFIAEoCRIWCg5tYXhfdGltZW91dF9tcxgGIAEoAxIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYByABKAMSEAoIZmVhdHVyZXMYCCADKAkSGgoSYW5zd2Vyc19oZWFydGJlYXRzGAkgASgIIs0BCg1TdHJlYW1PdXRjb21lEg4KBm51bWJlchgBIAEoBBIPCgd0YXNrX2lkGAIgASgJEg4KBnJlc3VsdBgDIAEoDBIOCgR0ZXh0GAQgASgJSAASJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRIgCgVlcnJvchgGIAEoCzIRLnJlcGFydG8udjEuRXJyb3ISDwoHYXR0ZW1wdBgHIAEoBRIRCgl3b3JrZXJfaWQYCCABKAlCDwoNb3B0aW9uYWxfdGV4dCKyAQoFRXJyb3ISDAoEY29kZRgBIAEoBRIOCgZyZWFzb24YAiABKAkSDwoHbWVzc2FnZRgDIAEoCRIWCg5yZXRyeV9hZnRlcl9tcxgEIAEoAxIxCghtZXRhZGF0YRgFIAMoCzIfLnJlcGFydG8udjEuRXJyb3IuTWV0YWRhdGFFbnRyeRovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOAoORW5xdWV1ZVJlcXVlc3QSJgoFdGFza3MYASADKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrIrMFCgtFbnF1ZXVlVGFzaxIQCghmdW5jdGlvbhgBIAEoCRIPCgdwYXlsb2FkGAIgASgMEg4KBHRleHQYAyABKAlIABIPCgd0YXNrX2lkGAQgASgJEjcKCG1ldGFkYXRhGAUgAygLMiUucmVwYXJ0by52MS5FbnF1ZXVlVGFzay5NZXRhZGF0YUVudHJ5EioKBnJ1bl9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoFZGVsYXkYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIcHJpb3JpdHkYCCABKAUSFAoMbWF4X2F0dGVtcHRzGAkgASgFEiQKB2JhY2tvZmYYCiABKAsyEy5yZXBhcnRvLnYxLkJhY2tvZmYSMgoPYXR0ZW1wdF90aW1lb3V0GAsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KC2V4cGlyZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgx0aW1lX3RvX2xpdmUYDSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SLAoJcmV0ZW50aW9uGA4gASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhAKCGZyZXNoX2lkGA8gASgIEhMKC3BheWxvYWRfcmVmGBAgASgJEgsKA2tleRgeIAEoCRInCglvbl9maW5pc2gYKCABKAsyFC5yZXBhcnRvLnYxLkNhbGxiYWNrEiAKBWFmdGVyGCkgASgLMhEucmVwYXJ0by52MS5BZnRlchovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCDwoNb3B0aW9uYWxfdGV4dCJNCgVBZnRlchIQCgh0YXNrX2lkcxgBIAMoCRIOCgZhbHdheXMYAiABKAgSDAoEcGlwZRgDIAEoCBIUCgxvbWl0X3Jlc3VsdHMYBCABKAgiowEKBUlucHV0Eg8KB3Rhc2tfaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIOCgZyZXN1bHQYAyABKAwSLQoPcmVzdWx0X2Rvd25sb2FkGAQgASgLMhQucmVwYXJ0by52MS5Eb3dubG9hZBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlIikKB1dhaXRpbmcSDAoEb3BlbhgBIAEoBRIQCgh0YXNrX2lkcxgCIAMoCSJkCgVDYXVzZRIPCgd0YXNrX2lkGAEgASgJEiQKBXN0YXRlGAIgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSJAoHZmFpbHVyZRgDIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZSKDAQoIQ2FsbGJhY2sSEAoIZnVuY3Rpb24YASABKAkSNAoIbWV0YWRhdGEYAiADKAsyIi5yZXBhcnRvLnYxLkNhbGxiYWNrLk1ldGFkYXRhRW50cnkaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIoUBCgdCYWNrb2ZmEioKB2luaXRpYWwYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEgoKbXVsdGlwbGllchgCIAEoARIqCgdtYXhpbXVtGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBmppdHRlchgEIAEoASI4Cg9FbnF1ZXVlUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQiPgoURW5xdWV1ZVN0cmVhbVJlcXVlc3QSJgoFdGFza3MYASADKAsyFy5yZXBhcnRvLnYxLkVucXVldWVUYXNrIj4KFUVucXVldWVTdHJlYW1SZXNwb25zZRIlCgdyZXN1bHRzGAEgAygLMhQucmVwYXJ0by52MS5FbnF1ZXVlZCKxAQoIRW5xdWV1ZWQSDwoHdGFza19pZBgBIAEoCRIPCgdleGlzdGVkGAIgASgIEiAKBWVycm9yGAMgASgLMhEucmVwYXJ0by52MS5FcnJvchIkCgVzdGF0ZRgEIAEoDjIVLnJlcGFydG8udjEuVGFza1N0YXRlEioKBnJ1bl9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHb3JkZXJlZBgKIAEoCCKwBwoEVGFzaxIPCgd0YXNrX2lkGAEgASgJEhAKCGZ1bmN0aW9uGAIgASgJEiQKBXN0YXRlGAMgASgOMhUucmVwYXJ0by52MS5UYXNrU3RhdGUSEAoIcHJpb3JpdHkYBCABKAUSMAoMZW5xdWV1ZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIqCgZydW5fYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZm9yZ2V0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhQKDG1heF9hdHRlbXB0cxgKIAEoBRIXCg9mYWlsZWRfYXR0ZW1wdHMYCyABKAUSFQoNbG9zdF9hdHRlbXB0cxgMIAEoBRIlCghhdHRlbXB0cxgNIAMoCzITLnJlcGFydG8udjEuQXR0ZW1wdBIwCghtZXRhZGF0YRgOIAMoCzIeLnJlcGFydG8udjEuVGFzay5NZXRhZGF0YUVudHJ5Eg8KB3BheWxvYWQYDyABKAwSDgoGcmVzdWx0GBAgASgMEiQKB2ZhaWx1cmUYESABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSDQoFb3duZXIYEiABKAkSGAoQY29udGVudF93aXRoaGVsZBgTIAEoCBImCgxwYXlsb2FkX2Jsb2IYFCABKAsyEC5yZXBhcnRvLnYxLkJsb2ISJQoLcmVzdWx0X2Jsb2IYFSABKAsyEC5yZXBhcnRvLnYxLkJsb2ISCwoDa2V5GB4gASgJEicKCW9uX2ZpbmlzaBgoIAEoCzIULnJlcGFydG8udjEuQ2FsbGJhY2sSGAoQY2FsbGJhY2tfdGFza19pZBgpIAEoCRIkCgd3YWl0aW5nGCogASgLMhMucmVwYXJ0by52MS5XYWl0aW5nEiAKBWFmdGVyGC0gASgLMhEucmVwYXJ0by52MS5BZnRlchITCgthZnRlcl9jb3VudBguIAEoBRIgCgVjYXVzZRgvIAEoCzIRLnJlcGFydG8udjEuQ2F1c2UaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrEBCgdBdHRlbXB0Eg8KB2F0dGVtcHQYASABKAUSEQoJd29ya2VyX2lkGAIgASgJEi4KCnN0YXJ0X3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlIlQKDkdldFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkSIgoEdmlldxgCIAEoDjIULnJlcGFydG8udjEuVGFza1ZpZXcSDQoFYmxvYnMYAyABKAgiMQoPR2V0VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2sigQEKD1dhaXRUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJEioKB3RpbWVvdXQYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SIgoEdmlldxgDIAEoDjIULnJlcGFydG8udjEuVGFza1ZpZXcSDQoFYmxvYnMYBCABKAgiQAoQV2FpdFRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrEgwKBGRvbmUYAiABKAgimQEKEExpc3RUYXNrc1JlcXVlc3QSJAoFc3RhdGUYASABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghmdW5jdGlvbhgCIAEoCRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCRImCgZmaWx0ZXIYBSABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXIi6wIKClRhc2tGaWx0ZXISJAoFc3RhdGUYASABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRIQCghmdW5jdGlvbhgCIAEoCRINCgVvd25lchgDIAEoCRIRCgl3b3JrZXJfaWQYBCABKAkSDgoGcmVhc29uGAUgASgJEhEKCWlkX3ByZWZpeBgGIAEoCRIxCg1lbnF1ZXVlZF9mcm9tGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIzCg9lbnF1ZXVlZF9iZWZvcmUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjYKCG1ldGFkYXRhGAkgAygLMiQucmVwYXJ0by52MS5UYXNrRmlsdGVyLk1ldGFkYXRhRW50cnkSDwoHd2FpdGluZxgKIAEoCBovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTQoRTGlzdFRhc2tzUmVzcG9uc2USHwoFdGFza3MYASADKAsyEC5yZXBhcnRvLnYxLlRhc2sSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiQKEUNhbmNlbFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkiNAoSQ2FuY2VsVGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2siIwoQUmV0cnlUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJIjMKEVJldHJ5VGFza1Jlc3BvbnNlEh4KBHRhc2sYASABKAsyEC5yZXBhcnRvLnYxLlRhc2siYQoSQ2FuY2VsVGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiUAoTQ2FuY2VsVGFza3NSZXNwb25zZRIPCgdtYXRjaGVkGAEgASgDEg8KB2NoYW5nZWQYAiABKAMSFwoPbmV4dF9wYWdlX3Rva2VuGAMgASgJImAKEVJldHJ5VGFza3NSZXF1ZXN0EiYKBmZpbHRlchgBIAEoCzIWLnJlcGFydG8udjEuVGFza0ZpbHRlchIPCgdkcnlfcnVuGAIgASgIEhIKCnBhZ2VfdG9rZW4YAyABKAkiYAoSUmV0cnlUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkSDwoHb3JkZXJlZBgKIAEoAyJhChJEZWxldGVUYXNrc1JlcXVlc3QSJgoGZmlsdGVyGAEgASgLMhYucmVwYXJ0by52MS5UYXNrRmlsdGVyEg8KB2RyeV9ydW4YAiABKAgSEgoKcGFnZV90b2tlbhgDIAEoCSJQChNEZWxldGVUYXNrc1Jlc3BvbnNlEg8KB21hdGNoZWQYASABKAMSDwoHY2hhbmdlZBgCIAEoAxIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkiVwoZTGlzdEZhaWx1cmVSZWFzb25zUmVxdWVzdBImCgZmaWx0ZXIYASABKAsyFi5yZXBhcnRvLnYxLlRhc2tGaWx0ZXISEgoKcGFnZV90b2tlbhgCIAEoCSJ2ChpMaXN0RmFpbHVyZVJlYXNvbnNSZXNwb25zZRIqCgdyZWFzb25zGAEgAygLMhkucmVwYXJ0by52MS5GYWlsdXJlUmVhc29uEhMKC290aGVyX3Rhc2tzGAIgASgDEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSKbAQoNRmFpbHVyZVJlYXNvbhIQCghmdW5jdGlvbhgBIAEoCRIOCgZyZWFzb24YAiABKAkSDQoFdGFza3MYAyABKAMSLQoJbGFzdF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxsYXN0X3Rhc2tfaWQYBSABKAkSFAoMbGFzdF9tZXNzYWdlGAYgASgJIiUKEkV4cGxhaW5UYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJItkEChNFeHBsYWluVGFza1Jlc3BvbnNlEg8KB3Rhc2tfaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5yZXBhcnRvLnYxLlRhc2tTdGF0ZRITCgtleHBsYW5hdGlvbhgDIAEoCRIPCgd3b3JrZXJzGAQgASgFEg0KBXNsb3RzGAUgASgFEhIKCmZyZWVfc2xvdHMYBiABKAUSDgoGcGF1c2VkGAcgASgIEhAKCHBvc2l0aW9uGAggASgDEioKBnJ1bl9hdBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJd29ya2VyX2lkGAogASgJEi4KC3J1bm5pbmdfZm9yGAsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjEKDmxhc3RfaGVhcmRfYWdvGAwgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB2F0dGVtcHQYDSABKAUSDwoHbGltaXRlZBgeIAEoCBIWCg5iZWhpbmRfdGFza19pZBgfIAEoCRITCgtzdHVja19zbG90cxgOIAEoBRITCgtzY2hlZHVsZV9pZBgrIAEoCRIyCg5zY2hlZHVsZWRfdGltZRgsIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoHd2FpdGluZxgtIAEoCzITLnJlcGFydG8udjEuV2FpdGluZxIgCgVjYXVzZRguIAEoCzIRLnJlcGFydG8udjEuQ2F1c2USHgoWd29ya2Vyc193aXRob3V0X2lucHV0cxgvIAEoBSJgCg5SdW5UYXNrUmVxdWVzdBIlCgR0YXNrGAEgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxInCgR3YWl0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIlAKD1J1blRhc2tSZXNwb25zZRIeCgR0YXNrGAEgASgLMhAucmVwYXJ0by52MS5UYXNrEgwKBGRvbmUYAiABKAgSDwoHZXhpc3RlZBgDIAEoCCJFChFXYXRjaFRhc2tzUmVxdWVzdBIQCgh0YXNrX2lkcxgBIAMoCRILCgNhbGwYAiABKAgSEQoJYWZ0ZXJfc2VxGAMgASgEIkEKEldhdGNoVGFza3NSZXNwb25zZRILCgNzZXEYASABKAQSHgoEdGFzaxgCIAEoCzIQLnJlcGFydG8udjEuVGFzayrTAQoJVGFza1N0YXRlEhoKFlRBU0tfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRUQVNLX1NUQVRFX1NDSEVEVUxFRBABEhUKEVRBU0tfU1RBVEVfUVVFVUVEEAISFgoSVEFTS19TVEFURV9SVU5OSU5HEAMSGAoUVEFTS19TVEFURV9TVUNDRUVERUQQBBIVChFUQVNLX1NUQVRFX0ZBSUxFRBAFEhgKFFRBU0tfU1RBVEVfQ0FOQ0VMTEVEEAYSFgoSVEFTS19TVEFURV9FWFBJUkVEEAcqTgoIVGFza1ZpZXcSGQoVVEFTS19WSUVXX1VOU1BFQ0lGSUVEEAASEgoOVEFTS19WSUVXX0ZVTEwQARITCg9UQVNLX1ZJRVdfQkFTSUMQAjKnCwoLVGFza1NlcnZpY2USSwoGU3VibWl0EhkucmVwYXJ0by52MS5TdWJtaXRSZXF1ZXN0GhoucmVwYXJ0by52MS5TdWJtaXRSZXNwb25zZSIK6vEoBnN1Ym1pdBJhCgxTdWJtaXRTdHJlYW0SHy5yZXBhcnRvLnYxLlN1Ym1pdFN0cmVhbVJlcXVlc3QaIC5yZXBhcnRvLnYxLlN1Ym1pdFN0cmVhbVJlc3BvbnNlIgrq8SgGc3VibWl0KAEwARJOCgdFbnF1ZXVlEhoucmVwYXJ0by52MS5FbnF1ZXVlUmVxdWVzdBobLnJlcGFydG8udjEuRW5xdWV1ZVJlc3BvbnNlIgrq8SgGc3VibWl0EmQKDUVucXVldWVTdHJlYW0SIC5yZXBhcnRvLnYxLkVucXVldWVTdHJlYW1SZXF1ZXN0GiEucmVwYXJ0by52MS5FbnF1ZXVlU3RyZWFtUmVzcG9uc2UiCurxKAZzdWJtaXQoATABEk8KB0dldFRhc2sSGi5yZXBhcnRvLnYxLkdldFRhc2tSZXF1ZXN0GhsucmVwYXJ0by52MS5HZXRUYXNrUmVzcG9uc2UiC5ACAerxKARyZWFkElIKCFdhaXRUYXNrEhsucmVwYXJ0by52MS5XYWl0VGFza1JlcXVlc3QaHC5yZXBhcnRvLnYxLldhaXRUYXNrUmVzcG9uc2UiC5ACAerxKARyZWFkElUKCUxpc3RUYXNrcxIcLnJlcGFydG8udjEuTGlzdFRhc2tzUmVxdWVzdBodLnJlcGFydG8udjEuTGlzdFRhc2tzUmVzcG9uc2UiC5ACAerxKARyZWFkElcKCkNhbmNlbFRhc2sSHS5yZXBhcnRvLnYxLkNhbmNlbFRhc2tSZXF1ZXN0Gh4ucmVwYXJ0by52MS5DYW5jZWxUYXNrUmVzcG9uc2UiCurxKAZtYW5hZ2USVAoJUmV0cnlUYXNrEhwucmVwYXJ0by52MS5SZXRyeVRhc2tSZXF1ZXN0Gh0ucmVwYXJ0by52MS5SZXRyeVRhc2tSZXNwb25zZSIK6vEoBm1hbmFnZRJaCgtDYW5jZWxUYXNrcxIeLnJlcGFydG8udjEuQ2FuY2VsVGFza3NSZXF1ZXN0Gh8ucmVwYXJ0by52MS5DYW5jZWxUYXNrc1Jlc3BvbnNlIgrq8SgGbWFuYWdlElcKClJldHJ5VGFza3MSHS5yZXBhcnRvLnYxLlJldHJ5VGFza3NSZXF1ZXN0Gh4ucmVwYXJ0by52MS5SZXRyeVRhc2tzUmVzcG9uc2UiCurxKAZtYW5hZ2USWgoLRGVsZXRlVGFza3MSHi5yZXBhcnRvLnYxLkRlbGV0ZVRhc2tzUmVxdWVzdBofLnJlcGFydG8udjEuRGVsZXRlVGFza3NSZXNwb25zZSIK6vEoBm1hbmFnZRJwChJMaXN0RmFpbHVyZVJlYXNvbnMSJS5yZXBhcnRvLnYxLkxpc3RGYWlsdXJlUmVhc29uc1JlcXVlc3QaJi5yZXBhcnRvLnYxLkxpc3RGYWlsdXJlUmVhc29uc1Jlc3BvbnNlIguQAgHq8SgEcmVhZBJbCgtFeHBsYWluVGFzaxIeLnJlcGFydG8udjEuRXhwbGFpblRhc2tSZXF1ZXN0Gh8ucmVwYXJ0by52MS5FeHBsYWluVGFza1Jlc3BvbnNlIguQAgHq8SgEcmVhZBJOCgdSdW5UYXNrEhoucmVwYXJ0by52MS5SdW5UYXNrUmVxdWVzdBobLnJlcGFydG8udjEuUnVuVGFza1Jlc3BvbnNlIgrq8SgGc3VibWl0ElcKCldhdGNoVGFza3MSHS5yZXBhcnRvLnYxLldhdGNoVGFza3NSZXF1ZXN0Gh4ucmVwYXJ0by52MS5XYXRjaFRhc2tzUmVzcG9uc2UiCOrxKARyZWFkMAFCIlogcmVwYXJ0by9nZW4vcmVwYXJ0by92MTtyZXBhcnRvdjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_reparto_v1_payload]);
 
 /**
  * SubmitRequest is one task.
@@ -781,6 +781,14 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
    * @generated from field: reparto.v1.Callback on_finish = 40;
    */
   onFinish?: Callback;
+
+  /**
+   * The tasks that must finish first. It is part of the content too. Needs the feature
+   * `after`. A schedule's task can't have it.
+   *
+   * @generated from field: reparto.v1.After after = 41;
+   */
+  after?: After;
 };
 
 /**
@@ -791,13 +799,184 @@ export const EnqueueTaskSchema: GenMessage<EnqueueTask> = /*@__PURE__*/
   messageDesc(file_reparto_v1_task, 10);
 
 /**
+ * After makes a task wait for other enqueued tasks, its dependencies. That gives chains,
+ * joins and any graph without cycles.
+ *
+ * A dependency has the task's owner, and is stored already or comes earlier in the same
+ * request. Otherwise the task is refused with DEPENDENCY_NOT_FOUND. So a client that splits a
+ * graph into several requests sends each after the response to the one before, or sends all
+ * on one EnqueueStream. If a dependency is refused, its dependents are too; the same request
+ * again, with the same ids, completes the graph.
+ *
+ * The task is SCHEDULED while it waits, with Task.waiting. Its time to live includes the
+ * wait, and its delay runs at the same time. Its worker gets the outcomes of the dependencies
+ * as AssignTask.inputs. They are copied, so a dependency may be deleted once it has finished;
+ * but a result in the blob store lasts only as long as its own task. If payload, ids and
+ * outcomes together exceed `max_payload_bytes`, the task fails with NOTES_TOO_LARGE.
+ *
+ * When a dependency fails, is cancelled or expires, the task is CANCELLED at once with
+ * DEPENDENCY_FAILED and Task.cause, and so are its own dependents. Cancelling a task does not
+ * affect its dependencies.
+ *
+ * @generated from message reparto.v1.After
+ */
+export type After = Message<"reparto.v1.After"> & {
+  /**
+   * 1 to 10,000 distinct ids, without the task's own.
+   *
+   * @generated from field: repeated string task_ids = 1;
+   */
+  taskIds: string[];
+
+  /**
+   * Run when all dependencies have ended, also if some did not succeed.
+   *
+   * @generated from field: bool always = 2;
+   */
+  always: boolean;
+
+  /**
+   * The result of the only dependency is the task's payload, and there are no inputs, so any
+   * worker can run it. Not with `always`, `omit_results` or a payload.
+   *
+   * @generated from field: bool pipe = 3;
+   */
+  pipe: boolean;
+
+  /**
+   * The inputs have no results. Any worker can run the task; one without Register.notes gets
+   * no inputs.
+   *
+   * @generated from field: bool omit_results = 4;
+   */
+  omitResults: boolean;
+};
+
+/**
+ * Describes the message reparto.v1.After.
+ * Use `create(AfterSchema)` to create a new message.
+ */
+export const AfterSchema: GenMessage<After> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 11);
+
+/**
+ * Input is the outcome of a dependency.
+ *
+ * @generated from message reparto.v1.Input
+ */
+export type Input = Message<"reparto.v1.Input"> & {
+  /**
+   * @generated from field: string task_id = 1;
+   */
+  taskId: string;
+
+  /**
+   * A final state. Without After.always, it is SUCCEEDED.
+   *
+   * @generated from field: reparto.v1.TaskState state = 2;
+   */
+  state: TaskState;
+
+  /**
+   * The output, unless `result_download` or `failure` is set.
+   *
+   * @generated from field: bytes result = 3;
+   */
+  result: Uint8Array;
+
+  /**
+   * Where to get the output, if that is in the blob store. As AssignTask.payload_download.
+   *
+   * @generated from field: reparto.v1.Download result_download = 4;
+   */
+  resultDownload?: Download;
+
+  /**
+   * Set unless the state is SUCCEEDED. Its message has at most 1024 bytes.
+   *
+   * @generated from field: reparto.v1.Failure failure = 5;
+   */
+  failure?: Failure;
+};
+
+/**
+ * Describes the message reparto.v1.Input.
+ * Use `create(InputSchema)` to create a new message.
+ */
+export const InputSchema: GenMessage<Input> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 12);
+
+/**
+ * Waiting describes the dependencies that a task still waits for.
+ *
+ * @generated from message reparto.v1.Waiting
+ */
+export type Waiting = Message<"reparto.v1.Waiting"> & {
+  /**
+   * How many have no outcome yet.
+   *
+   * @generated from field: int32 open = 1;
+   */
+  open: number;
+
+  /**
+   * The first 100 of them. Only from GetTask and ExplainTask.
+   *
+   * @generated from field: repeated string task_ids = 2;
+   */
+  taskIds: string[];
+};
+
+/**
+ * Describes the message reparto.v1.Waiting.
+ * Use `create(WaitingSchema)` to create a new message.
+ */
+export const WaitingSchema: GenMessage<Waiting> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 13);
+
+/**
+ * Cause is the task at which a failure began: a dependency, or one of its own, that did not
+ * succeed for another reason than DEPENDENCY_FAILED.
+ *
+ * @generated from message reparto.v1.Cause
+ */
+export type Cause = Message<"reparto.v1.Cause"> & {
+  /**
+   * @generated from field: string task_id = 1;
+   */
+  taskId: string;
+
+  /**
+   * FAILED, CANCELLED or EXPIRED.
+   *
+   * @generated from field: reparto.v1.TaskState state = 2;
+   */
+  state: TaskState;
+
+  /**
+   * Its reason, and at most 1024 bytes of its message.
+   *
+   * @generated from field: reparto.v1.Failure failure = 3;
+   */
+  failure?: Failure;
+};
+
+/**
+ * Describes the message reparto.v1.Cause.
+ * Use `create(CauseSchema)` to create a new message.
+ */
+export const CauseSchema: GenMessage<Cause> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_task, 14);
+
+/**
  * Callback is a task that the balancer stores in the same write as an outcome of another
  * one: exactly one for each outcome, in any final state. After RetryTask, the next outcome
  * has a callback of its own. Like any task, a callback may run more than once.
  *
  * Its payload is the result, and empty if there is none. The balancer adds the metadata
  * "finished-task-id", "finished-function" and "finished-state", such as SUCCEEDED; in the
- * other states also "finished-reason" and "finished-message".
+ * other states also "finished-reason" and "finished-message". With DEPENDENCY_FAILED it adds
+ * Task.cause, as "finished-cause-task-id", "finished-cause-state" and "finished-cause-reason".
  *
  * It has the owner, key, priority, backoff and retention of the finished task. It also has
  * its `max_attempts` and time to live, but at least the balancer's defaults. A full queue
@@ -826,7 +1005,7 @@ export type Callback = Message<"reparto.v1.Callback"> & {
  * Use `create(CallbackSchema)` to create a new message.
  */
 export const CallbackSchema: GenMessage<Callback> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 11);
+  messageDesc(file_reparto_v1_task, 15);
 
 /**
  * Backoff is the wait between a failed attempt and the next one. Each field that is 0 or
@@ -870,7 +1049,7 @@ export type Backoff = Message<"reparto.v1.Backoff"> & {
  * Use `create(BackoffSchema)` to create a new message.
  */
 export const BackoffSchema: GenMessage<Backoff> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 12);
+  messageDesc(file_reparto_v1_task, 16);
 
 /**
  * @generated from message reparto.v1.EnqueueResponse
@@ -889,7 +1068,7 @@ export type EnqueueResponse = Message<"reparto.v1.EnqueueResponse"> & {
  * Use `create(EnqueueResponseSchema)` to create a new message.
  */
 export const EnqueueResponseSchema: GenMessage<EnqueueResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 13);
+  messageDesc(file_reparto_v1_task, 17);
 
 /**
  * EnqueueStreamRequest is a batch of tasks, like EnqueueRequest.
@@ -910,7 +1089,7 @@ export type EnqueueStreamRequest = Message<"reparto.v1.EnqueueStreamRequest"> & 
  * Use `create(EnqueueStreamRequestSchema)` to create a new message.
  */
 export const EnqueueStreamRequestSchema: GenMessage<EnqueueStreamRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 14);
+  messageDesc(file_reparto_v1_task, 18);
 
 /**
  * EnqueueStreamResponse answers one request, like EnqueueResponse.
@@ -931,7 +1110,7 @@ export type EnqueueStreamResponse = Message<"reparto.v1.EnqueueStreamResponse"> 
  * Use `create(EnqueueStreamResponseSchema)` to create a new message.
  */
 export const EnqueueStreamResponseSchema: GenMessage<EnqueueStreamResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 15);
+  messageDesc(file_reparto_v1_task, 19);
 
 /**
  * Enqueued is the result for one task of a batch.
@@ -990,7 +1169,7 @@ export type Enqueued = Message<"reparto.v1.Enqueued"> & {
  * Use `create(EnqueuedSchema)` to create a new message.
  */
 export const EnqueuedSchema: GenMessage<Enqueued> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 16);
+  messageDesc(file_reparto_v1_task, 20);
 
 /**
  * Task is an enqueued task.
@@ -1150,6 +1329,34 @@ export type Task = Message<"reparto.v1.Task"> & {
    * @generated from field: string callback_task_id = 41;
    */
   callbackTaskId: string;
+
+  /**
+   * Set while the task waits for dependencies.
+   *
+   * @generated from field: reparto.v1.Waiting waiting = 42;
+   */
+  waiting?: Waiting;
+
+  /**
+   * As in EnqueueTask. GetTask returns all of its ids, other calls the first 16.
+   *
+   * @generated from field: reparto.v1.After after = 45;
+   */
+  after?: After;
+
+  /**
+   * How many dependencies the task has.
+   *
+   * @generated from field: int32 after_count = 46;
+   */
+  afterCount: number;
+
+  /**
+   * Set if the reason of `failure` is DEPENDENCY_FAILED.
+   *
+   * @generated from field: reparto.v1.Cause cause = 47;
+   */
+  cause?: Cause;
 };
 
 /**
@@ -1157,7 +1364,7 @@ export type Task = Message<"reparto.v1.Task"> & {
  * Use `create(TaskSchema)` to create a new message.
  */
 export const TaskSchema: GenMessage<Task> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 17);
+  messageDesc(file_reparto_v1_task, 21);
 
 /**
  * Attempt is one assignment of a task to a worker.
@@ -1200,7 +1407,7 @@ export type Attempt = Message<"reparto.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 18);
+  messageDesc(file_reparto_v1_task, 22);
 
 /**
  * @generated from message reparto.v1.GetTaskRequest
@@ -1232,7 +1439,7 @@ export type GetTaskRequest = Message<"reparto.v1.GetTaskRequest"> & {
  * Use `create(GetTaskRequestSchema)` to create a new message.
  */
 export const GetTaskRequestSchema: GenMessage<GetTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 19);
+  messageDesc(file_reparto_v1_task, 23);
 
 /**
  * @generated from message reparto.v1.GetTaskResponse
@@ -1249,7 +1456,7 @@ export type GetTaskResponse = Message<"reparto.v1.GetTaskResponse"> & {
  * Use `create(GetTaskResponseSchema)` to create a new message.
  */
 export const GetTaskResponseSchema: GenMessage<GetTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 20);
+  messageDesc(file_reparto_v1_task, 24);
 
 /**
  * @generated from message reparto.v1.WaitTaskRequest
@@ -1287,7 +1494,7 @@ export type WaitTaskRequest = Message<"reparto.v1.WaitTaskRequest"> & {
  * Use `create(WaitTaskRequestSchema)` to create a new message.
  */
 export const WaitTaskRequestSchema: GenMessage<WaitTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 21);
+  messageDesc(file_reparto_v1_task, 25);
 
 /**
  * @generated from message reparto.v1.WaitTaskResponse
@@ -1311,7 +1518,7 @@ export type WaitTaskResponse = Message<"reparto.v1.WaitTaskResponse"> & {
  * Use `create(WaitTaskResponseSchema)` to create a new message.
  */
 export const WaitTaskResponseSchema: GenMessage<WaitTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 22);
+  messageDesc(file_reparto_v1_task, 26);
 
 /**
  * @generated from message reparto.v1.ListTasksRequest
@@ -1358,7 +1565,7 @@ export type ListTasksRequest = Message<"reparto.v1.ListTasksRequest"> & {
  * Use `create(ListTasksRequestSchema)` to create a new message.
  */
 export const ListTasksRequestSchema: GenMessage<ListTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 23);
+  messageDesc(file_reparto_v1_task, 27);
 
 /**
  * TaskFilter selects enqueued tasks that match all its fields. A field that is not set
@@ -1428,6 +1635,13 @@ export type TaskFilter = Message<"reparto.v1.TaskFilter"> & {
    * @generated from field: map<string, string> metadata = 9;
    */
   metadata: { [key: string]: string };
+
+  /**
+   * Only tasks that wait for dependencies. Needs the feature `after`.
+   *
+   * @generated from field: bool waiting = 10;
+   */
+  waiting: boolean;
 };
 
 /**
@@ -1435,7 +1649,7 @@ export type TaskFilter = Message<"reparto.v1.TaskFilter"> & {
  * Use `create(TaskFilterSchema)` to create a new message.
  */
 export const TaskFilterSchema: GenMessage<TaskFilter> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 24);
+  messageDesc(file_reparto_v1_task, 28);
 
 /**
  * @generated from message reparto.v1.ListTasksResponse
@@ -1461,7 +1675,7 @@ export type ListTasksResponse = Message<"reparto.v1.ListTasksResponse"> & {
  * Use `create(ListTasksResponseSchema)` to create a new message.
  */
 export const ListTasksResponseSchema: GenMessage<ListTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 25);
+  messageDesc(file_reparto_v1_task, 29);
 
 /**
  * @generated from message reparto.v1.CancelTaskRequest
@@ -1480,7 +1694,7 @@ export type CancelTaskRequest = Message<"reparto.v1.CancelTaskRequest"> & {
  * Use `create(CancelTaskRequestSchema)` to create a new message.
  */
 export const CancelTaskRequestSchema: GenMessage<CancelTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 26);
+  messageDesc(file_reparto_v1_task, 30);
 
 /**
  * @generated from message reparto.v1.CancelTaskResponse
@@ -1497,7 +1711,7 @@ export type CancelTaskResponse = Message<"reparto.v1.CancelTaskResponse"> & {
  * Use `create(CancelTaskResponseSchema)` to create a new message.
  */
 export const CancelTaskResponseSchema: GenMessage<CancelTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 27);
+  messageDesc(file_reparto_v1_task, 31);
 
 /**
  * @generated from message reparto.v1.RetryTaskRequest
@@ -1516,7 +1730,7 @@ export type RetryTaskRequest = Message<"reparto.v1.RetryTaskRequest"> & {
  * Use `create(RetryTaskRequestSchema)` to create a new message.
  */
 export const RetryTaskRequestSchema: GenMessage<RetryTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 28);
+  messageDesc(file_reparto_v1_task, 32);
 
 /**
  * @generated from message reparto.v1.RetryTaskResponse
@@ -1533,7 +1747,7 @@ export type RetryTaskResponse = Message<"reparto.v1.RetryTaskResponse"> & {
  * Use `create(RetryTaskResponseSchema)` to create a new message.
  */
 export const RetryTaskResponseSchema: GenMessage<RetryTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 29);
+  messageDesc(file_reparto_v1_task, 33);
 
 /**
  * @generated from message reparto.v1.CancelTasksRequest
@@ -1566,7 +1780,7 @@ export type CancelTasksRequest = Message<"reparto.v1.CancelTasksRequest"> & {
  * Use `create(CancelTasksRequestSchema)` to create a new message.
  */
 export const CancelTasksRequestSchema: GenMessage<CancelTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 30);
+  messageDesc(file_reparto_v1_task, 34);
 
 /**
  * @generated from message reparto.v1.CancelTasksResponse
@@ -1599,7 +1813,7 @@ export type CancelTasksResponse = Message<"reparto.v1.CancelTasksResponse"> & {
  * Use `create(CancelTasksResponseSchema)` to create a new message.
  */
 export const CancelTasksResponseSchema: GenMessage<CancelTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 31);
+  messageDesc(file_reparto_v1_task, 35);
 
 /**
  * @generated from message reparto.v1.RetryTasksRequest
@@ -1632,7 +1846,7 @@ export type RetryTasksRequest = Message<"reparto.v1.RetryTasksRequest"> & {
  * Use `create(RetryTasksRequestSchema)` to create a new message.
  */
 export const RetryTasksRequestSchema: GenMessage<RetryTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 32);
+  messageDesc(file_reparto_v1_task, 36);
 
 /**
  * @generated from message reparto.v1.RetryTasksResponse
@@ -1674,7 +1888,7 @@ export type RetryTasksResponse = Message<"reparto.v1.RetryTasksResponse"> & {
  * Use `create(RetryTasksResponseSchema)` to create a new message.
  */
 export const RetryTasksResponseSchema: GenMessage<RetryTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 33);
+  messageDesc(file_reparto_v1_task, 37);
 
 /**
  * DeleteTasksRequest selects the tasks to delete.
@@ -1709,7 +1923,7 @@ export type DeleteTasksRequest = Message<"reparto.v1.DeleteTasksRequest"> & {
  * Use `create(DeleteTasksRequestSchema)` to create a new message.
  */
 export const DeleteTasksRequestSchema: GenMessage<DeleteTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 34);
+  messageDesc(file_reparto_v1_task, 38);
 
 /**
  * DeleteTasksResponse counts the tasks.
@@ -1744,7 +1958,7 @@ export type DeleteTasksResponse = Message<"reparto.v1.DeleteTasksResponse"> & {
  * Use `create(DeleteTasksResponseSchema)` to create a new message.
  */
 export const DeleteTasksResponseSchema: GenMessage<DeleteTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 35);
+  messageDesc(file_reparto_v1_task, 39);
 
 /**
  * @generated from message reparto.v1.ListFailureReasonsRequest
@@ -1770,7 +1984,7 @@ export type ListFailureReasonsRequest = Message<"reparto.v1.ListFailureReasonsRe
  * Use `create(ListFailureReasonsRequestSchema)` to create a new message.
  */
 export const ListFailureReasonsRequestSchema: GenMessage<ListFailureReasonsRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 36);
+  messageDesc(file_reparto_v1_task, 40);
 
 /**
  * @generated from message reparto.v1.ListFailureReasonsResponse
@@ -1801,7 +2015,7 @@ export type ListFailureReasonsResponse = Message<"reparto.v1.ListFailureReasonsR
  * Use `create(ListFailureReasonsResponseSchema)` to create a new message.
  */
 export const ListFailureReasonsResponseSchema: GenMessage<ListFailureReasonsResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 37);
+  messageDesc(file_reparto_v1_task, 41);
 
 /**
  * FailureReason is a group of FAILED tasks.
@@ -1849,7 +2063,7 @@ export type FailureReason = Message<"reparto.v1.FailureReason"> & {
  * Use `create(FailureReasonSchema)` to create a new message.
  */
 export const FailureReasonSchema: GenMessage<FailureReason> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 38);
+  messageDesc(file_reparto_v1_task, 42);
 
 /**
  * @generated from message reparto.v1.ExplainTaskRequest
@@ -1868,7 +2082,7 @@ export type ExplainTaskRequest = Message<"reparto.v1.ExplainTaskRequest"> & {
  * Use `create(ExplainTaskRequestSchema)` to create a new message.
  */
 export const ExplainTaskRequestSchema: GenMessage<ExplainTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 39);
+  messageDesc(file_reparto_v1_task, 43);
 
 /**
  * ExplainTaskResponse explains the state of a task, in words and in fields.
@@ -1992,6 +2206,26 @@ export type ExplainTaskResponse = Message<"reparto.v1.ExplainTaskResponse"> & {
    * @generated from field: google.protobuf.Timestamp scheduled_time = 44;
    */
   scheduledTime?: Timestamp;
+
+  /**
+   * As in Task.
+   *
+   * @generated from field: reparto.v1.Waiting waiting = 45;
+   */
+  waiting?: Waiting;
+
+  /**
+   * @generated from field: reparto.v1.Cause cause = 46;
+   */
+  cause?: Cause;
+
+  /**
+   * Connected workers that offer the function, but can't get the task because it has inputs;
+   * see Register.notes. They are not among `workers`.
+   *
+   * @generated from field: int32 workers_without_inputs = 47;
+   */
+  workersWithoutInputs: number;
 };
 
 /**
@@ -1999,7 +2233,7 @@ export type ExplainTaskResponse = Message<"reparto.v1.ExplainTaskResponse"> & {
  * Use `create(ExplainTaskResponseSchema)` to create a new message.
  */
 export const ExplainTaskResponseSchema: GenMessage<ExplainTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 40);
+  messageDesc(file_reparto_v1_task, 44);
 
 /**
  * @generated from message reparto.v1.RunTaskRequest
@@ -2027,7 +2261,7 @@ export type RunTaskRequest = Message<"reparto.v1.RunTaskRequest"> & {
  * Use `create(RunTaskRequestSchema)` to create a new message.
  */
 export const RunTaskRequestSchema: GenMessage<RunTaskRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 41);
+  messageDesc(file_reparto_v1_task, 45);
 
 /**
  * @generated from message reparto.v1.RunTaskResponse
@@ -2061,7 +2295,7 @@ export type RunTaskResponse = Message<"reparto.v1.RunTaskResponse"> & {
  * Use `create(RunTaskResponseSchema)` to create a new message.
  */
 export const RunTaskResponseSchema: GenMessage<RunTaskResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 42);
+  messageDesc(file_reparto_v1_task, 46);
 
 /**
  * @generated from message reparto.v1.WatchTasksRequest
@@ -2095,7 +2329,7 @@ export type WatchTasksRequest = Message<"reparto.v1.WatchTasksRequest"> & {
  * Use `create(WatchTasksRequestSchema)` to create a new message.
  */
 export const WatchTasksRequestSchema: GenMessage<WatchTasksRequest> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 43);
+  messageDesc(file_reparto_v1_task, 47);
 
 /**
  * @generated from message reparto.v1.WatchTasksResponse
@@ -2123,7 +2357,7 @@ export type WatchTasksResponse = Message<"reparto.v1.WatchTasksResponse"> & {
  * Use `create(WatchTasksResponseSchema)` to create a new message.
  */
 export const WatchTasksResponseSchema: GenMessage<WatchTasksResponse> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_task, 44);
+  messageDesc(file_reparto_v1_task, 48);
 
 /**
  * TaskState is the state of a task. SUCCEEDED, FAILED, CANCELLED and EXPIRED are final:
@@ -2324,7 +2558,7 @@ export const TaskService: GenService<{
   /**
    * Enqueue stores up to 1,000 tasks and returns when they are on disk. An acknowledged
    * task is never lost. Each task has a result of its own, in the order of the request;
-   * a refused task does not affect the others.
+   * a refused task does not affect the others, except those that name it in `after`.
    *
    * @generated from rpc reparto.v1.TaskService.Enqueue
    */
@@ -2402,7 +2636,8 @@ export const TaskService: GenService<{
   },
   /**
    * RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
-   * to live start anew.
+   * to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
+   * dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
    *
    * @generated from rpc reparto.v1.TaskService.RetryTask
    */

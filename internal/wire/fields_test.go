@@ -19,7 +19,7 @@ func isRare(path string) bool {
 	case "limits", "register", "progress", "ack", "report", "hello", "running", "resume":
 		return true
 	}
-	return strings.Contains(path, "rare_")
+	return strings.Contains(path, "rare_") || strings.HasPrefix(path, "describe") || strings.HasPrefix(path, "descriptions")
 }
 
 // variants returns a message of the type of m for each field, and one with all fields that are

@@ -292,6 +292,107 @@ func (TextPeerKind) EnumDescriptor() ([]byte, []int) {
 	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
+// Coverage says, by their names, for which balancers a response speaks.
+type Coverage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The balancer that answers.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// The balancers that the response describes, including `node`.
+	Nodes []string `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Balancers of the shared store that were asked, and have not answered.
+	SilentNodes []string `protobuf:"bytes,3,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"`
+	// Those that are too old for the call.
+	OutdatedNodes []string `protobuf:"bytes,4,rep,name=outdated_nodes,json=outdatedNodes,proto3" json:"outdated_nodes,omitempty"`
+	// Those that were not asked, because the request did not have `cluster`.
+	UnaskedNodes []string `protobuf:"bytes,5,rep,name=unasked_nodes,json=unaskedNodes,proto3" json:"unasked_nodes,omitempty"`
+	// Balancers that only exchange tasks with this one. They are never asked.
+	LinkedNodes []string `protobuf:"bytes,6,rep,name=linked_nodes,json=linkedNodes,proto3" json:"linked_nodes,omitempty"`
+	// The balancer that answers has lost the shared store. Others may have continued the tasks that
+	// it still counts.
+	CutOff        bool `protobuf:"varint,7,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Coverage) Reset() {
+	*x = Coverage{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Coverage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Coverage) ProtoMessage() {}
+
+func (x *Coverage) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
+func (*Coverage) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Coverage) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Coverage) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Coverage) GetSilentNodes() []string {
+	if x != nil {
+		return x.SilentNodes
+	}
+	return nil
+}
+
+func (x *Coverage) GetOutdatedNodes() []string {
+	if x != nil {
+		return x.OutdatedNodes
+	}
+	return nil
+}
+
+func (x *Coverage) GetUnaskedNodes() []string {
+	if x != nil {
+		return x.UnaskedNodes
+	}
+	return nil
+}
+
+func (x *Coverage) GetLinkedNodes() []string {
+	if x != nil {
+		return x.LinkedNodes
+	}
+	return nil
+}
+
+func (x *Coverage) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
 type ListWorkersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only workers that offer this function, as in Register. Empty: all.
@@ -299,14 +400,18 @@ type ListWorkersRequest struct {
 	// 1 to 1000. 0: 100.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// `next_page_token` of the previous response; empty for the first page.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// List the workers of all balancers that share the store. A worker comes once for each balancer
+	// that it is connected to. These entries are on one page, which only for the first worker of a
+	// page may exceed `page_size`.
+	Cluster       bool `protobuf:"varint,20,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[0]
+	mi := &file_reparto_v1_admin_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +423,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[0]
+	mi := &file_reparto_v1_admin_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,7 +436,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{0}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *ListWorkersRequest) GetFunction() string {
@@ -355,18 +460,27 @@ func (x *ListWorkersRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListWorkersRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
 type ListWorkersResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Workers []*Worker              `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
 	// Pass it as `page_token` to get the next page. Empty: this is the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[1]
+	mi := &file_reparto_v1_admin_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +492,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[1]
+	mi := &file_reparto_v1_admin_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +505,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -406,6 +520,13 @@ func (x *ListWorkersResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListWorkersResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 // Worker is one connected worker.
@@ -433,14 +554,16 @@ type Worker struct {
 	MaxPayloadBytes int64 `protobuf:"varint,14,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
 	// Slots occupied by assignments that the worker has not answered a second after their
 	// cancellation: their handlers have outlived their attempts.
-	StuckSlots    int32 `protobuf:"varint,15,opt,name=stuck_slots,json=stuckSlots,proto3" json:"stuck_slots,omitempty"`
+	StuckSlots int32 `protobuf:"varint,15,opt,name=stuck_slots,json=stuckSlots,proto3" json:"stuck_slots,omitempty"`
+	// With `cluster`: the balancer that it is connected to.
+	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[2]
+	mi := &file_reparto_v1_admin_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +575,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[2]
+	mi := &file_reparto_v1_admin_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +588,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Worker) GetWorkerId() string {
@@ -573,6 +696,13 @@ func (x *Worker) GetStuckSlots() int32 {
 	return 0
 }
 
+func (x *Worker) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 // Running is one assignment.
 type Running struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -591,7 +721,7 @@ type Running struct {
 
 func (x *Running) Reset() {
 	*x = Running{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[3]
+	mi := &file_reparto_v1_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +733,7 @@ func (x *Running) String() string {
 func (*Running) ProtoMessage() {}
 
 func (x *Running) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[3]
+	mi := &file_reparto_v1_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +746,7 @@ func (x *Running) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Running.ProtoReflect.Descriptor instead.
 func (*Running) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Running) GetTaskId() string {
@@ -684,7 +814,7 @@ type ListFunctionsRequest struct {
 
 func (x *ListFunctionsRequest) Reset() {
 	*x = ListFunctionsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[4]
+	mi := &file_reparto_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +826,7 @@ func (x *ListFunctionsRequest) String() string {
 func (*ListFunctionsRequest) ProtoMessage() {}
 
 func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[4]
+	mi := &file_reparto_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +839,7 @@ func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsRequest.ProtoReflect.Descriptor instead.
 func (*ListFunctionsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListFunctionsRequest) GetPageSize() int32 {
@@ -739,14 +869,16 @@ type ListFunctionsResponse struct {
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// With `cluster`: the names of the balancers that did not answer. Their numbers are
 	// missing.
-	MissingNodes  []string `protobuf:"bytes,3,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
+	MissingNodes []string `protobuf:"bytes,3,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListFunctionsResponse) Reset() {
 	*x = ListFunctionsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	mi := &file_reparto_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +890,7 @@ func (x *ListFunctionsResponse) String() string {
 func (*ListFunctionsResponse) ProtoMessage() {}
 
 func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	mi := &file_reparto_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +903,7 @@ func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsResponse.ProtoReflect.Descriptor instead.
 func (*ListFunctionsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListFunctionsResponse) GetFunctions() []*Function {
@@ -791,6 +923,13 @@ func (x *ListFunctionsResponse) GetNextPageToken() string {
 func (x *ListFunctionsResponse) GetMissingNodes() []string {
 	if x != nil {
 		return x.MissingNodes
+	}
+	return nil
+}
+
+func (x *ListFunctionsResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
 	}
 	return nil
 }
@@ -845,7 +984,7 @@ type Function struct {
 
 func (x *Function) Reset() {
 	*x = Function{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	mi := &file_reparto_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +996,7 @@ func (x *Function) String() string {
 func (*Function) ProtoMessage() {}
 
 func (x *Function) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	mi := &file_reparto_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1009,7 @@ func (x *Function) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Function.ProtoReflect.Descriptor instead.
 func (*Function) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Function) GetName() string {
@@ -1046,7 +1185,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	mi := &file_reparto_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1197,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	mi := &file_reparto_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1210,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Latency) GetCount() int64 {
@@ -1105,7 +1244,7 @@ type PauseFunctionRequest struct {
 
 func (x *PauseFunctionRequest) Reset() {
 	*x = PauseFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	mi := &file_reparto_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1256,7 @@ func (x *PauseFunctionRequest) String() string {
 func (*PauseFunctionRequest) ProtoMessage() {}
 
 func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	mi := &file_reparto_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1269,7 @@ func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionRequest.ProtoReflect.Descriptor instead.
 func (*PauseFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PauseFunctionRequest) GetFunction() string {
@@ -1150,7 +1289,7 @@ type PauseFunctionResponse struct {
 
 func (x *PauseFunctionResponse) Reset() {
 	*x = PauseFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	mi := &file_reparto_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1301,7 @@ func (x *PauseFunctionResponse) String() string {
 func (*PauseFunctionResponse) ProtoMessage() {}
 
 func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	mi := &file_reparto_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1314,7 @@ func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionResponse.ProtoReflect.Descriptor instead.
 func (*PauseFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PauseFunctionResponse) GetWasPaused() bool {
@@ -1195,7 +1334,7 @@ type ResumeFunctionRequest struct {
 
 func (x *ResumeFunctionRequest) Reset() {
 	*x = ResumeFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1346,7 @@ func (x *ResumeFunctionRequest) String() string {
 func (*ResumeFunctionRequest) ProtoMessage() {}
 
 func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1359,7 @@ func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ResumeFunctionRequest) GetFunction() string {
@@ -1239,7 +1378,7 @@ type ResumeFunctionResponse struct {
 
 func (x *ResumeFunctionResponse) Reset() {
 	*x = ResumeFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1390,7 @@ func (x *ResumeFunctionResponse) String() string {
 func (*ResumeFunctionResponse) ProtoMessage() {}
 
 func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1403,7 @@ func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionResponse.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResumeFunctionResponse) GetWasPaused() bool {
@@ -1307,7 +1446,7 @@ type FunctionLimits struct {
 
 func (x *FunctionLimits) Reset() {
 	*x = FunctionLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1458,7 @@ func (x *FunctionLimits) String() string {
 func (*FunctionLimits) ProtoMessage() {}
 
 func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1471,7 @@ func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLimits.ProtoReflect.Descriptor instead.
 func (*FunctionLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FunctionLimits) GetMaxRunning() int32 {
@@ -1432,7 +1571,7 @@ type KeyMaxRunning struct {
 
 func (x *KeyMaxRunning) Reset() {
 	*x = KeyMaxRunning{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1583,7 @@ func (x *KeyMaxRunning) String() string {
 func (*KeyMaxRunning) ProtoMessage() {}
 
 func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1596,7 @@ func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyMaxRunning.ProtoReflect.Descriptor instead.
 func (*KeyMaxRunning) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *KeyMaxRunning) GetPattern() string {
@@ -1487,7 +1626,7 @@ type KeyRate struct {
 
 func (x *KeyRate) Reset() {
 	*x = KeyRate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1638,7 @@ func (x *KeyRate) String() string {
 func (*KeyRate) ProtoMessage() {}
 
 func (x *KeyRate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1651,7 @@ func (x *KeyRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRate.ProtoReflect.Descriptor instead.
 func (*KeyRate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *KeyRate) GetPattern() string {
@@ -1545,7 +1684,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1696,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1709,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Rate) GetCount() int32 {
@@ -1608,7 +1747,7 @@ type KeyWeight struct {
 
 func (x *KeyWeight) Reset() {
 	*x = KeyWeight{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1759,7 @@ func (x *KeyWeight) String() string {
 func (*KeyWeight) ProtoMessage() {}
 
 func (x *KeyWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,7 +1772,7 @@ func (x *KeyWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyWeight.ProtoReflect.Descriptor instead.
 func (*KeyWeight) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *KeyWeight) GetPattern() string {
@@ -1662,7 +1801,7 @@ type SetFunctionLimitsRequest struct {
 
 func (x *SetFunctionLimitsRequest) Reset() {
 	*x = SetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1813,7 @@ func (x *SetFunctionLimitsRequest) String() string {
 func (*SetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1826,7 @@ func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetFunctionLimitsRequest) GetFunction() string {
@@ -1712,7 +1851,7 @@ type SetFunctionLimitsResponse struct {
 
 func (x *SetFunctionLimitsResponse) Reset() {
 	*x = SetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1863,7 @@ func (x *SetFunctionLimitsResponse) String() string {
 func (*SetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1876,7 @@ func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 type GetFunctionLimitsRequest struct {
@@ -1750,7 +1889,7 @@ type GetFunctionLimitsRequest struct {
 
 func (x *GetFunctionLimitsRequest) Reset() {
 	*x = GetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1901,7 @@ func (x *GetFunctionLimitsRequest) String() string {
 func (*GetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1914,7 @@ func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetFunctionLimitsRequest) GetFunction() string {
@@ -1797,7 +1936,7 @@ type GetFunctionLimitsResponse struct {
 
 func (x *GetFunctionLimitsResponse) Reset() {
 	*x = GetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +1948,7 @@ func (x *GetFunctionLimitsResponse) String() string {
 func (*GetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +1961,7 @@ func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
@@ -1846,14 +1985,17 @@ type ListKeysRequest struct {
 	// Only keys that begin with this; at most 128 bytes.
 	KeyPrefix string `protobuf:"bytes,2,opt,name=key_prefix,json=keyPrefix,proto3" json:"key_prefix,omitempty"`
 	// 1 to 1000. 0: 100.
-	PageSize      int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// Add up the keys of all balancers that share the store. If one of them has more than 1000 that
+	// match, only its busiest count, and `total` is a lower bound.
+	Cluster       bool `protobuf:"varint,20,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2007,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2020,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListKeysRequest) GetFunction() string {
@@ -1902,18 +2044,27 @@ func (x *ListKeysRequest) GetPageSize() int32 {
 	return 0
 }
 
+func (x *ListKeysRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
 type ListKeysResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Keys  []*Key                 `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
 	// How many keys match, including those beyond `page_size`.
-	Total         int64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	Total int64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2076,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2089,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -1953,6 +2104,13 @@ func (x *ListKeysResponse) GetTotal() int64 {
 		return x.Total
 	}
 	return 0
+}
+
+func (x *ListKeysResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 // Key is a key that is in use: it has queued or running tasks, or its rate has not yet earned
@@ -1981,7 +2139,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2151,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2164,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Key) GetKey() string {
@@ -2082,7 +2240,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2252,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2265,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -2118,14 +2276,19 @@ func (x *DrainWorkerRequest) GetWorkerId() string {
 }
 
 type DrainWorkerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The balancers at which the worker was connected, and is drained. Empty if the balancer works
+	// alone.
+	Nodes []string `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2300,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2313,21 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *DrainWorkerResponse) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *DrainWorkerResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 type CreateCheckpointRequest struct {
@@ -2161,7 +2338,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2350,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2363,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 type CreateCheckpointResponse struct {
@@ -2199,7 +2376,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2388,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2401,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -2239,14 +2416,16 @@ type ListTextPeersRequest struct {
 	// 1 to 1000. 0: 100.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// `next_page_token` of the previous response; empty for the first page.
-	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// List those of all balancers that share the store.
+	Cluster       bool `protobuf:"varint,20,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2437,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2450,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -2288,18 +2467,27 @@ func (x *ListTextPeersRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListTextPeersRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
 type ListTextPeersResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	TextPeers []*TextPeer            `protobuf:"bytes,1,rep,name=text_peers,json=textPeers,proto3" json:"text_peers,omitempty"`
 	// Pass it as `page_token` to get the next page. Empty: this is the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Absent if the balancer works alone.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2499,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2512,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -2339,6 +2527,13 @@ func (x *ListTextPeersResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListTextPeersResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
 }
 
 // TextPeer is an address that speaks the text protocol to one port of an adapter. All
@@ -2367,7 +2562,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2574,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2587,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -2467,7 +2662,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2674,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2687,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -2524,7 +2719,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2731,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2744,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 type GetServerInfoRequest struct {
@@ -2564,7 +2759,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2771,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2784,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -2639,6 +2834,8 @@ type GetServerInfoResponse struct {
 	//	callbacks       on_finish
 	//	cluster-counts  `cluster` of GetServerInfo and ListFunctions
 	//	cluster-limits  `scope`, `key_order` and `key_debounce` of FunctionLimits
+	//	cluster-views   `cluster` of ListWorkers, ListKeys and ListTextPeers; it depends only on
+	//	                the balancer that answers
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
 	//	keys            key
@@ -2647,14 +2844,16 @@ type GetServerInfoResponse struct {
 	//
 	// Empty: an older balancer. If it has `contract_versions`, it has blobs, callbacks,
 	// cluster-counts, keys, linger and task-filters; otherwise it has none.
-	Features      []string `protobuf:"bytes,18,rep,name=features,proto3" json:"features,omitempty"`
+	Features []string `protobuf:"bytes,18,rep,name=features,proto3" json:"features,omitempty"`
+	// Absent if the balancer works alone, or if the caller may not observe and has not set `cluster`.
+	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2666,7 +2865,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2679,7 +2878,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -2808,6 +3007,13 @@ func (x *GetServerInfoResponse) GetFeatures() []string {
 	return nil
 }
 
+func (x *GetServerInfoResponse) GetCoverage() *Coverage {
+	if x != nil {
+		return x.Coverage
+	}
+	return nil
+}
+
 // ServerLimits are the limits in force.
 type ServerLimits struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -2835,7 +3041,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +3053,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +3066,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -2955,7 +3161,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3173,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3186,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 type GetSettingsResponse struct {
@@ -2995,7 +3201,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3213,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3226,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -3052,7 +3258,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3064,7 +3270,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3077,7 +3283,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Setting) GetName() string {
@@ -3124,7 +3330,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3342,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3355,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Principal) GetName() string {
@@ -3216,7 +3422,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3434,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3447,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 type ListNodesResponse struct {
@@ -3256,7 +3462,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3268,7 +3474,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3281,7 +3487,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3326,7 +3532,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3544,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3557,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Node) GetName() string {
@@ -3444,7 +3650,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3662,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3675,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -3547,7 +3753,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3559,7 +3765,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3572,7 +3778,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -3614,15 +3820,25 @@ var File_reparto_v1_admin_proto protoreflect.FileDescriptor
 const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x16reparto/v1/admin.proto\x12\n" +
-	"reparto.v1\x1a google/protobuf/descriptor.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"l\n" +
+	"reparto.v1\x1a google/protobuf/descriptor.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x01\n" +
+	"\bCoverage\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12!\n" +
+	"\fsilent_nodes\x18\x03 \x03(\tR\vsilentNodes\x12%\n" +
+	"\x0eoutdated_nodes\x18\x04 \x03(\tR\routdatedNodes\x12#\n" +
+	"\runasked_nodes\x18\x05 \x03(\tR\funaskedNodes\x12!\n" +
+	"\flinked_nodes\x18\x06 \x03(\tR\vlinkedNodes\x12\x17\n" +
+	"\acut_off\x18\a \x01(\bR\x06cutOff\"\x86\x01\n" +
 	"\x12ListWorkersRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"k\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x18\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\x9d\x01\n" +
 	"\x13ListWorkersResponse\x12,\n" +
 	"\aworkers\x18\x01 \x03(\v2\x12.reparto.v1.WorkerR\aworkers\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xf2\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\x86\x05\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -3643,7 +3859,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\arunning\x18\r \x03(\v2\x13.reparto.v1.RunningR\arunning\x12*\n" +
 	"\x11max_payload_bytes\x18\x0e \x01(\x03R\x0fmaxPayloadBytes\x12\x1f\n" +
 	"\vstuck_slots\x18\x0f \x01(\x05R\n" +
-	"stuckSlots\x1a9\n" +
+	"stuckSlots\x12\x12\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x02\n" +
@@ -3660,11 +3877,12 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x18\n" +
-	"\acluster\x18\x03 \x01(\bR\acluster\"\x98\x01\n" +
+	"\acluster\x18\x03 \x01(\bR\acluster\"\xca\x01\n" +
 	"\x15ListFunctionsResponse\x122\n" +
 	"\tfunctions\x18\x01 \x03(\v2\x14.reparto.v1.FunctionR\tfunctions\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
-	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\"\x8a\x06\n" +
+	"\rmissing_nodes\x18\x03 \x03(\tR\fmissingNodes\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\x8a\x06\n" +
 	"\bFunction\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aworkers\x18\x02 \x01(\x05R\aworkers\x12\x1d\n" +
@@ -3745,15 +3963,17 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"h\n" +
 	"\x19GetFunctionLimitsResponse\x122\n" +
 	"\x06limits\x18\x01 \x01(\v2\x1a.reparto.v1.FunctionLimitsR\x06limits\x12\x17\n" +
-	"\ain_file\x18\x02 \x01(\bR\x06inFile\"i\n" +
+	"\ain_file\x18\x02 \x01(\bR\x06inFile\"\x83\x01\n" +
 	"\x0fListKeysRequest\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1d\n" +
 	"\n" +
 	"key_prefix\x18\x02 \x01(\tR\tkeyPrefix\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\"M\n" +
+	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x18\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\x7f\n" +
 	"\x10ListKeysResponse\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.reparto.v1.KeyR\x04keys\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x03R\x05total\"\xa2\x02\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xa2\x02\n" +
 	"\x03Key\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -3766,19 +3986,23 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"oldest_age\x18\b \x01(\v2\x19.google.protobuf.DurationR\toldestAge\x12\x16\n" +
 	"\x06behind\x18\t \x01(\x03R\x06behind\"1\n" +
 	"\x12DrainWorkerRequest\x12\x1b\n" +
-	"\tworker_id\x18\x01 \x01(\tR\bworkerId\"\x15\n" +
-	"\x13DrainWorkerResponse\"\x19\n" +
+	"\tworker_id\x18\x01 \x01(\tR\bworkerId\"]\n" +
+	"\x13DrainWorkerResponse\x12\x14\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\x19\n" +
 	"\x17CreateCheckpointRequest\"8\n" +
 	"\x18CreateCheckpointResponse\x12\x1c\n" +
-	"\tdirectory\x18\x01 \x01(\tR\tdirectory\"R\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\"l\n" +
 	"\x14ListTextPeersRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"t\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x18\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\xa6\x01\n" +
 	"\x15ListTextPeersResponse\x123\n" +
 	"\n" +
 	"text_peers\x18\x01 \x03(\v2\x14.reparto.v1.TextPeerR\ttextPeers\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbd\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xbd\x02\n" +
 	"\bTextPeer\x12\x1d\n" +
 	"\n" +
 	"adapter_id\x18\x01 \x01(\tR\tadapterId\x12,\n" +
@@ -3797,7 +4021,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\xf2\x04\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\xa4\x05\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3819,7 +4043,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\rmissing_nodes\x18\x0f \x03(\tR\fmissingNodes\x12-\n" +
 	"\x06caller\x18\x10 \x01(\v2\x15.reparto.v1.PrincipalR\x06caller\x12+\n" +
 	"\x11contract_versions\x18\x11 \x03(\tR\x10contractVersions\x12\x1a\n" +
-	"\bfeatures\x18\x12 \x03(\tR\bfeatures\"\xff\x04\n" +
+	"\bfeatures\x18\x12 \x03(\tR\bfeatures\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xff\x04\n" +
 	"\fServerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12(\n" +
@@ -3946,151 +4171,158 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Scope)(0),                         // 0: reparto.v1.Scope
 	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
 	(OnLimit)(0),                       // 2: reparto.v1.OnLimit
 	(Admit)(0),                         // 3: reparto.v1.Admit
 	(TextPeerKind)(0),                  // 4: reparto.v1.TextPeerKind
-	(*ListWorkersRequest)(nil),         // 5: reparto.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 6: reparto.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 7: reparto.v1.Worker
-	(*Running)(nil),                    // 8: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 9: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 10: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 11: reparto.v1.Function
-	(*Latency)(nil),                    // 12: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 13: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 14: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 15: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 16: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 17: reparto.v1.FunctionLimits
-	(*KeyMaxRunning)(nil),              // 18: reparto.v1.KeyMaxRunning
-	(*KeyRate)(nil),                    // 19: reparto.v1.KeyRate
-	(*Rate)(nil),                       // 20: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 21: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 22: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 23: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 24: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 25: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 26: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 27: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 28: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 29: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 30: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 31: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 32: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 33: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 34: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 35: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 36: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 37: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 38: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 39: reparto.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),               // 40: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 41: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 42: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 43: reparto.v1.Setting
-	(*Principal)(nil),                  // 44: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 45: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 46: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 47: reparto.v1.Node
-	(*NodeLink)(nil),                   // 48: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 49: reparto.v1.Journal
-	nil,                                // 50: reparto.v1.Worker.LabelsEntry
-	nil,                                // 51: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 52: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 53: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 54: google.protobuf.MethodOptions
+	(*Coverage)(nil),                   // 5: reparto.v1.Coverage
+	(*ListWorkersRequest)(nil),         // 6: reparto.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 7: reparto.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 8: reparto.v1.Worker
+	(*Running)(nil),                    // 9: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 10: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 11: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 12: reparto.v1.Function
+	(*Latency)(nil),                    // 13: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 14: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 15: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 16: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 17: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 18: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),              // 19: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                    // 20: reparto.v1.KeyRate
+	(*Rate)(nil),                       // 21: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 22: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 23: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 24: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 25: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 26: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 27: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 28: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 29: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 30: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 31: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 32: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 33: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 34: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 35: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 36: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 37: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 38: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 39: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 40: reparto.v1.GetServerInfoResponse
+	(*ServerLimits)(nil),               // 41: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 42: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 43: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 44: reparto.v1.Setting
+	(*Principal)(nil),                  // 45: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 46: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 47: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 48: reparto.v1.Node
+	(*NodeLink)(nil),                   // 49: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 50: reparto.v1.Journal
+	nil,                                // 51: reparto.v1.Worker.LabelsEntry
+	nil,                                // 52: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 54: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 55: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
-	7,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
-	50, // 1: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	52, // 2: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	52, // 3: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	8,  // 4: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	52, // 5: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	11, // 6: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	52, // 7: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	12, // 8: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	12, // 9: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	17, // 10: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	52, // 11: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	52, // 12: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	20, // 13: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	20, // 14: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	21, // 15: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	2,  // 16: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	3,  // 17: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	0,  // 18: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
-	1,  // 19: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	52, // 20: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
-	18, // 21: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
-	19, // 22: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	20, // 23: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	52, // 24: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	17, // 25: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	17, // 26: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	28, // 27: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	52, // 28: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	52, // 29: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	35, // 30: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	4,  // 31: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	52, // 32: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	52, // 33: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	35, // 34: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	52, // 35: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	40, // 36: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	53, // 37: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	44, // 38: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	52, // 39: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	52, // 40: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	52, // 41: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	52, // 42: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	43, // 43: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	44, // 44: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	47, // 45: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	52, // 46: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	49, // 47: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	48, // 48: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	51, // 49: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	52, // 50: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	52, // 51: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	54, // 52: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	5,  // 53: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	9,  // 54: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	38, // 55: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	13, // 56: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	15, // 57: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	22, // 58: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	24, // 59: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	26, // 60: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	29, // 61: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	31, // 62: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	45, // 63: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	41, // 64: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	33, // 65: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	36, // 66: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	6,  // 67: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	10, // 68: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	39, // 69: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	14, // 70: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	16, // 71: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	23, // 72: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	25, // 73: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	27, // 74: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	30, // 75: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	32, // 76: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	46, // 77: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	42, // 78: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	34, // 79: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	37, // 80: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	67, // [67:81] is the sub-list for method output_type
-	53, // [53:67] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	52, // [52:53] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	8,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
+	5,  // 1: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
+	51, // 2: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	53, // 3: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	53, // 4: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	9,  // 5: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	53, // 6: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	12, // 7: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	5,  // 8: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
+	53, // 9: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	13, // 10: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	13, // 11: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	18, // 12: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	53, // 13: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	53, // 14: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	21, // 15: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	21, // 16: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	22, // 17: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	2,  // 18: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	3,  // 19: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	0,  // 20: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	1,  // 21: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	53, // 22: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	19, // 23: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	20, // 24: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	21, // 25: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	53, // 26: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	18, // 27: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	18, // 28: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	29, // 29: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	5,  // 30: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	53, // 31: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	53, // 32: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	5,  // 33: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	36, // 34: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	5,  // 35: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	4,  // 36: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	53, // 37: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	53, // 38: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	36, // 39: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	53, // 40: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	41, // 41: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	54, // 42: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	45, // 43: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	5,  // 44: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	53, // 45: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	53, // 46: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	53, // 47: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	53, // 48: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	44, // 49: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	45, // 50: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	48, // 51: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	53, // 52: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	50, // 53: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	49, // 54: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	52, // 55: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	53, // 56: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	53, // 57: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	55, // 58: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 59: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	10, // 60: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	39, // 61: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	14, // 62: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	16, // 63: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	23, // 64: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	25, // 65: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	27, // 66: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	30, // 67: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	32, // 68: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	46, // 69: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	42, // 70: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	34, // 71: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	37, // 72: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 73: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	11, // 74: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	40, // 75: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	15, // 76: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	17, // 77: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	24, // 78: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	26, // 79: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	28, // 80: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	31, // 81: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	33, // 82: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	47, // 83: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	43, // 84: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	35, // 85: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	38, // 86: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	73, // [73:87] is the sub-list for method output_type
+	59, // [59:73] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	58, // [58:59] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4104,7 +4336,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

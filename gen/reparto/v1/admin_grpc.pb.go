@@ -64,13 +64,14 @@ type AdminServiceClient interface {
 	SetFunctionLimits(ctx context.Context, in *SetFunctionLimitsRequest, opts ...grpc.CallOption) (*SetFunctionLimitsResponse, error)
 	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
 	GetFunctionLimits(ctx context.Context, in *GetFunctionLimitsRequest, opts ...grpc.CallOption) (*GetFunctionLimitsResponse, error)
-	// ListKeys lists the keys of a function that are in use at this balancer, those with the
+	// ListKeys lists the keys of a function that are in use, those with the
 	// most queued and running tasks first. That order changes all the time, so there is only
 	// one page; find other keys by `key_prefix`.
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
 	// DrainWorker assigns no more tasks to a worker, and asks it to leave when it has
-	// finished those that it holds. NOT_FOUND · WORKER_NOT_FOUND if no such worker is
-	// connected.
+	// finished those that it holds. It does so at all balancers that share the store; the
+	// response names those that it has not reached. NOT_FOUND · WORKER_NOT_FOUND if no such
+	// worker is connected to any that it has reached.
 	DrainWorker(ctx context.Context, in *DrainWorkerRequest, opts ...grpc.CallOption) (*DrainWorkerResponse, error)
 	// CreateCheckpoint copies the store of durable tasks into a new directory on the
 	// balancer's disk, while the balancer continues. The copy has every task that was
@@ -270,13 +271,14 @@ type AdminServiceServer interface {
 	SetFunctionLimits(context.Context, *SetFunctionLimitsRequest) (*SetFunctionLimitsResponse, error)
 	// GetFunctionLimits returns the limits of a function that are in force at this balancer.
 	GetFunctionLimits(context.Context, *GetFunctionLimitsRequest) (*GetFunctionLimitsResponse, error)
-	// ListKeys lists the keys of a function that are in use at this balancer, those with the
+	// ListKeys lists the keys of a function that are in use, those with the
 	// most queued and running tasks first. That order changes all the time, so there is only
 	// one page; find other keys by `key_prefix`.
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
 	// DrainWorker assigns no more tasks to a worker, and asks it to leave when it has
-	// finished those that it holds. NOT_FOUND · WORKER_NOT_FOUND if no such worker is
-	// connected.
+	// finished those that it holds. It does so at all balancers that share the store; the
+	// response names those that it has not reached. NOT_FOUND · WORKER_NOT_FOUND if no such
+	// worker is connected to any that it has reached.
 	DrainWorker(context.Context, *DrainWorkerRequest) (*DrainWorkerResponse, error)
 	// CreateCheckpoint copies the store of durable tasks into a new directory on the
 	// balancer's disk, while the balancer continues. The copy has every task that was

@@ -6,6 +6,10 @@ import "errors"
 // schedule defines the Body.
 const Schedule SettingKind = 2
 
+// ConsoleSession is the kind of setting that holds a sign-in to the console. Package session
+// defines Name and Body.
+const ConsoleSession SettingKind = 20
+
 // Swap replaces the body of a setting on the condition that it has not changed. An empty
 // body stands for a setting that does not exist. A setting that is swapped must not be
 // changed in another way.

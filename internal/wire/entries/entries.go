@@ -50,6 +50,8 @@ var longLists = map[protoreflect.FullName]limit{
 	"reparto.link.v1.Assign.acked":     {most: 1 << 20},
 	"reparto.link.v1.Offer.functions":  {most: 1 << 21},
 	"reparto.link.v1.Offer.repeatable": {most: 1 << 21},
+
+	"reparto.link.v1.Description.functions": {most: 1 << 17},
 	// These have an entry for each task that a peer runs. Its token and offer take 13 bytes.
 	"reparto.link.v1.Running.tasks":    {most: maxInList, bytesEach: 13},
 	"reparto.link.v1.Results.progress": {most: maxInList, bytesEach: 13},

@@ -19,6 +19,7 @@ const (
 	ExtendedCron
 	ClusterLimits
 	KeyPatterns
+	ClusterViews
 
 	end
 )
@@ -49,6 +50,7 @@ var features = []Feature{
 	{"extended-cron", "L, #, ? or a full name in a cron expression"},
 	{"cluster-limits", "a scope, an order or a debounce in the limits of a function"},
 	{"key-patterns", "a limit for a key or a pattern"},
+	{"cluster-views", "the workers, keys or text peers of a whole cluster"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -42,13 +42,15 @@ const (
 type Message struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Always 0x52c3b1e5d70a9f41 (5963805932282093377). Anything else was not sent by a balancer.
-	Magic         uint64   `protobuf:"fixed64,1,opt,name=magic,proto3" json:"magic,omitempty"`
-	Report        *Report  `protobuf:"bytes,2,opt,name=report,proto3" json:"report,omitempty"`
-	Hello         *Hello   `protobuf:"bytes,3,opt,name=hello,proto3" json:"hello,omitempty"`
-	Running       *Running `protobuf:"bytes,4,opt,name=running,proto3" json:"running,omitempty"`
-	Assign        *Assign  `protobuf:"bytes,5,opt,name=assign,proto3" json:"assign,omitempty"`
-	Results       *Results `protobuf:"bytes,6,opt,name=results,proto3" json:"results,omitempty"`
-	Resume        *Resume  `protobuf:"bytes,7,opt,name=resume,proto3" json:"resume,omitempty"`
+	Magic         uint64        `protobuf:"fixed64,1,opt,name=magic,proto3" json:"magic,omitempty"`
+	Report        *Report       `protobuf:"bytes,2,opt,name=report,proto3" json:"report,omitempty"`
+	Hello         *Hello        `protobuf:"bytes,3,opt,name=hello,proto3" json:"hello,omitempty"`
+	Running       *Running      `protobuf:"bytes,4,opt,name=running,proto3" json:"running,omitempty"`
+	Assign        *Assign       `protobuf:"bytes,5,opt,name=assign,proto3" json:"assign,omitempty"`
+	Results       *Results      `protobuf:"bytes,6,opt,name=results,proto3" json:"results,omitempty"`
+	Resume        *Resume       `protobuf:"bytes,7,opt,name=resume,proto3" json:"resume,omitempty"`
+	Describe      *Describe     `protobuf:"bytes,20,opt,name=describe,proto3" json:"describe,omitempty"`
+	Descriptions  *Descriptions `protobuf:"bytes,21,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -132,6 +134,20 @@ func (x *Message) GetResume() *Resume {
 	return nil
 }
 
+func (x *Message) GetDescribe() *Describe {
+	if x != nil {
+		return x.Describe
+	}
+	return nil
+}
+
+func (x *Message) GetDescriptions() *Descriptions {
+	if x != nil {
+		return x.Descriptions
+	}
+	return nil
+}
+
 // Report describes a balancer to all others.
 type Report struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -144,7 +160,9 @@ type Report struct {
 	Leaving bool `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	// Identifies the balancer's blob store. Empty: it has none. Balancers with the same one
 	// exchange references instead of large payloads and results.
-	Blobs         string `protobuf:"bytes,5,opt,name=blobs,proto3" json:"blobs,omitempty"`
+	Blobs string `protobuf:"bytes,5,opt,name=blobs,proto3" json:"blobs,omitempty"`
+	// Changes when the balancer's Descriptions do. 0: it has none.
+	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,6 +230,13 @@ func (x *Report) GetBlobs() string {
 		return x.Blobs
 	}
 	return ""
+}
+
+func (x *Report) GetDescriptions() uint64 {
+	if x != nil {
+		return x.Descriptions
+	}
+	return 0
 }
 
 // Offer is a set of functions that some workers of a balancer offer.
@@ -1649,11 +1674,156 @@ func (x *Resume) GetConversation() uint64 {
 	return 0
 }
 
+// Describe asks a balancer for its Descriptions.
+type Describe struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Describe) Reset() {
+	*x = Describe{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Describe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Describe) ProtoMessage() {}
+
+func (x *Describe) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Describe.ProtoReflect.Descriptor instead.
+func (*Describe) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
+}
+
+// Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
+type Descriptions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As Report.descriptions.
+	Version       uint64         `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Workers       []*Description `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Descriptions) Reset() {
+	*x = Descriptions{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Descriptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Descriptions) ProtoMessage() {}
+
+func (x *Descriptions) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
+func (*Descriptions) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Descriptions) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Descriptions) GetWorkers() []*Description {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
+// Description is what some workers have registered.
+type Description struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in reparto.v1.Register.
+	Descriptors   []byte   `protobuf:"bytes,1,opt,name=descriptors,proto3" json:"descriptors,omitempty"`
+	Functions     []string `protobuf:"bytes,2,rep,name=functions,proto3" json:"functions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Description) Reset() {
+	*x = Description{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Description) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Description) ProtoMessage() {}
+
+func (x *Description) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Description.ProtoReflect.Descriptor instead.
+func (*Description) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Description) GetDescriptors() []byte {
+	if x != nil {
+		return x.Descriptors
+	}
+	return nil
+}
+
+func (x *Description) GetFunctions() []string {
+	if x != nil {
+		return x.Functions
+	}
+	return nil
+}
+
 var File_reparto_link_v1_link_proto protoreflect.FileDescriptor
 
 const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
-	"\x1areparto/link/v1/link.proto\x12\x0freparto.link.v1\"\xc8\x02\n" +
+	"\x1areparto/link/v1/link.proto\x12\x0freparto.link.v1\"\xc2\x03\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05magic\x18\x01 \x01(\x06R\x05magic\x12/\n" +
 	"\x06report\x18\x02 \x01(\v2\x17.reparto.link.v1.ReportR\x06report\x12,\n" +
@@ -1661,13 +1831,16 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\arunning\x18\x04 \x01(\v2\x18.reparto.link.v1.RunningR\arunning\x12/\n" +
 	"\x06assign\x18\x05 \x01(\v2\x17.reparto.link.v1.AssignR\x06assign\x122\n" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
-	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\"\x98\x01\n" +
+	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
+	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xbc\x01\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
 	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x14\n" +
-	"\x05blobs\x18\x05 \x01(\tR\x05blobs\"\xd1\x01\n" +
+	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\"\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xd1\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -1793,7 +1966,15 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x04free\x18\x02 \x01(\x05R\x04free\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\x05R\arunning\",\n" +
 	"\x06Resume\x12\"\n" +
-	"\fconversation\x18\x01 \x01(\x04R\fconversationB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
+	"\fconversation\x18\x01 \x01(\x04R\fconversation\"\n" +
+	"\n" +
+	"\bDescribe\"`\n" +
+	"\fDescriptions\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x126\n" +
+	"\aworkers\x18\x02 \x03(\v2\x1c.reparto.link.v1.DescriptionR\aworkers\"M\n" +
+	"\vDescription\x12 \n" +
+	"\vdescriptors\x18\x01 \x01(\fR\vdescriptors\x12\x1c\n" +
+	"\tfunctions\x18\x02 \x03(\tR\tfunctionsB$Z\"reparto/gen/reparto/link/v1;linkv1b\x06proto3"
 
 var (
 	file_reparto_link_v1_link_proto_rawDescOnce sync.Once
@@ -1807,31 +1988,34 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_reparto_link_v1_link_proto_goTypes = []any{
-	(*Message)(nil),     // 0: reparto.link.v1.Message
-	(*Report)(nil),      // 1: reparto.link.v1.Report
-	(*Offer)(nil),       // 2: reparto.link.v1.Offer
-	(*Hello)(nil),       // 3: reparto.link.v1.Hello
-	(*Journal)(nil),     // 4: reparto.link.v1.Journal
-	(*Running)(nil),     // 5: reparto.link.v1.Running
-	(*RunningTask)(nil), // 6: reparto.link.v1.RunningTask
-	(*Assign)(nil),      // 7: reparto.link.v1.Assign
-	(*Task)(nil),        // 8: reparto.link.v1.Task
-	(*Input)(nil),       // 9: reparto.link.v1.Input
-	(*Blob)(nil),        // 10: reparto.link.v1.Blob
-	(*Cancel)(nil),      // 11: reparto.link.v1.Cancel
-	(*Results)(nil),     // 12: reparto.link.v1.Results
-	(*Result)(nil),      // 13: reparto.link.v1.Result
-	(*Failure)(nil),     // 14: reparto.link.v1.Failure
-	(*Returned)(nil),    // 15: reparto.link.v1.Returned
-	(*Lost)(nil),        // 16: reparto.link.v1.Lost
-	(*Progress)(nil),    // 17: reparto.link.v1.Progress
-	(*Slots)(nil),       // 18: reparto.link.v1.Slots
-	(*Resume)(nil),      // 19: reparto.link.v1.Resume
-	nil,                 // 20: reparto.link.v1.Task.MetadataEntry
-	nil,                 // 21: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                 // 22: reparto.link.v1.Result.MetadataEntry
+	(*Message)(nil),      // 0: reparto.link.v1.Message
+	(*Report)(nil),       // 1: reparto.link.v1.Report
+	(*Offer)(nil),        // 2: reparto.link.v1.Offer
+	(*Hello)(nil),        // 3: reparto.link.v1.Hello
+	(*Journal)(nil),      // 4: reparto.link.v1.Journal
+	(*Running)(nil),      // 5: reparto.link.v1.Running
+	(*RunningTask)(nil),  // 6: reparto.link.v1.RunningTask
+	(*Assign)(nil),       // 7: reparto.link.v1.Assign
+	(*Task)(nil),         // 8: reparto.link.v1.Task
+	(*Input)(nil),        // 9: reparto.link.v1.Input
+	(*Blob)(nil),         // 10: reparto.link.v1.Blob
+	(*Cancel)(nil),       // 11: reparto.link.v1.Cancel
+	(*Results)(nil),      // 12: reparto.link.v1.Results
+	(*Result)(nil),       // 13: reparto.link.v1.Result
+	(*Failure)(nil),      // 14: reparto.link.v1.Failure
+	(*Returned)(nil),     // 15: reparto.link.v1.Returned
+	(*Lost)(nil),         // 16: reparto.link.v1.Lost
+	(*Progress)(nil),     // 17: reparto.link.v1.Progress
+	(*Slots)(nil),        // 18: reparto.link.v1.Slots
+	(*Resume)(nil),       // 19: reparto.link.v1.Resume
+	(*Describe)(nil),     // 20: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 21: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 22: reparto.link.v1.Description
+	nil,                  // 23: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 24: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 25: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
@@ -1840,31 +2024,34 @@ var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
 	12, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
 	19, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	2,  // 6: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
-	4,  // 7: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
-	2,  // 8: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
-	6,  // 9: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
-	8,  // 10: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
-	11, // 11: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
-	20, // 12: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	10, // 13: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	9,  // 14: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
-	10, // 15: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	21, // 16: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	14, // 17: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
-	13, // 18: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	15, // 19: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	16, // 20: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	17, // 21: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	18, // 22: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	14, // 23: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	10, // 24: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	22, // 25: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	20, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	21, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
+	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
+	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
+	6,  // 11: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
+	8,  // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
+	11, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
+	23, // 14: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	10, // 15: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	9,  // 16: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	10, // 17: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	24, // 18: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	14, // 19: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	13, // 20: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	15, // 21: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	16, // 22: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	17, // 23: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	18, // 24: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	14, // 25: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	10, // 26: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	25, // 27: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	22, // 28: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -1878,7 +2065,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2732,8 +2732,9 @@ export const TaskService: GenService<{
    *
    * After a broken connection, call again with `after_seq`: no outcome is missed, not even
    * after a restart of the balancer. A state may come twice. If several balancers share a
-   * store, `all` reports changes only of the tasks that this balancer holds; name the tasks
-   * to watch them at any balancer.
+   * store, the stream has the tasks of all; of other balancers' tasks, short states may be
+   * missing. A balancer that has lost that store for a whole lease ends the stream with
+   * UNAVAILABLE · STORE_UNAVAILABLE.
    *
    * The stream of a client that does not read is ended (ABORTED · SEND_BLOCKED or
    * RESOURCE_EXHAUSTED · SLOW_CONSUMER). A balancer that is stopping ends all streams with

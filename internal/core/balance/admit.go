@@ -32,7 +32,7 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 		return nil
 	}
 	if t.Durable != nil {
-		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
+		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) || f.debounces(t) {
 			return s.admitDelayed(at.Sub(now), t, f)
 		}
 	}
@@ -47,7 +47,7 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 		return nil
 	}
 	if k == nil {
-		k = &keyQueue{owner: q.find(t.Owner), weight: q.limits.Weight(t.Key)}
+		k = &keyQueue{owner: q.find(t.Owner), weight: q.weight(t.Key), rule: q.limits.ruleOf(t.Key)}
 	}
 	if q.limits.OnLimit == task.Refuse {
 		if err := f.refuseAtLimit(now, t, k); err != nil {
@@ -62,10 +62,13 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 
 // admitDelayed ignores the present load, which says nothing about a later time. But a rate
 // keeps a key after its task. If that can last longer than the delay, the limit of tasks does
-// not bound the number of keys, so a new one must fit now.
+// not bound the number of keys, so a new one must fit now. So must one with a line.
 func (s *State) admitDelayed(delay time.Duration, t *task.Task, f *function) error {
 	l := f.queue.limits
-	if l == nil || delay >= l.perKey.tolerance+l.perKey.interval || t.Key == "" || f.queue.findKey(t.Owner, t.Key) != nil {
+	if l == nil || t.Key == "" || f.queue.findKey(t.Owner, t.Key) != nil {
+		return nil
+	}
+	if r := l.ruleOf(t.Key); delay >= r.tolerance+r.interval && !f.lined() {
 		return nil
 	}
 	return s.admitKey(t.Owner, f)
@@ -84,21 +87,23 @@ func (s *State) admitKey(owner string, f *function) error {
 // if they ran, so that busy workers don't let more tasks in than free ones.
 func (f *function) refuseAtLimit(now time.Time, t *task.Task, k *keyQueue) error {
 	q, l := &f.queue, f.queue.limits
-	keyToken, token := k.tokenIn(now, &l.perKey, k.len), q.gate.tokenIn(now, &l.whole, q.len)
+	ofKey := k.waitingTasks()
+	keyToken, token := k.tokenIn(now, k.rule, ofKey), q.gate.tokenIn(now, &l.whole, q.len)
 	var message string
 	switch {
 	case keyToken > 0:
-		message = fmt.Sprintf("key %q of function %s is at its rate of %v", t.Key, f.name, l.KeyRate)
+		_, rate := l.OfKey(t.Key)
+		message = fmt.Sprintf("key %q of function %s is at its rate of %v", t.Key, f.name, rate)
 	case token > 0:
 		message = fmt.Sprintf("function %s is at its rate of %v", f.name, l.Rate)
-	case k.excess(&l.perKey, k.len) > 0:
-		message = fmt.Sprintf("key %q of function %s is at its limit of tasks at a time, %d", t.Key, f.name, l.KeyMaxRunning)
+	case k.excess(k.rule, ofKey) > 0:
+		message = fmt.Sprintf("key %q of function %s is at its limit of tasks at a time, %d", t.Key, f.name, k.rule.maxRunning)
 	case q.gate.excess(&l.whole, q.len) > 0:
 		message = fmt.Sprintf("function %s is at its limit of tasks at a time, %d", f.name, l.MaxRunning)
 	default:
 		return nil
 	}
-	return &LimitError{RateLimited, message, max(l.wait(now, &k.gate, &l.perKey, k.len), l.wait(now, &q.gate, &l.whole, q.len))}
+	return &LimitError{RateLimited, message, max(l.wait(now, &k.gate, k.rule, ofKey), l.wait(now, &q.gate, &l.whole, q.len))}
 }
 
 // wait predicts how long a gate holds a task back that has others ahead of it.
@@ -111,7 +116,10 @@ func (l *functionLimits) wait(now time.Time, g *gate, r *rule, others int) time.
 func (s *State) refuseIfLate(now time.Time, t *task.Task, f *function, k *keyQueue) error {
 	q, l := &f.queue, f.queue.limits
 	ofKey, all := s.tasksAhead(t, q, k)
-	wait := max(l.wait(now, &k.gate, &l.perKey, ofKey), l.wait(now, &q.gate, &l.whole, all))
+	wait := max(l.wait(now, &k.gate, k.rule, ofKey), l.wait(now, &q.gate, &l.whole, all))
+	if k.line != nil {
+		wait = max(wait, l.wait(now, &k.gate, k.rule, k.waitingTasks()), l.service.toFinish(len(k.line.members), 1))
+	}
 	if f.ring.hasWorkers() && f.ring.next() == nil || !f.ring.hasWorkers() && f.ring.active > 0 && q.first != nil {
 		// All slots are taken. Those that the function has now are its part of them.
 		wait = max(wait, l.service.toFinish(all+1, max(q.gate.running, f.ring.active)))
@@ -155,7 +163,7 @@ func (s *State) tasksAhead(t *task.Task, q *fairQueue, k *keyQueue) (ofKey, all 
 func (s *fairQueue) position(k *keyQueue, ofKey int) int {
 	ofOwner, otherOwners, otherTasks := ofKey, s.owners, s.len
 	if h := k.owner; h != nil {
-		otherWeights := h.turns.weights - btoi(k.classes != 0)*k.weight
+		otherWeights := h.turns.weights - btoi(k.classes != 0)*int(k.weight)
 		ofOwner += int(min(int64(h.len-k.len), int64(ofKey+1)*int64(otherWeights)/int64(k.weight)))
 		otherOwners, otherTasks = s.owners-btoi(h.ready()), s.len-h.len
 	}

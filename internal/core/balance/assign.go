@@ -83,9 +83,12 @@ type Progress struct {
 	WorkerID string
 }
 
-// enqueue puts e at the end of its queue. Its rank must be that of a task that may run
-// from now on.
+// enqueue puts e at the end of its queue, unless it is behind another task in its line. Its rank
+// must be that of a task that may run from now on.
 func (s *State) enqueue(e *entry) {
+	if s.holdInLine(e) {
+		return
+	}
 	s.becomeQueued(e)
 	e.fn.queue.pushBack(e)
 }
@@ -121,6 +124,9 @@ func (s *State) leaveState(e *entry) {
 		e.fn.waiting--
 		s.uncount(e.key)
 		e.key = nil
+		if len(e.fn.retries) > 0 {
+			e.fn.retries.remove(e)
+		}
 	case task.Running:
 		s.counts.running--
 		e.fn.running--
@@ -226,6 +232,9 @@ func (s *State) assign(now time.Time, e *entry, ses *Session) {
 	s.leaveState(e)
 	s.startAttempt(now, e, ses)
 	e.current.key = k
+	if len(e.fn.retries) > 0 {
+		s.cancelRetries(now, e)
+	}
 }
 
 // assignUnqueued gives a new task to a session with a free slot, without queueing it.

@@ -46,15 +46,24 @@ func (s *State) putBack(now time.Time, e *entry, pause time.Duration) {
 		if e.due.After(now) { // it had waited for its worker, until then at most
 			e.due = now
 		}
-		s.leaveState(e)
-		s.becomeQueued(e)
-		e.fn.queue.giveBack(e)
+		if s.leaveState(e); !s.holdInLine(e) {
+			s.becomeQueued(e)
+			e.fn.queue.giveBack(e)
+		}
 	}
 }
 
 // schedule makes e wait until at.
 func (s *State) schedule(e *entry, at time.Time) {
 	s.leaveState(e)
+	s.becomeScheduled(e, at)
+}
+
+// becomeScheduled is schedule after leaveState.
+func (s *State) becomeScheduled(e *entry, at time.Time) {
+	if e.fn.retries != nil && (e.attempt > 0 || e.state == task.Running) && e.awaitedAttempt == 0 {
+		e.fn.retries.add(e)
+	}
 	s.become(e, task.Scheduled)
 	e.due = at
 	s.counts.scheduled++

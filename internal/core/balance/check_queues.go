@@ -26,7 +26,7 @@ func (f *function) checkOwnerQueues() error {
 			if err := f.checkKey(k, &own, &all); err != nil {
 				return fmt.Errorf("key %q of owner %q: %w", k.name, h.name, err)
 			}
-			weights += btoi(k.classes != 0) * k.weight
+			weights += btoi(k.classes != 0) * int(k.weight)
 			waiting, surplus = waiting+btoi(k.len > 0), surplus+btoi(k.surplus)
 		}
 		if own != h.backlog || weights != h.turns.weights {
@@ -72,7 +72,9 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 	switch q := &f.queue; {
 	case own != k.backlog:
 		return fmt.Errorf("counts %+v waiting; its queues hold %+v", k.backlog, own)
-	case k.len > 0 && (k.waiting >= len(q.waiting) || q.waiting[k.waiting] != k):
+	case (k.rule == nil) != (q.limits == nil):
+		return errors.New("has a rule without limits, or limits without a rule")
+	case k.len > 0 && (int(k.waiting) >= len(q.waiting) || q.waiting[k.waiting] != k):
 		return errors.New("has tasks and is not listed as waiting")
 	case k.classes != classesOf(k.occupied)*classSet(btoi(!q.keyClosed(k))):
 		return fmt.Errorf("has turns in the classes %b, with tasks in %b; at its limit: %v", k.classes, classesOf(k.occupied), q.keyClosed(k))

@@ -174,6 +174,7 @@ func (s *State) Refused(now time.Time, i int, reason string) Refusal {
 	s.counts.unsettled--
 	s.counts.durables--
 	s.counts.resident -= e.residentBytes()
+	s.leaveLine(now, e)
 	s.tasks.free(e)
 	return GivenUp
 }
@@ -232,6 +233,7 @@ func (e *entry) matches(r *task.Record) bool {
 // completeStored removes a durable task once its outcome is on disk, or keeps it for a
 // client that repeats it, but for no longer than the store keeps its record.
 func (s *State) completeStored(now time.Time, e *entry) {
+	s.leaveLine(now, e)
 	if s.adoption != nil {
 		s.adoption.completed[e.task.ID] = struct{}{}
 	}
@@ -327,6 +329,7 @@ func (s *State) revoke(now time.Time, e *entry) {
 	if wasQueued {
 		s.assignBehind(now, e)
 	}
+	s.leaveLine(now, e)
 	s.tasks.free(e)
 	if a != nil {
 		ses := a.session

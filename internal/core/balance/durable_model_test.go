@@ -27,8 +27,9 @@ type durableSimulation struct {
 	unconfirmed []string // IDs to confirm after the next write
 	workers     map[string]*simWorker
 
-	refusesSome bool // the disk refuses single changes
-	limited     bool // the function gets limits
+	refusesSome bool            // the disk refuses single changes
+	limited     bool            // the function gets limits
+	order       *simulatedOrder // nil unless the function always has a strict order
 	killed      time.Time
 	confirmed   map[string]time.Time // confirmed IDs, and from when their tasks may run
 	reported    map[string]task.Outcome
@@ -124,6 +125,7 @@ func (k *durableSimulation) send(e *Effect) {
 	if from, ok := k.confirmed[e.TaskID]; e.Durable && ok && e.Attempt == 1 && k.now.Add(k.wall).Before(from) {
 		k.fail("%s was assigned before its time", e.TaskID)
 	}
+	k.checkOrder(e)
 	if o, over := k.reported[e.TaskID]; over && !k.retried[e.TaskID] {
 		k.fail("%s was assigned after it was %v", e.TaskID, o.State)
 	}

@@ -33,6 +33,10 @@ func TestDurableSimulation_RandomFaults_KeepsPromises(t *testing.T) {
 func simulateDurable(t *testing.T, seed uint64) {
 	k := newDurableSimulation(seed)
 	k.refusesSome, k.limited = seed%2 == 0, seed%4 < 2
+	if seed%3 == 0 {
+		k.order = &simulatedOrder{}
+		k.setLimits()
+	}
 	defer func() {
 		if p := recover(); p != nil {
 			tail := strings.Join(k.log[max(0, len(k.log)-60):], "\n")
@@ -46,9 +50,7 @@ func simulateDurable(t *testing.T, seed uint64) {
 	for range 30 + k.rng.IntN(150) {
 		k.now = k.now.Add(time.Duration(k.rng.IntN(15)) * time.Millisecond)
 		if k.limited && k.rng.IntN(20) == 0 {
-			l := randomLimits(k.rng)
-			k.note("limits %+v", l)
-			k.s.LimitFunction(k.now, "f", l)
+			k.setLimits()
 			k.checkAndApply()
 		}
 		k.step()
@@ -124,6 +126,7 @@ func (k *durableSimulation) enqueue() {
 	k.note("enqueue %s: %v", id, err)
 	if err == nil {
 		k.unconfirmed = append(k.unconfirmed, id)
+		k.order.arrived(id)
 	}
 }
 
@@ -230,6 +233,7 @@ func (k *durableSimulation) retry() {
 	if !k.s.Knows(id) {
 		k.note("retry %s", id)
 		k.retried[id] = true
+		k.order.arrived(id)
 		k.confirmed[id] = time.Time{} // at once, even if it was delayed before
 		r.Payload = nil
 		k.s.Revive(k.now, &r)
@@ -258,6 +262,9 @@ func (k *durableSimulation) kill() {
 	k.now, k.wall = k.now.Add(k.wall), 0 // only the wall clock continues
 	k.killed = k.now
 	k.s = New(k.options())
+	if k.order != nil {
+		k.setLimits()
+	}
 	for _, r := range k.disk {
 		if !r.State.Terminal() {
 			r.Payload = nil

@@ -103,7 +103,7 @@ func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
 			h.byKey, h.usesKeys = map[string]*keyQueue{}, true
 		}
 		// The name is copied, because that of the task shares its memory with a whole frame.
-		k = &keyQueue{owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key)}
+		k = &keyQueue{owner: h, name: strings.Clone(e.task.Key), weight: s.weight(e.task.Key), rule: s.limits.ruleOf(e.task.Key)}
 		k.surplus = !s.hasRoomForKey(h.name)
 		h.byKey[k.name] = k
 		s.named, s.surplus = s.named+1, s.surplus+btoi(k.surplus)
@@ -129,16 +129,16 @@ func (s *fairQueue) addOwner(e *entry) *ownerQueue {
 		s.dropIdle()
 	}
 	h := &ownerQueue{name: e.task.Owner, fn: e.fn}
-	h.keyless.owner, h.keyless.weight = h, s.weight("")
+	h.keyless.owner, h.keyless.weight, h.keyless.rule = h, s.weight(""), s.limits.ruleOf("")
 	s.byOwner[h.name] = h
 	return h
 }
 
-func (s *fairQueue) weight(key string) int {
+func (s *fairQueue) weight(key string) int16 {
 	if s.limits == nil {
 		return 1
 	}
-	return s.limits.Weight(key)
+	return int16(s.limits.Weight(key))
 }
 
 // dropIfIdle removes the queue of a key that is not in use.
@@ -201,7 +201,7 @@ func (s *fairQueue) added(k *keyQueue, e *entry, was queueSet) {
 	s.add(e, 1)
 	k.owner.add(e, 1)
 	if was == 0 {
-		k.waiting = len(s.waiting)
+		k.waiting = int32(len(s.waiting))
 		s.waiting = append(s.waiting, k)
 	}
 	if was != k.occupied {

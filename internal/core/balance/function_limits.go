@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"time"
 
 	"reparto/internal/core/task"
@@ -17,9 +18,23 @@ type functionLimits struct {
 	service       serviceTime
 }
 
+// ruleOf returns the rule of a key; nil if l is.
+func (l *functionLimits) ruleOf(key string) *rule {
+	switch {
+	case l == nil:
+		return nil
+	case !l.LimitsByPattern():
+		return &l.perKey
+	}
+	r := newRule(l.OfKey(key))
+	r.alone = l.perKey.alone
+	return &r
+}
+
 // LimitFunction replaces the limits of a function; zero limits remove them. They must be
 // valid. They apply to waiting tasks too, and running attempts count against them and
-// continue. A change costs a step for each key of the function.
+// continue. A change costs a step for each key of the function, and for each task if it
+// begins or ends lines.
 func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits) {
 	if was := s.FunctionLimits(name); was.Equal(&l) {
 		return
@@ -30,25 +45,38 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		from = *q.limits
 	}
 	to := &functionLimits{l, newRule(l.MaxRunning, l.Rate), newRule(l.KeyMaxRunning, l.KeyRate), from.service}
+	to.perKey.alone = l.Lined()
 	if q.limits = to; l.IsZero() {
 		q.limits = nil
 	}
 	q.gate.convert(now, &from.whole, &to.whole)
 	s.gateTimers.update(now, f.gateTimer(), &to.whole)
 	for k := range q.keys {
-		weight := l.Weight(k.name)
+		weight := q.weight(k.name)
 		if k.classes != 0 {
-			k.owner.turns.weights += weight - k.weight
+			k.owner.turns.weights += int(weight - k.weight)
 		}
 		k.weight = weight
-		k.convert(now, &from.perKey, &to.perKey)
-		s.gateTimers.update(now, k.gateTimer(), &to.perKey)
+		r := to.ruleOf(k.name)
+		k.convert(now, cmp.Or(k.rule, &from.perKey), r)
+		s.gateTimers.update(now, k.gateTimer(), r)
+		if k.rule = r; q.limits == nil {
+			k.rule = nil
+		}
 		q.dropIfIdle(k)
 	}
 	for _, k := range q.waiting { // not in the order of a map: the same facts must give the same turns
 		q.refresh(k)
 	}
+	s.deferAssigning()
+	s.trackRetries(f)
+	if l.Lined() && !f.lined() {
+		s.formLines(now, f)
+	} else if !l.Lined() && f.lined() {
+		s.dissolveLines(now, f)
+	}
 	s.assignWaiting(now, f)
+	s.assignDeferred(now)
 	s.dropIfUnused(f)
 }
 
@@ -64,7 +92,7 @@ func (s *State) FunctionLimits(name string) task.FunctionLimits {
 func (s *fairQueue) closed() bool { return s.limits != nil && s.gate.closed(&s.limits.whole) }
 
 // keyClosed reports whether a key is at a limit of its own.
-func (s *fairQueue) keyClosed(k *keyQueue) bool { return s.limits != nil && k.closed(&s.limits.perKey) }
+func (s *fairQueue) keyClosed(k *keyQueue) bool { return s.limits != nil && k.closed(k.rule) }
 
 // holdsBack reports whether a limit keeps a new task from running now.
 func (s *fairQueue) holdsBack(t *task.Task) bool {
@@ -72,7 +100,7 @@ func (s *fairQueue) holdsBack(t *task.Task) bool {
 		return false
 	}
 	k := s.findKey(t.Owner, t.Key)
-	return s.closed() || k != nil && s.keyClosed(k)
+	return s.closed() || k != nil && (s.keyClosed(k) || k.line != nil && t.Durable != nil)
 }
 
 // countAttempt counts a new attempt against the limits of a key and its function.
@@ -82,7 +110,7 @@ func (s *State) countAttempt(now time.Time, k *keyQueue, e *entry) {
 	f.queue.gate.running++
 	if l := f.queue.limits; l != nil {
 		s.gateTimers.take(now, f.gateTimer(), &l.whole, e.ref)
-		s.gateTimers.take(now, k.gateTimer(), &l.perKey, e.ref)
+		s.gateTimers.take(now, k.gateTimer(), k.rule, e.ref)
 		f.queue.refresh(k)
 	}
 }
@@ -129,7 +157,7 @@ func (s *State) refundTokens(now time.Time, e *entry) {
 	}
 	s.gateTimers.refund(now, e.fn.gateTimer(), &q.limits.whole, e.ref)
 	if k := q.findKey(e.task.Owner, e.task.Key); k != nil {
-		s.gateTimers.refund(now, k.gateTimer(), &q.limits.perKey, e.ref)
+		s.gateTimers.refund(now, k.gateTimer(), k.rule, e.ref)
 		q.refresh(k)
 		q.dropIfIdle(k)
 	}
@@ -160,7 +188,7 @@ func (s *State) wakeGates(now time.Time) {
 		if q := &t.fn.queue; t.key == nil {
 			s.gateTimers.update(now, t, &q.limits.whole)
 		} else {
-			s.gateTimers.update(now, t, &q.limits.perKey)
+			s.gateTimers.update(now, t, t.key.rule)
 			q.refresh(t.key)
 			q.dropIfIdle(t.key)
 		}

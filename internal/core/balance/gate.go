@@ -12,10 +12,11 @@ type rule struct {
 	maxRunning int           // 0: no limit
 	interval   time.Duration // between two tokens; 0: no limit
 	tolerance  time.Duration // the time to earn the burst, less one token
+	alone      bool          // one attempt runs at a time, as in a line; unlike maxRunning, it refuses no task
 }
 
 func newRule(maxRunning int, r task.Rate) rule {
-	return rule{maxRunning, r.Interval(), time.Duration(r.EffectiveBurst()-1) * r.Interval()}
+	return rule{maxRunning: maxRunning, interval: r.Interval(), tolerance: time.Duration(r.EffectiveBurst()-1) * r.Interval()}
 }
 
 // gate is the use of a rule by a function or a key. While it is closed, no task behind it
@@ -35,7 +36,7 @@ type gate struct {
 }
 
 func (g *gate) closed(r *rule) bool {
-	return g.throttled || r.maxRunning > 0 && g.running >= r.maxRunning
+	return g.throttled || r.maxRunning > 0 && g.running >= r.maxRunning || r.alone && g.running > 0
 }
 
 // tokenIn returns how long a task must wait for its token if others take theirs first.

@@ -127,6 +127,7 @@ type Explanation struct {
 	Position int
 	// FunctionUse and KeyUse are set while the task is queued.
 	FunctionUse, KeyUse Use
+	Line                LinePlace
 	// Session runs the task, since Started; nil if none does. Unsent says that the task
 	// is not on its way to the worker yet.
 	Session *Session
@@ -156,7 +157,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	if e.state.Terminal() {
 		return x, true
 	}
-	x.Paused = e.fn.paused
+	x.Paused, x.Line = e.fn.paused, s.linePlace(e)
 	for _, ses := range e.fn.ring.members {
 		switch {
 		case ses == nil || ses.draining:

@@ -6,24 +6,26 @@ import (
 )
 
 // keyQueue holds the waiting tasks of one function, owner and key, and the key's use of
-// the limits. It exists while the key has a queued task or a running attempt, and until its
-// rate has earned the whole burst again.
+// the limits. It exists while the key has a queued task, a running attempt or a line, and
+// until its rate has earned the whole burst again.
 type keyQueue struct {
 	owner *ownerQueue
 	gate
 	classes classSet // the heaps of keyTurns that it is in
 	surplus bool     // there was no room for the key, but its task had been accepted earlier
+	weight  int16
+	waiting int32 // its place in fairQueue.waiting, while it has tasks
 	tag     float64
 	arrival uint64 // orders keys with equal tags
-	weight  int
-	waiting int // its place in fairQueue.waiting, while it has tasks
 	priorityQueues
 	places [classes]int32 // in those heaps
 	name   string
+	rule   *rule // its limits; nil if the function has none
+	line   *line // nil without tasks in it
 }
 
 // idle reports whether a new keyQueue would behave like this one, apart from its turn.
-func (k *keyQueue) idle() bool { return k.len == 0 && k.running == 0 && k.timer == 0 }
+func (k *keyQueue) idle() bool { return k.len == 0 && k.running == 0 && k.timer == 0 && k.line == nil }
 
 // A class is the queues of all priorities for one kind of task: durable or not, big or not,
 // suspect or not. classSet has a bit for each.
@@ -57,12 +59,12 @@ type keyTurns struct {
 // place puts k into the heaps of the given classes, and removes it from the others.
 func (t *keyTurns) place(k *keyQueue, in classSet) {
 	if k.classes == 0 {
-		t.weights += k.weight
+		t.weights += int(k.weight)
 		t.arrivals++
 		k.tag, k.arrival = max(k.tag, t.virtualTime), t.arrivals // an idle key accrues no credit
 	}
 	if in == 0 {
-		t.weights -= k.weight
+		t.weights -= int(k.weight)
 	}
 	for m := in ^ k.classes; m != 0; m &= m - 1 {
 		c := bits.TrailingZeros8(uint8(m))
@@ -84,7 +86,7 @@ func (t *keyTurns) charge(k *keyQueue, turns int64) {
 	if k.classes == 0 {
 		k.tag = max(k.tag, t.virtualTime)
 	}
-	t.virtualTime = max(k.tag, t.virtualTime+0.5/float64(max(t.weights, k.weight)))
+	t.virtualTime = max(k.tag, t.virtualTime+0.5/float64(max(t.weights, int(k.weight))))
 	t.arrivals++
 	// A key whose tasks no session could take keeps at most one round of credit.
 	k.tag, k.arrival = max(k.tag, t.virtualTime-1)+float64(turns)/float64(k.weight), t.arrivals

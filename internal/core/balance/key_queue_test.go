@@ -209,7 +209,7 @@ func TestKeys_Listing_HasTheBusiestFirst(t *testing.T) {
 	}
 	r.pass(time.Second)
 	use := Use{Running: 1, MaxRunning: 1, NextToken: 59 * time.Second}
-	want := []KeyInfo{{"", "a4", 3, 1, time.Second, use}, {"", "a3", 2, 1, time.Second, use}}
+	want := []KeyInfo{{"", "a4", 3, 1, 0, time.Second, use}, {"", "a3", 2, 1, 0, time.Second, use}}
 	if got, total := r.s.Keys(r.now, "f", "a", 2); total != 4 || !slices.Equal(got, want) {
 		t.Errorf("%+v of %d, want %+v of 4", got, total, want)
 	}

@@ -26,7 +26,10 @@ func (s *fairQueue) uses(now time.Time, k *keyQueue) (whole, key Use) {
 	whole.Running, key.Running = s.gate.running, k.running
 	if l := s.limits; l != nil {
 		whole.MaxRunning, whole.NextToken = l.MaxRunning, s.gate.tokenIn(now, &l.whole, 0)
-		key.MaxRunning, key.NextToken = l.KeyMaxRunning, k.tokenIn(now, &l.perKey, 0)
+		key.MaxRunning, key.NextToken = k.rule.maxRunning, k.tokenIn(now, k.rule, 0)
+		if k.rule.alone {
+			key.MaxRunning = 1
+		}
 	}
 	return whole, key
 }
@@ -35,6 +38,7 @@ func (s *fairQueue) uses(now time.Time, k *keyQueue) (whole, key Use) {
 type KeyInfo struct {
 	Owner, Key     string
 	Queued, Weight int
+	Behind         int           // tasks in its line other than the first
 	OldestAge      time.Duration // 0 when none is queued
 	Use
 }
@@ -58,7 +62,7 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 		}
 	}
 	for _, k := range top {
-		info := KeyInfo{Owner: k.owner.name, Key: k.name, Queued: k.len, Weight: k.weight}
+		info := KeyInfo{Owner: k.owner.name, Key: k.name, Queued: k.len, Weight: int(k.weight), Behind: k.behindFirst()}
 		if head := k.head(allQueues, 0); head != nil {
 			info.OldestAge = now.Sub(s.mayRunSince(now, head))
 		}
@@ -69,7 +73,7 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 }
 
 func busier(a, b *keyQueue) int {
-	if more := b.len + b.running - a.len - a.running; more != 0 {
+	if more := b.waitingTasks() + b.running - a.waitingTasks() - a.running; more != 0 {
 		return more
 	}
 	return cmp.Or(strings.Compare(a.name, b.name), strings.Compare(a.owner.name, b.owner.name))

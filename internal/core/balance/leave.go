@@ -295,7 +295,9 @@ func (s *State) endTrial(e *entry) {
 func (s *State) requeueByRank(now time.Time, e *entry) {
 	s.leaveState(e)
 	e.awaitedAttempt, e.keepsPlace = 0, false
-	e.due = now
+	if e.due = now; s.holdInLine(e) {
+		return
+	}
 	s.becomeQueued(e)
 	e.fn.queue.insert(e, nil)
 	s.assignDue(now, e)

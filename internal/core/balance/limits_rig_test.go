@@ -200,8 +200,24 @@ func randomLimits(rng *rand.Rand) (l task.FunctionLimits) {
 	if rng.IntN(8) == 0 {
 		return l
 	}
-	return task.FunctionLimits{
+	l = task.FunctionLimits{
 		MaxRunning: rng.IntN(2) * rng.IntN(5), KeyMaxRunning: rng.IntN(3), Rate: rate(), KeyRate: rate(),
 		Weights: []task.KeyWeight{{Pattern: "a*", Weight: 1 + rng.IntN(4)}}, OnLimit: task.OnLimit(rng.IntN(4) % 3), Admit: task.Admit(rng.IntN(2)),
 	}
+	if rng.IntN(3) == 0 {
+		l.KeyMaxRunningFor, l.KeyRateFor = []task.KeyMaxRunning{{Pattern: "a*", MaxRunning: rng.IntN(4)}}, []task.KeyRate{{Pattern: "b", Rate: rate()}}
+	}
+	return l
+}
+
+// withRandomLines returns the limits with a key order, a debounce or neither.
+func withRandomLines(rng *rand.Rand, l task.FunctionLimits) task.FunctionLimits {
+	switch n := rng.IntN(3); {
+	case l.OnLimit == task.KeepLatest:
+	case n == 0:
+		l.KeyOrder = task.StrictOrder
+	case n == 1:
+		l.KeyDebounce = time.Duration(1+rng.IntN(30)) * time.Millisecond
+	}
+	return l
 }

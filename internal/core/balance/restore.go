@@ -62,6 +62,9 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	}
 	e.d.changed = false // it is as stored
 	s.changes.truncate(changed)
+	if e.fn.lined() {
+		s.lineUp(now, e)
+	}
 	return e.ref
 }
 
@@ -83,6 +86,9 @@ func (s *State) Revive(now time.Time, r *task.Record) Ref {
 	c.State, c.Due, c.FailedAttempts, c.LostAttempts, c.CountedLost = task.Queued, s.Wall(now), 0, 0, 0
 	c.Outcome, c.Journal = task.Outcome{}, task.Journal{} // this balancer owns the task from now on
 	c.Deadline = c.Due.Add(r.Durable.TTL)
+	if f := s.functions[r.Function]; f != nil && f.lined() {
+		c.Seq = s.tasks.nextSeq() // the end of its line
+	}
 	ref := s.Restore(now, &c, now)
 	e := s.tasks.get(ref)
 	e.d.stored = was

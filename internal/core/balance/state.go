@@ -120,6 +120,9 @@ type function struct {
 	paused     bool
 	handoverAt time.Time // when a task may go to a remote session; zero if not in State.handovers
 
+	lines   *lineTable // nil without a key order or a debounce
+	retries pendingRetries
+
 	submitted, finished rate
 	totals              Totals
 	measure             *Measure // its own, or the common one; see State.measure
@@ -225,7 +228,7 @@ func (e *entry) attemptEnds(now time.Time) bool {
 func (s *State) setTimer(e *entry) {
 	wake := e.task.Deadline
 	switch {
-	case e.state == task.Scheduled && e.due.Before(wake):
+	case e.state == task.Scheduled && e.due.Before(wake) && !e.behind():
 		wake = e.due
 	case e.state == task.Running && (e.task.AttemptTimeout > 0 || e.current.trial) && !e.unsent():
 		began := e.current.started()

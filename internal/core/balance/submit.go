@@ -106,6 +106,9 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 	e.d = &durable{}
 	s.counts.durables++
 	s.counts.resident += len(e.task.Payload)
+	if e.fn.lined() {
+		s.joinLine(now, e)
+	}
 	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
 		s.schedule(e, at)
 		return

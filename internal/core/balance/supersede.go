@@ -23,14 +23,16 @@ func (e *entry) replaces(old *entry) bool {
 	return e.d.stored != task.None && !task.IsCallbackID(e.task.ID)
 }
 
-// supersede applies task.KeepLatest to a task that has begun to wait or to run.
+// supersede applies task.KeepLatest or a debounce to a task that has begun to wait or to run.
 func (s *State) supersede(now time.Time, e *entry) {
 	if e.fn.keepsLatest() {
 		s.cancelOlder(now, e)
+	} else if e.fn.debounces(&e.task) {
+		s.replaceUnstarted(now, e)
 	}
 }
 
-// cancelOlder cancels the queued tasks that e replaces.
+// cancelOlder cancels the queued tasks that e replaces and, if it runs, those in their backoff.
 func (s *State) cancelOlder(now time.Time, e *entry) {
 	k := e.fn.queue.findKey(e.task.Owner, e.task.Key)
 	if k == nil || e.foreign() || e.state != task.Queued && e.state != task.Running {
@@ -39,6 +41,9 @@ func (s *State) cancelOlder(now time.Time, e *entry) {
 	if !s.pending.deferring { // else the end of one task could start the next that should end
 		s.deferAssigning()
 		defer s.assignDeferred(now)
+	}
+	if e.state == task.Running {
+		s.cancelRetries(now, e)
 	}
 	for _, q := range k.each {
 		for q.head != nil && e.replaces(q.head) {

@@ -1,0 +1,58 @@
+package balance
+
+import (
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// debounces reports whether a durable task of f waits for newer ones, and replaces older ones. A
+// callback does neither, because each reports another outcome.
+func (f *function) debounces(t *task.Task) bool {
+	return f.lined() && f.queue.limits.KeyDebounce > 0 && t.Durable != nil && !task.IsCallbackID(t.ID)
+}
+
+// joinLine adds a new task to the end of its line, before it gets its first state. A debounce
+// becomes the task's delay, unless its own is longer; the time to live begins after it.
+func (s *State) joinLine(now time.Time, e *entry) {
+	m := e.fn.lines.add(now, e)
+	if !e.fn.debounces(&e.task) {
+		return
+	}
+	period := e.fn.queue.limits.KeyDebounce
+	due := now.Add(min(period, m.since.Add(task.MaxDebouncePeriods*period).Sub(now)))
+	if own := later(now, e.task.Durable.RunAt.Add(-s.wall.ahead())); due.After(own) {
+		d := *e.task.Durable // the original is shared
+		d.RunAt, d.Delayed = due.Add(s.wall.ahead()), true
+		e.task.Durable, e.task.Deadline = &d, e.task.Deadline.Add(due.Sub(own))
+	}
+}
+
+// replaceUnstarted cancels the tasks before e in its line that have never started. e has just been
+// stored, so a crash can't lose them all.
+//
+// They leave the line at once, and e is queued before they leave the queue. So the key keeps its
+// turn, and traffic that replaces a task faster than the workers come to it can't starve the key.
+func (s *State) replaceUnstarted(now time.Time, e *entry) {
+	m := e.member()
+	if m == nil || e.state.Terminal() {
+		return
+	}
+	older := slices.DeleteFunc(slices.SortedFunc(m.ahead, compareMembers), func(o *member) bool { return !o.entry.unstarted() })
+	if len(older) == 0 {
+		return
+	}
+	s.deferAssigning()
+	for _, o := range older {
+		if o.entry.state == task.Queued && !e.due.After(now) {
+			e.rank, e.keepsPlace = min(e.rank, o.entry.rank), true
+		}
+		e.fn.lines.remove(o)
+	}
+	s.stepForward(now, m.line.members[0].entry)
+	for _, o := range older {
+		s.cancelReplaced(now, o.entry, e.task.ID)
+	}
+	s.assignDeferred(now)
+}

@@ -60,6 +60,8 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
             return "x" * n
         case "echo_metadata":
             return json.dumps(ctx.metadata)
+        case "echo_inputs":
+            return ",".join(f"{i.id}={i.reason or i.result(str)}" for i in ctx.inputs)
         case "fail":
             raise reparto.Fail(message, **options(order, "reason"))
         case "retry":
@@ -107,6 +109,12 @@ async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "wait":
         return {"result": await client.wait(op["id"], returns=str)}
     function, payload = op["function"], op.get("payload", "")
+    if op["op"] == "chain":
+        steps = [reparto.Step(function, payload), *[function] * (op["steps"] - 1)]
+        return {"task": await client.chain(*steps, id=op["id"])}
+    if op["op"] == "map_join":
+        items = [payload] * op["steps"]
+        return {"task": await client.map_join(function, items, function, id=op["id"])}
     given = options(op, "id", "metadata", "priority", "max_attempts")
     if op["op"] == "enqueue":
         return {"task": await client.enqueue(function, payload, **given, **options(op, "delay"))}

@@ -18,6 +18,7 @@ A client calls them::
 The SDK logs to the logger "reparto".
 """
 
+from ._after import After
 from ._client import Client
 from ._codecs import Codec
 from ._context import Context, current_context
@@ -32,7 +33,9 @@ from ._errors import (
     TaskFateUnknown,
     WorkerError,
 )
+from ._graphs import Step
 from ._info import Attempt, State, TaskInfo
+from ._inputs import Input
 from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._services import Services
 from ._sync import SyncClient
@@ -42,6 +45,7 @@ from ._worker import Worker
 __version__ = "0.1.0"
 
 __all__ = [
+    "After",
     "Attempt",
     "Backoff",
     "Callback",
@@ -53,11 +57,13 @@ __all__ = [
     "Duration",
     "EnqueueOptions",
     "Fail",
+    "Input",
     "NoVerdict",
     "RepartoError",
     "Retry",
     "Services",
     "State",
+    "Step",
     "SubmitOptions",
     "SyncClient",
     "TLS",

@@ -132,6 +132,9 @@ class Blobs:
         """Return a temporary file, which disappears when it is closed."""
         return await self._download(blob, tempfile.TemporaryFile())
 
+    async def download_to(self, blob: pb.Download, path: Path) -> None:
+        (await self._download(blob, path.open("w+b"))).close()
+
     async def _download(self, blob: pb.Download, file: IO[bytes]) -> IO[bytes]:
         try:
             await self._repeat(self._get, blob, file)

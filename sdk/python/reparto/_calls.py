@@ -7,12 +7,13 @@ import io
 import weakref
 from contextlib import nullcontext
 from threading import get_ident
-from typing import TYPE_CHECKING, Any, ContextManager, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ContextManager, Iterable, TypeVar, overload
 
-from . import _codecs, _keywords, _options, _status
+from . import _codecs, _graphs, _keywords, _options, _status
 from ._codecs import Codec
 from ._connection import INLINE, Connection
 from ._endpoint import Endpoint, refuse_fork
+from ._graphs import Step
 from ._info import TaskInfo, info_of
 from ._options import ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._submit import Call
@@ -120,7 +121,7 @@ class _Calls:
         Args:
             function, payload: As in `submit`.
             **options: id, delay, run_at, time_to_live, retention, backoff, metadata, key, priority,
-                max_attempts, attempt_timeout, on_finish; see `EnqueueOptions`.
+                max_attempts, attempt_timeout, on_finish, after; see `EnqueueOptions`.
 
         Raises:
             TaskFateUnknown: The connection broke and did not return within the connect timeout.
@@ -130,6 +131,39 @@ class _Calls:
         with self._span("enqueue", function, options):
             task = _options.enqueue_task(function, options)
             return await connection.enqueue(task, _codecs.encode(payload), bool(options))
+
+    @_keywords.checked
+    async def chain(self, *steps: Step | str, id: str | None = None) -> str:
+        """Store tasks that run one after another, and return the ID of the last, to `wait` for.
+
+        A step without a payload gets the result of the one before as its payload, so any worker
+        can run it. A step with a payload gets that result as its only input. If a step does not
+        succeed, the later ones are cancelled with DEPENDENCY_FAILED.
+
+        Args:
+            steps: Names of functions, or `Step`s. Only the first may have an `after` of its own.
+            id: That of the last task; the others are ID.1, ID.2 and so on. With it, repeating the
+                call after an error or a crash completes the chain and runs nothing twice.
+
+        Raises:
+            NoVerdict: As in `enqueue`, for the first task that is refused. Those before it run.
+        """
+        return await self._enqueue_graph(_graphs.chain(steps, id))
+
+    @_keywords.checked
+    async def map_join(
+        self, each: Step | str, items: Iterable[object], join: Step | str, *, id: str | None = None
+    ) -> str:
+        """Store a task for each item, and one that waits for them. Return the ID of that one.
+
+        Args:
+            each: The function for the items, or a `Step` with options and without a payload.
+            items: Up to 10,000 payloads. Without any, `join` runs at once.
+            join: Its handler gets the outcomes in the order of the items, as `Context.inputs`.
+                Its `after` may have options, and further IDs, whose outcomes come last.
+            id: That of `join`; as in `chain`, which also has the errors.
+        """
+        return await self._enqueue_graph(_graphs.map_join(each, items, join, id))
 
     @overload
     async def wait(self, id: str, *, timeout: Duration | None = None) -> bytes:
@@ -229,6 +263,14 @@ class _Calls:
         self._connection, self._closed = None, True
         if connection:
             await connection.close()
+
+    async def _enqueue_graph(self, graph: _graphs.Graph) -> str:
+        connection, last = self._connect(), graph[-1][0]
+        traced: TaskOptions = {}
+        with self._span("enqueue", last.function, traced):
+            for task, _ in graph:
+                task.metadata.update({**(traced.get("metadata") or {}), **task.metadata})
+            return await connection.enqueue_graph(graph)
 
     def _connect(self) -> Connection:
         refuse_fork()

@@ -12,8 +12,10 @@ from ._blobs import IN_MEMORY, RENEWALS, Blobs
 from ._endpoint import Endpoint
 from ._enqueue import Enqueuer
 from ._errors import Code, NoVerdict
+from ._graphs import Graph
 from ._info import error_of, failure_in
 from ._store_errors import is_expired
+from ._storing import Storing
 from ._submit import EXPIRY_GRACE, Call, Submitter
 from ._threads import post
 from ._time import ConnectTimeout, backoff, milliseconds
@@ -38,6 +40,7 @@ class Connection:
         self.submitter = Submitter(self.unary.channels, connect_timeout)
         self._waits = Waits(self.unary)
         self._enqueuer = Enqueuer(self.unary)
+        self._storing = Storing()
         self._blobs = Blobs(self.unary)
         self._pid = os.getpid()
 
@@ -79,10 +82,23 @@ class Connection:
     async def enqueue(
         self, task: pb.EnqueueTask, payload: _codecs.Content, has_options: bool
     ) -> str:
-        await self._attach(task, payload)
-        needs = _features.needed_by(task) if has_options or task.payload_ref else ()
-        await self._enqueuer.enqueue(task, needs)
+        if has_options:
+            async with self._storing.in_order(task):
+                await self._attach(task, payload)
+                await self._enqueuer.enqueue(task, _features.needed_by(task))
+        else:
+            await self._attach(task, payload)
+            await self._enqueuer.enqueue(task, ("blobs",) if task.payload_ref else ())
         return task.task_id
+
+    async def enqueue_graph(self, graph: Graph) -> str:
+        """Store the tasks in order, and return the ID of the last."""
+        for task, payload in graph:
+            await self._attach(task, payload)
+        # Each needs the features of all, so that a balancer that is too old stores none.
+        needs = tuple({feature for task, _ in graph for feature in _features.needed_by(task)})
+        await self._enqueuer.enqueue_in_order([task for task, _ in graph], needs)
+        return graph[-1][0].task_id
 
     async def _attach(
         self, task: pb.SubmitRequest | pb.EnqueueTask, payload: _codecs.Content

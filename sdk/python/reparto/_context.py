@@ -4,12 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import hashlib
 import threading
 import time
-from typing import Callable
+from pathlib import Path
+from typing import Callable, TypeVar
 
+from ._client import Client
+from ._codecs import Codec
+from ._handler_clients import HandlerClients
+from ._inputs import Input
+from ._sync import SyncClient
 from ._text import clip
 from .v1 import worker_pb2 as pb
+
+T = TypeVar("T")
 
 current: contextvars.ContextVar[Context] = contextvars.ContextVar("reparto.context")
 
@@ -35,15 +44,23 @@ class Context:
         "_wakeup",
         "_on_cancel",
         "_result_metadata",
+        "_clients",
+        "_input_files",
     )
 
     def __init__(
-        self, assignment: pb.AssignTask, received: float, report: Callable[[pb.Progress], None]
+        self,
+        assignment: pb.AssignTask,
+        received: float,
+        report: Callable[[pb.Progress], None],
+        clients: HandlerClients | None = None,
     ) -> None:
         """Only the SDK makes contexts. In tests, use `reparto.testing.call`."""
         self._assignment = assignment
         self._received = received
         self._report = report
+        self._clients = clients
+        self._input_files: dict[int, Path] | None = None  # by position
         self._reason: str | None = None
         self._exit: BaseException | None = None  # of a task or callback that the handler started
         self._task: asyncio.Task[None] | None = None
@@ -75,6 +92,43 @@ class Context:
     def metadata(self) -> dict[str, str]:
         """A copy of the metadata that the client has set."""
         return dict(self._assignment.metadata)
+
+    @property
+    def inputs(self) -> list[Input]:
+        """The outcomes of the tasks that this one has waited for, in the order of its `after`."""
+        files = self._input_files or {}
+        return [Input(input, files.get(i)) for i, input in enumerate(self._assignment.inputs)]
+
+    def results(self, returns: type[T] | Codec[T]) -> list[T]:
+        """Return the result of each input as that type; see `Input.result`."""
+        return [input.result(returns) for input in self.inputs]
+
+    @property
+    def client(self) -> Client:
+        """A client for an `async def`, with the worker's address and credentials. Don't close it.
+
+        The worker's principal needs the right to submit, and owns the tasks. A handler must not
+        wait for them: once such handlers fill the slots, those tasks never run. Enqueue a task
+        that comes `after` them; see `Client.map_join` and `child_id`.
+        """
+        return self._lent().client()
+
+    @property
+    def sync_client(self) -> SyncClient:
+        """Like `client`, for a plain `def`."""
+        return self._lent().sync()
+
+    def child_id(self, name: str) -> str:
+        """Return an ID for a task that the handler enqueues; `name` has up to 48 characters.
+
+        It is the same in every attempt, so a second attempt joins the tasks of the first. It is
+        `task_id`, with : in place of @, then : and the name. Of a `task_id` above 64 characters it
+        has the first 31, a hyphen and 32 digits of its SHA-256.
+        """
+        parent = self.task_id.replace("@", ":")
+        if len(parent) > 64:
+            parent = f"{parent[:31]}-{hashlib.sha256(self.task_id.encode()).hexdigest()[:32]}"
+        return f"{parent}:{name}"
 
     @property
     def time_remaining(self) -> float:
@@ -125,6 +179,11 @@ class Context:
         percent = min(100, max(0, percent))
         token = self._assignment.token
         self._report(pb.Progress(token=token, percent=percent, message=clip(message, 1024)))
+
+    def _lent(self) -> HandlerClients:
+        if not self._clients:
+            raise RuntimeError("this context has no client: pass address= to reparto.testing.call")
+        return self._clients
 
     def _cancel(self, reason: str) -> None:
         self._reason = reason

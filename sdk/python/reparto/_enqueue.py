@@ -57,6 +57,18 @@ class Enqueuer:
                 entry.stored.get_loop().call_soon(self._drop_abandoned)
             raise
 
+    async def enqueue_in_order(self, tasks: list[pb.EnqueueTask], needs: tuple[str, ...]) -> None:
+        """Send one request after another. Raise the first refusal; later requests are not sent."""
+        now = time.monotonic()
+        waiting = deque(_Entry(task, asyncio.Future(), now, needs) for task in tasks)
+        while batch := _take(waiting):
+            try:
+                await self._send(batch)
+            finally:
+                errors = [entry.stored.exception() for entry in batch if entry.stored.done()]
+            if error := next(filter(None, errors), None):
+                raise error
+
     async def close(self) -> None:
         while self._waiting:
             self._waiting.popleft().fail(_status.closed())
@@ -84,7 +96,7 @@ class Enqueuer:
 
     async def _send_all(self, batch: list[_Entry]) -> None:
         while self._waiting:
-            batch[:] = self._take()
+            batch[:] = _take(self._waiting)
             problem = _status.closed()
             try:
                 await self._send(batch)
@@ -93,16 +105,6 @@ class Enqueuer:
             finally:
                 for entry in batch:
                     entry.fail(problem)  # only those that have no answer
-
-    def _take(self) -> list[_Entry]:
-        batch: list[_Entry] = []
-        size = 0
-        while self._waiting and len(batch) < _BATCH_TASKS:
-            size += self._waiting[0].task.ByteSize()
-            if batch and size > _BATCH_BYTES:
-                break
-            batch.append(self._waiting.popleft())
-        return batch
 
     async def _send(self, batch: list[_Entry]) -> None:
         """Repeat the call until each task has its answer or its connect timeout has passed."""
@@ -142,8 +144,8 @@ class Enqueuer:
         for entry, result in zip(batch, response.results, strict=True):
             if not result.HasField("error"):
                 resolve(entry.stored, None)
-            elif result.error.reason == "DRAINING":
-                draining = _status.from_message(result.error, "")
+            elif _first_reason(result.error) == "DRAINING":
+                draining = draining or _status.from_message(result.error, "")
             else:
                 entry.fail(_status.from_message(result.error, ""))
         if not draining:
@@ -163,3 +165,19 @@ class Enqueuer:
         return await self._unary.once(
             method, request, response, needs=needs, before_copy=before_copy
         )
+
+
+def _take(waiting: deque[_Entry]) -> list[_Entry]:
+    batch: list[_Entry] = []
+    size = 0
+    while waiting and len(batch) < _BATCH_TASKS:
+        size += waiting[0].task.ByteSize()
+        if batch and size > _BATCH_BYTES:
+            break
+        batch.append(waiting.popleft())
+    return batch
+
+
+def _first_reason(error: pb.Error) -> str:
+    """A task whose dependency was refused shares the fate of that one."""
+    return error.metadata.get("dependency_reason") or error.reason

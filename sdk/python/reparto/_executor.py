@@ -2,6 +2,8 @@
 
 import contextlib
 import functools
+import tempfile
+from pathlib import Path
 from typing import Any, Callable, Mapping
 
 from ._answers import Answers, too_large
@@ -52,6 +54,9 @@ class Executor:
                 payload = handler.decode(ctx._assignment.payload)
             if handler.takes_file:
                 cleanup.enter_context(payload)
+            if any(input.HasField("result_download") for input in ctx._assignment.inputs):
+                directory = tempfile.TemporaryDirectory(prefix="reparto-inputs-")
+                await self._download_inputs(ctx, Path(cleanup.enter_context(directory)))
             in_thread = functools.partial(self._in_thread, handler, ctx)
             if isinstance(handler, Method):
                 result = await handler.serve(ctx, payload, in_thread)
@@ -113,6 +118,17 @@ class Executor:
             return handler.decode(await self._blobs.download_bytes(blob))
         except NoVerdict as error:
             raise _transfer_failed("payload", error) from None
+
+    async def _download_inputs(self, ctx: Context, directory: Path) -> None:
+        files: dict[int, Path] = {}
+        ctx._input_files = files
+        for position, input in enumerate(ctx._assignment.inputs):
+            if input.HasField("result_download"):
+                files[position] = directory / str(position)
+                try:
+                    await self._blobs.download_to(input.result_download, files[position])
+                except NoVerdict as error:
+                    raise _transfer_failed(f"input {input.task_id}", error) from None
 
 
 def _call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:

@@ -7,6 +7,7 @@ from ._server_info_pb2 import ServerInfo
 from .v1 import task_pb2 as pb
 
 _OPTIONS = {
+    "after": "the option after",
     "blobs": "a payload in the blob store",
     "callbacks": "the option on_finish",
     "keys": "the option key",
@@ -19,6 +20,7 @@ UNANNOUNCED = frozenset({"blobs", "callbacks", "keys"})
 def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
     callback = isinstance(task, pb.EnqueueTask) and task.HasField("on_finish")
     used = {"blobs": task.payload_ref, "callbacks": callback, "keys": task.key}
+    used["after"] = isinstance(task, pb.EnqueueTask) and task.HasField("after")
     return tuple(feature for feature, value in used.items() if value)
 
 

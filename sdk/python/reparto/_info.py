@@ -49,6 +49,9 @@ class TaskInfo:
         attempts: The last 100, oldest first.
         error: What `Client.wait` raises, if the task has failed, was cancelled or has expired.
         callback_id: The ID of the task that `on_finish` asked for, once this one is done.
+        after: The IDs of its dependencies. `cancel` and `retry` report the first 16.
+        waiting: How many of them have no outcome yet. The task is SCHEDULED meanwhile.
+        cause_id: If it was cancelled with DEPENDENCY_FAILED, the task at which that began.
     """
 
     id: str
@@ -63,6 +66,9 @@ class TaskInfo:
     attempts: tuple[Attempt, ...]
     error: TaskFailed | NoVerdict | None
     callback_id: str | None
+    after: tuple[str, ...] = ()
+    waiting: int = 0
+    cause_id: str | None = None
 
     @property
     def done(self) -> bool:
@@ -84,6 +90,9 @@ def info_of(task: pb.Task) -> TaskInfo:
         attempts=tuple(map(_attempt, task.attempts)),
         error=error_of(task),
         callback_id=task.callback_task_id or None,
+        after=tuple(task.after.task_ids),
+        waiting=task.waiting.open,
+        cause_id=task.cause.task_id or None,
     )
 
 

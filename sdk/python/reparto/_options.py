@@ -8,11 +8,12 @@ import time
 import uuid
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Callable, Mapping, TypedDict, cast
+from typing import Any, Callable, Mapping, Sequence, TypedDict, cast
 
 from google.protobuf import duration_pb2, timestamp_pb2
 
-from . import _keywords
+from . import _after, _keywords
+from ._after import After
 from ._endpoint import TLS
 from ._text import quote
 from ._time import Duration, milliseconds, seconds
@@ -93,6 +94,8 @@ class EnqueueOptions(TaskOptions, total=False):
     """The waits between attempts. Default: the balancer's."""
     on_finish: Callback | None
     """A task to enqueue when this one gets its outcome. Default: none."""
+    after: After | str | Sequence[str] | None
+    """The IDs of the tasks that must succeed first, or an `After` with options. Default: none."""
 
 
 @_keywords.checked
@@ -192,6 +195,7 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         retention=_duration("retention", options.get("retention")),
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
+        after=_after.message(options.get("after")),
         **_common(options),
     )
     if not task.task_id:

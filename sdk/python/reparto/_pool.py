@@ -15,6 +15,7 @@ from ._executor import Executor
 from ._exits import from_signal
 from ._failure import STOPPING, cancellation, failure_of, log_error
 from ._handler import Handler
+from ._handler_clients import HandlerClients
 from ._isolation import reuse_check
 from ._settings import Settings
 from ._threads import resolve
@@ -39,6 +40,7 @@ class Pool:
         self.answers = _answers.Answers()
         self._settings = settings
         self._executor = Executor(settings, handlers, self.answers)
+        self._clients = HandlerClients(settings.client_address, settings.client_options)
         self._loop = asyncio.get_running_loop()
         # Each handler begins with a copy of these, not with those of the handler before it.
         self._variables = contextvars.copy_context()
@@ -130,6 +132,7 @@ class Pool:
                 await asyncio.wait([self._idle], timeout=timeout)
         finally:
             self._executor.close()
+            await self._clients.close()
 
     def claims(self) -> Iterator[pb.RunningTask]:
         """Yield the unfinished assignments."""
@@ -159,7 +162,7 @@ class Pool:
             token = task.token
             if token in running or token in waiting:
                 raise ValueError(f"it assigned the token {token} twice")
-            ctx = Context(task, now, report)
+            ctx = Context(task, now, report, self._clients)
             if len(running) < slots:
                 if not batch:
                     self._schedule_batch()
@@ -210,7 +213,8 @@ class Pool:
                 if handler is None:
                     message = f"the worker does not offer {task.function}"
                     raise Fail(message, reason="UNKNOWN_FUNCTION")
-                if handler.is_async and not traced and 0 < len(payload := task.payload) <= most:
+                usual = handler.is_async and not traced and not task.inputs
+                if usual and 0 < len(payload := task.payload) <= most:
                     # The usual case of Executor.run, without the cost of the others.
                     value = payload if handler.takes_bytes else handler.decode(payload)
                     result = await handler.call(ctx, value)

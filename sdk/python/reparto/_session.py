@@ -58,6 +58,7 @@ class Session:
             build=settings.build,
             max_payload_bytes=settings.max_payload,
             blobs=True,
+            notes=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )
         describe(register.functions, register, pool.answers.max_message)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from ._blobs import IN_MEMORY
 from ._endpoint import Endpoint
+from ._options import ClientOptions
 from ._text import quote
 from ._tracing import Tracing
 
@@ -25,6 +26,8 @@ class Settings:
     drain_timeout: float | None
     stall_timeout: float
     tracing: Tracing | None
+    client_address: str
+    client_options: ClientOptions
 
     def __post_init__(self) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._:@-]{0,128}", self.id):

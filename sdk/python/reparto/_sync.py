@@ -6,12 +6,13 @@ import asyncio
 import contextlib
 import threading
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, Coroutine, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Coroutine, Iterable, TypeVar, overload
 
 from . import _green, _keywords, _status
 from ._calls import _Calls
 from ._codecs import Codec
 from ._endpoint import refuse_fork
+from ._graphs import Step
 from ._info import TaskInfo
 from ._options import ClientOptions, EnqueueOptions, SubmitOptions
 from ._threads import post
@@ -70,6 +71,18 @@ class SyncClient:
     ) -> str:
         """Store a task and return its ID; see `Client.enqueue`."""
         return self._block(lambda: self._client.enqueue(function, payload, **options))
+
+    @_keywords.checked
+    def chain(self, *steps: Step | str, id: str | None = None) -> str:
+        """Store tasks that run one after another; see `Client.chain`."""
+        return self._block(lambda: self._client.chain(*steps, id=id))
+
+    @_keywords.checked
+    def map_join(
+        self, each: Step | str, items: Iterable[object], join: Step | str, *, id: str | None = None
+    ) -> str:
+        """Store a task for each item, and one that waits for them; see `Client.map_join`."""
+        return self._block(lambda: self._client.map_join(each, items, join, id=id))
 
     @overload
     def wait(self, id: str, *, timeout: Duration | None = None) -> bytes:

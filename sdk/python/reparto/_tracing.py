@@ -1,10 +1,29 @@
 """OpenTelemetry spans, with the names and attributes of the Go SDK."""
 
 import contextlib
-from typing import Any, ContextManager, Iterator, Mapping
+from typing import Any, ContextManager, Iterator, Mapping, Protocol
 
-from ._context import Context
 from ._options import TaskOptions
+
+
+class _Attempt(Protocol):
+    """What a span says about a handler's `Context`."""
+
+    @property
+    def task_id(self) -> str:
+        ...
+
+    @property
+    def function(self) -> str:
+        ...
+
+    @property
+    def attempt(self) -> int:
+        ...
+
+    @property
+    def metadata(self) -> dict[str, str]:
+        ...
 
 
 class Tracing:
@@ -28,7 +47,7 @@ class Tracing:
             self._w3c.inject(carrier)
             yield
 
-    def process(self, ctx: Context, worker_id: str) -> ContextManager[None]:
+    def process(self, ctx: _Attempt, worker_id: str) -> ContextManager[None]:
         """Trace a handler, as a child of the span in the task's metadata."""
         attributes = {
             "messaging.operation.type": "process",

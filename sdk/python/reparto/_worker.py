@@ -89,6 +89,14 @@ class Worker:
             drain_timeout=drain,
             stall_timeout=seconds("stall_timeout", stall_timeout),
             tracing=Tracing(tracer_provider, "reparto/worker") if tracer_provider else None,
+            client_address=address,
+            client_options={
+                "tls": tls,
+                "token": token,
+                "token_file": token_file,
+                "insecure": insecure,
+                "tracer_provider": tracer_provider,
+            },
         )
         self._handlers: dict[str, Handler] = {}
         self._runner: Runner | None = None

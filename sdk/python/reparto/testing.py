@@ -12,12 +12,14 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Callable, Iterator, Mapping
+from typing import Any, Callable, Iterator, Mapping, Sequence
 
 from . import _codecs, _keywords
 from ._context import Context, current
+from ._errors import Fail
 from ._handler import Handler
-from .v1 import worker_pb2
+from ._handler_clients import HandlerClients
+from .v1 import task_pb2, worker_pb2
 
 __all__ = ["Balancer", "acall", "balancer", "call"]
 
@@ -38,6 +40,8 @@ async def acall(
     cancelled: bool = False,
     on_progress: Callable[[float, str], object] = lambda percent, message: None,
     codec: _codecs.Codec[Any] | None = None,
+    inputs: Sequence[object] = (),
+    address: str | None = None,
 ) -> Any:
     """Call a handler as a worker would, and return its result as its annotated type.
 
@@ -50,6 +54,8 @@ async def acall(
         task_id, attempt, metadata, cancelled: What the handler's `Context` reports.
         on_progress: Called for each `Context.progress`.
         codec: As in `Worker.task`.
+        inputs: The results of the task's dependencies; a `Fail` stands for one that has failed.
+        address: The balancer of `Context.client`, such as that of `balancer`. Default: none.
     """
     target = Handler(handler, codec)
     task = worker_pb2.AssignTask(
@@ -58,12 +64,14 @@ async def acall(
         attempt=attempt,
         metadata=metadata,
         time_remaining_ms=300_000,
+        inputs=[_input(f"{task_id}.{i}", value) for i, value in enumerate(inputs, 1)],
     )
 
     def report(progress: worker_pb2.Progress) -> None:
         on_progress(progress.percent, progress.message)
 
-    ctx = Context(task, time.monotonic(), report)
+    clients = HandlerClients(address, {}) if address else None
+    ctx = Context(task, time.monotonic(), report, clients)
     if cancelled:
         ctx._cancel("CANCELLED")
     content = _codecs.encode(payload)
@@ -76,10 +84,21 @@ async def acall(
             result = target.encode(await target.call_plain(ctx, value, asyncio.to_thread))
     finally:
         current.reset(before)
+        if clients:
+            await clients.close()
     if not isinstance(result, bytes):
         with result as file:
             result = file.read()
     return _codecs.decoder(target.returns)(result)
+
+
+def _input(task_id: str, value: object) -> task_pb2.Input:
+    if isinstance(value, Fail):
+        failure = task_pb2.Failure(reason=value.reason, message=str(value))
+        return task_pb2.Input(task_id=task_id, state=task_pb2.TASK_STATE_FAILED, failure=failure)
+    content = _codecs.encode(value)
+    result = content if isinstance(content, bytes) else content.read()
+    return task_pb2.Input(task_id=task_id, state=task_pb2.TASK_STATE_SUCCEEDED, result=result)
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,48 @@
+"""The clients that a worker lends to its handlers."""
+
+import asyncio
+import threading
+
+from . import _status
+from ._client import Client
+from ._options import ClientOptions
+from ._sync import SyncClient
+
+
+class HandlerClients:
+    """Makes each client when a handler first asks for it. Any thread may call it."""
+
+    def __init__(self, address: str, options: ClientOptions) -> None:
+        self._address, self._options = address, options
+        self._lock = threading.Lock()
+        self._client: Client | None = None
+        self._sync: SyncClient | None = None
+        self._closed = False
+
+    def client(self) -> Client:
+        if not asyncio._get_running_loop():
+            raise RuntimeError("ctx.client is for an async def: in a plain def use ctx.sync_client")
+        with self._lock:
+            self._refuse_closed()
+            self._client = self._client or Client(self._address, **self._options)
+            return self._client
+
+    def sync(self) -> SyncClient:
+        if asyncio._get_running_loop():
+            raise RuntimeError("ctx.sync_client would block the event loop: use ctx.client")
+        with self._lock:
+            self._refuse_closed()
+            self._sync = self._sync or SyncClient(self._address, **self._options)
+            return self._sync
+
+    async def close(self) -> None:
+        with self._lock:
+            self._closed = True
+        if self._client:
+            await self._client.close()
+        if self._sync:
+            await asyncio.to_thread(self._sync.close)
+
+    def _refuse_closed(self) -> None:
+        if self._closed:
+            raise _status.closed()

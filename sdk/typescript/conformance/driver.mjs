@@ -28,6 +28,7 @@ const actions = {
   return: ({ value }) => value,
   big: ({ n }) => "x".repeat(n),
   echo_metadata: (_, task) => json(task.metadata),
+  echo_inputs: (_, task) => task.inputs.map((i) => `${i.id}=${i.failure?.reason ?? i.text()}`).join(),
   fail: ({ reason, message }) => Promise.reject(new Fail(reason, message)),
   retry: ({ message, after_ms }) => Promise.reject(new Retry(message, { after: after_ms })),
   panic: ({ message }) => Promise.reject(new Error(message)),
@@ -77,7 +78,7 @@ async function call(op, action) {
     delay,
     signal,
   }).then(
-    (value) => (op.op === "enqueue" ? { task: value } : { result: value.text() }),
+    (value) => (typeof value === "string" ? { task: value } : { result: value.text() }),
     (error) => (error === signal.reason ? { kind: "cancelled" } : describe(error)),
   );
   emit("done", { call: op.call, ...fields });
@@ -111,6 +112,14 @@ const operations = {
   connect: (op) => (client = createClient(connection(op))),
   submit: (op) => call(op, (options) => client.submit(op.function, op.payload ?? "", options)),
   enqueue: (op) => call(op, (options) => client.enqueue(op.function, op.payload ?? "", options)),
+  chain(op) {
+    const steps = [{ function: op.function, input: op.payload }, ...Array(op.steps - 1).fill(op.function)];
+    return call(op, ({ id, signal }) => client.chain(steps, { id, signal }));
+  },
+  map_join(op) {
+    const items = Array(op.steps).fill(op.payload);
+    return call(op, ({ id, signal }) => client.mapJoin(op.function, items, op.function, { id, signal }));
+  },
   wait: (op) => call(op, (options) => client.wait(op.id, options)),
   cancel: (op) => calls.get(op.call).abort(),
 };

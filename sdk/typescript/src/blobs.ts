@@ -68,10 +68,15 @@ export class Blobs {
   }
 
   /** Downloads an object if it fits into `maxInMemory`, and otherwise returns a way to stream it. */
-  async open(from: Download, ...signals: (AbortSignal | undefined)[]): Promise<Source> {
+  open(from: Download, ...signals: (AbortSignal | undefined)[]): Promise<Source> {
+    return this.openBeside(0, from, ...signals);
+  }
+
+  /** Like `open`, if so many bytes of `maxInMemory` are in use already. */
+  async openBeside(used: number, from: Download, ...signals: (AbortSignal | undefined)[]): Promise<Source> {
     const size = Number(from.sizeBytes);
     const chunks = () => this.#download(from, new Scope(...signals));
-    if (size > this.#maxInMemory) return { size, chunks };
+    if (used + size > this.#maxInMemory) return { size, chunks };
     const bytes = new Uint8Array(size);
     let offset = 0;
     for await (const chunk of chunks()) {

@@ -1,15 +1,9 @@
 // The worker, and the fast client for Node. Both use the balancer's gRPC port.
 
-import { createHash } from "node:crypto";
-import { onAbort } from "./abort.js";
-import { Blobs } from "./blobs.js";
-import { Caller } from "./client/caller.js";
-import { Client } from "./client/client.js";
+import type { Client } from "./client/client.js";
+import { grpcClient } from "./client/grpc-client.js";
 import { CLIENT_NAMES } from "./client/names.js";
-import { settingsOf, type CommonClientOptions } from "./client/options.js";
-import { rememberRoutes } from "./client/routes.js";
-import { Submitter } from "./client/submitter.js";
-import { Channel } from "./grpc/channel.js";
+import type { CommonClientOptions } from "./client/options.js";
 import { endpointOf, GRPC_NAMES, type GrpcOptions } from "./grpc/connection.js";
 import { onlyNames } from "./names.js";
 import { WORKER_NAMES } from "./worker/options.js";
@@ -23,7 +17,10 @@ export {
   type Handler,
   type RetryOptions,
   type Task,
+  type WorkerContext,
+  type WorkerHandler,
 } from "./worker/handler.js";
+export type { Input } from "./worker/inputs.js";
 export type { WorkerOptions } from "./worker/options.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 
@@ -43,14 +40,5 @@ const checkNames = onlyNames<ClientOptions>(
 export function createClient(options: ClientOptions = {}): Client {
   const endpoint = endpointOf(options);
   checkNames(options);
-  const channel = new Channel(endpoint);
-  const transport = rememberRoutes(channel);
-  const caller = new Caller(settingsOf(endpoint.url, options), transport, channel.check);
-  channel.onChange = () => caller.features.forget();
-  onAbort(caller.closed, () => channel.close());
-  return new Client({
-    caller,
-    blobs: new Blobs(transport, () => createHash("sha256"), options),
-    stream: new Submitter(endpoint, channel.addresses, caller),
-  });
+  return grpcClient(endpoint, options);
 }

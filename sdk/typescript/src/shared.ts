@@ -2,10 +2,13 @@
 
 export { Code } from "@connectrpc/connect";
 export type { Client } from "./client/client.js";
+export type { Step, StepOptions } from "./client/graphs.js";
 export type { Result, TaskInfo, TaskState } from "./client/info.js";
 export type {
+  After,
   CallOptions,
   EnqueueOptions,
+  GraphOptions,
   ListOptions,
   RunOptions,
   SubmitOptions,

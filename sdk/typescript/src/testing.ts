@@ -5,13 +5,18 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pause } from "./abort.js";
-import { encode, type Data } from "./content.js";
+import { EMPTY, encode, type Data } from "./content.js";
+import { TaskState } from "./gen/reparto/v1/task_pb.js";
 import { onlyNames } from "./names.js";
-import { Task, type Context, type Handler } from "./worker/handler.js";
+import { Fail, Task, type WorkerContext, type WorkerHandler } from "./worker/handler.js";
+import { Input } from "./worker/inputs.js";
 
 const START_MS = 60_000;
 
-type Overrides = Partial<Context & Pick<Task, "id" | "function" | "attempt" | "metadata">>;
+type Overrides = Partial<WorkerContext & Pick<Task, "id" | "function" | "attempt" | "metadata">> & {
+  /** The results of the task's dependencies; a `Fail` stands for one that has failed. */
+  inputs?: readonly (Data | Fail)[];
+};
 
 const checkOverrides = onlyNames<Overrides>("call", {
   signal: true,
@@ -21,6 +26,8 @@ const checkOverrides = onlyNames<Overrides>("call", {
   function: true,
   attempt: true,
   metadata: true,
+  client: true,
+  inputs: true,
 });
 const checkOptions = onlyNames<BalancerOptions>("startBalancer", { binary: true, args: true });
 
@@ -29,21 +36,41 @@ const checkOptions = onlyNames<BalancerOptions>("startBalancer", { binary: true,
  * of a typed function, pass `json(value)`. `overrides` sets properties of the task and its context.
  */
 export async function call<In, Out>(
-  handler: Handler<In, Out>,
+  handler: WorkerHandler<In, Out>,
   payload: Data,
   overrides: Overrides = {},
 ): Promise<Out> {
   checkOverrides(overrides);
-  const data = encode("payload", payload);
-  const bytes = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
   const {
     id = "test",
     signal = new AbortController().signal,
     deadline = new Date(Date.now() + 300_000),
     progress = () => {},
   } = overrides;
-  const task = new Task<In>({ taskId: id, function: "test", attempt: 1, metadata: {}, ...overrides }, bytes);
-  return handler(task, { signal, deadline, progress });
+  const inputs = await Promise.all(
+    (overrides.inputs ?? []).map((value, i) => inputOf(`${id}.${i + 1}`, value)),
+  );
+  const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, ...overrides };
+  return handler(new Task<In>(assigned, await bytesOf(payload), undefined, inputs), {
+    signal,
+    deadline,
+    progress,
+    get client() {
+      if (overrides.client) return overrides.client;
+      throw new Error("this context has no client: pass one among the overrides of call");
+    },
+  });
+}
+
+async function bytesOf(value: Data): Promise<Uint8Array> {
+  const data = encode("payload", value);
+  return data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data;
+}
+
+async function inputOf(taskId: string, value: Data | Fail): Promise<Input> {
+  return value instanceof Fail
+    ? new Input({ taskId, state: TaskState.FAILED, failure: value }, EMPTY)
+    : new Input({ taskId, state: TaskState.SUCCEEDED }, await bytesOf(value));
 }
 
 export interface BalancerOptions {

@@ -19,6 +19,30 @@ interface Entry {
   reject(error: unknown): void;
 }
 
+function roomFor(task: EnqueueTask): number {
+  // Checking an upload may take long, so such a task travels alone.
+  let bytes = task.payloadRef ? MAX_BYTES : sizeOf(task);
+  if (task.onFinish) bytes += 3 * JSON.stringify(task.onFinish).length;
+  if (task.after) for (const id of task.after.taskIds) bytes += id.length + 3;
+  return bytes;
+}
+
+/** Divides tasks into parts that each fit a request, and keeps their order. */
+export function split(tasks: EnqueueTask[]): EnqueueTask[][] {
+  const parts: EnqueueTask[][] = [];
+  let room = 0;
+  for (const task of tasks) {
+    const bytes = roomFor(task);
+    if (bytes > room || parts.at(-1)?.length === MAX_TASKS) {
+      parts.push([]);
+      room = MAX_BYTES;
+    }
+    parts.at(-1)!.push(task);
+    room -= bytes;
+  }
+  return parts;
+}
+
 /** Puts tasks that are enqueued at the same time into one request. It never waits for more. */
 export class Batcher {
   readonly #queue = new Queue<Entry>();
@@ -41,14 +65,26 @@ export class Batcher {
     return abortable(stored, policy.signal);
   }
 
+  /** Makes one attempt to enqueue a part of `split`, in a request of its own. Rejects with the first refusal. */
+  async addTogether(tasks: EnqueueTask[], policy: Policy): Promise<void> {
+    const errors: unknown[] = [];
+    const entries = tasks.map((task, i) => ({
+      task,
+      policy,
+      resolve() {},
+      reject: (error: unknown) => void (errors[i] ??= error),
+    }));
+    await abortable(this.#send(entries), policy.signal);
+    if (errors.length === 0) return;
+    throw errors.find((error) => error);
+  }
+
   #take(): Entry[] {
     const batch: Entry[] = [];
     let room = MAX_BYTES;
     for (let entry; batch.length < MAX_TASKS && (entry = this.#queue.peek()); this.#queue.shift()) {
       if (entry.policy.signal?.aborted) continue;
-      // Checking an upload may take long, so such a task travels alone.
-      room -= entry.task.payloadRef ? MAX_BYTES : sizeOf(entry.task);
-      if (entry.task.onFinish) room -= 3 * JSON.stringify(entry.task.onFinish).length;
+      room -= roomFor(entry.task);
       if (room < 0 && batch.length > 0) break;
       batch.push(entry);
     }

@@ -83,12 +83,12 @@ export class Caller {
   /** Makes one try of a request that asks the balancer to wait for `waitMs`. */
   async attempt<T>(policy: Policy, waitMs: number, send: Send<T>): Promise<T> {
     const { task, signal } = policy;
-    if (task && needsFeatures(task)) await abortable(this.#requireFeatures(task), signal);
+    if (task && needsFeatures(task)) await abortable(this.requireFeatures(task), signal);
     const request = {
       send: (signal: AbortSignal) => send({ signal, timeoutMs: ANSWER_MS }),
       extraMs: waitMs + transferMs(task?.payload.length ?? 0),
       beforeCopy: async () => {
-        if (task && needsFeatures(task)) await this.#requireFeatures(task);
+        if (task && needsFeatures(task)) await this.requireFeatures(task);
         if (task && "freshId" in task) task.freshId = false;
       },
     };
@@ -97,7 +97,8 @@ export class Caller {
       : hedge(this.check, request, signal, this.closed);
   }
 
-  async #requireFeatures(task: SubmitRequest | EnqueueTask): Promise<void> {
+  /** Throws if the balancer would ignore an option of the task. */
+  async requireFeatures(task: SubmitRequest | EnqueueTask): Promise<void> {
     const missing = missingFeature(task, await this.features.get(), this.settings.url);
     if (missing) throw missing;
   }

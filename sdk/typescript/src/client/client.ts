@@ -6,19 +6,22 @@ import { fromCall, NoVerdict, TaskFailed } from "../errors.js";
 import type { EnqueueTask, StreamTask, SubmitRequest, Task } from "../gen/reparto/v1/task_pb.js";
 import { Patience } from "../liveness.js";
 import { milliseconds } from "../time.js";
-import { Batcher } from "./batcher.js";
+import { Batcher, split } from "./batcher.js";
 import { ANSWER_MS, isTemporary, type Caller, type Policy } from "./caller.js";
 import { enqueueTask, parserOf, payloadOf, streamTask, submitRequest } from "./convert.js";
+import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
 import { infoOf, requireResult, Result, stateOf, type TaskInfo } from "./info.js";
 import { checkNames } from "./names.js";
 import type {
   CallOptions,
   EnqueueOptions,
+  GraphOptions,
   ListOptions,
   RunOptions,
   SubmitOptions,
   WaitOptions,
 } from "./options.js";
+import { Storing } from "./storing.js";
 import { Waiter } from "./waiter.js";
 import { watchOnce } from "./watches.js";
 
@@ -50,6 +53,7 @@ export class Client {
   readonly #stream: Backend["stream"];
   readonly #batcher: Batcher;
   readonly #waiter: Waiter;
+  readonly #storing = new Storing();
 
   constructor({ caller, blobs, stream }: Backend) {
     this.#tasks = caller.tasks;
@@ -96,10 +100,44 @@ export class Client {
     checkNames.enqueue(options);
     const task = enqueueTask(fn, options);
     const { signal } = options;
-    await this.#attach(task, payloadOf(fn, input), signal);
-    const policy: Policy = { taskId: task.taskId, signal, creates: "repeatable", durable: true };
-    await this.#caller.repeat(policy, () => this.#batcher.add(task, policy));
+    const payload = payloadOf(fn, input);
+    const store = async () => {
+      await this.#attach(task, payload, signal);
+      const policy: Policy = { taskId: task.taskId, signal, creates: "repeatable", durable: true };
+      await this.#caller.repeat(policy, () => this.#batcher.add(task, policy));
+    };
+    await (task.freshId && !task.after ? store() : this.#storing.inOrder(task, signal, store));
     return task.taskId;
+  }
+
+  /**
+   * Stores tasks that run one after another, and returns the ID of the last, to `wait` for. A step without an
+   * input gets the result of the one before as its payload, so any worker can run it. A step with an input gets
+   * that result in `task.inputs`. If a step does not succeed, the later ones are cancelled with DEPENDENCY_FAILED.
+   *
+   * It rejects like `enqueue`, for the first task that is refused. Those before it run.
+   */
+  async chain<In = Data>(
+    steps: readonly [Step<In>, ...Step<unknown>[]] | readonly Step[],
+    options: GraphOptions = {},
+  ): Promise<string> {
+    checkNames.graph(options);
+    return this.#enqueueGraph(chain(steps, options.id), options.signal);
+  }
+
+  /**
+   * Stores a task for each of up to 10,000 items, and one that waits for them. Returns the ID of that one, whose
+   * handler gets the outcomes in the order of the items, as `task.inputs`. Without items, it runs at once. Its
+   * `after` may have options, and further IDs, whose outcomes come last. It rejects like `chain`.
+   */
+  async mapJoin<In = Data, JoinIn = Data>(
+    each: Step<In>,
+    items: Iterable<NoInfer<In>>,
+    join: Step<JoinIn>,
+    options: GraphOptions = {},
+  ): Promise<string> {
+    checkNames.graph(options);
+    return this.#enqueueGraph(mapJoin(each, items, join, options.id), options.signal);
   }
 
   /**
@@ -130,6 +168,7 @@ export class Client {
     checkNames.run(options);
     const waitMs = waitOf(options);
     const task = enqueueTask(fn, options);
+    await this.#storing.before(task, options.signal);
     await this.#attach(task, payloadOf(fn, input), options.signal);
     const finished = await this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
     return this.#resultOf(finished, options, parserOf(fn));
@@ -195,6 +234,20 @@ export class Client {
    */
   close(): void {
     this.#caller.close();
+  }
+
+  async #enqueueGraph(graph: Graph, signal?: AbortSignal): Promise<string> {
+    const caller = this.#caller;
+    const last = graph.at(-1)!.task;
+    const { taskId } = last;
+    // A balancer that is too old stores no part of it.
+    if (last.after) await caller.repeat({ taskId, signal }, () => caller.requireFeatures(last));
+    for (const { task, payload } of graph) await this.#attach(task, payload, signal);
+    for (const part of split(graph.map(({ task }) => task))) {
+      const policy: Policy = { taskId, signal, creates: "repeatable", durable: true };
+      await caller.repeat(policy, () => this.#batcher.addTogether(part, policy));
+    }
+    return taskId;
   }
 
   async #submitAlone<T>(

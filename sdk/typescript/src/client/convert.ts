@@ -13,7 +13,9 @@ import {
 import { json } from "../json.js";
 import { milliseconds, type Duration } from "../time.js";
 import { checkNames } from "./names.js";
-import type { EnqueueOptions, SubmitOptions, TaskOptions } from "./options.js";
+import type { After, EnqueueOptions, SubmitOptions, TaskOptions } from "./options.js";
+
+export const MAX_DEPENDENCIES = 10_000;
 
 type AnyFunction = string | TypedFunction<unknown, unknown>;
 
@@ -68,6 +70,7 @@ export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTa
   }
   checkNames.backoff(backoff || undefined);
   checkNames.onFinish(onFinish || undefined);
+  const { ids, ...after } = afterOf(options.after);
   const task = create(EnqueueTaskSchema, {
     taskId: options.id || newId(),
     freshId: !options.id,
@@ -80,6 +83,7 @@ export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTa
       function: string("onFinish.function", onFinish.function),
       metadata: strings("onFinish.metadata", onFinish.metadata ?? {}),
     },
+    after: ids.length > 0 || after.pipe ? { taskIds: [...ids], ...after } : undefined,
     backoff: backoff && {
       initial: duration("backoff.initial", backoff.initial),
       maximum: duration("backoff.maximum", backoff.maximum),
@@ -88,6 +92,24 @@ export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTa
     },
   });
   return withCommonFields(task, fn, options);
+}
+
+/** Returns the long form of the option `after`. */
+export function afterOf(given: EnqueueOptions["after"]): Required<After> {
+  const after = (
+    typeof given === "string" ? { ids: [given] } : Array.isArray(given) ? { ids: given } : given
+  ) as After | undefined;
+  checkNames.after(after ?? undefined);
+  const { ids = [], always, pipe, omitResults } = after ?? {};
+  if (!Array.isArray(ids)) throw new TypeError(`invalid after.ids ${quote(ids)}: pass an array of IDs`);
+  if (ids.length > MAX_DEPENDENCIES)
+    throw new RangeError(`invalid after of ${ids.length} IDs: pass at most ${MAX_DEPENDENCIES}`);
+  return {
+    ids: ids.map((id) => string("ID in after", id)),
+    always: !!always,
+    pipe: !!pipe,
+    omitResults: !!omitResults,
+  };
 }
 
 /** Returns an upper bound of a task's bytes in a message. */

@@ -15,10 +15,11 @@ export interface Demands {
   readonly key: string;
   readonly payloadRef?: string;
   readonly onFinish?: unknown;
+  readonly after?: unknown;
 }
 
-export function needsFeatures({ key, payloadRef, onFinish }: Demands): boolean {
-  return !!(key || payloadRef || onFinish);
+export function needsFeatures({ key, payloadRef, onFinish, after }: Demands): boolean {
+  return !!(key || payloadRef || onFinish || after);
 }
 
 /** Returns the error for a task that the balancer at `url` would misread. */
@@ -36,6 +37,7 @@ export function missingFeature(
     );
   if (task.key && !features.includes("keys")) return missing("keys", "the option key");
   if (task.onFinish && !features.includes("callbacks")) return missing("callbacks", "the option onFinish");
+  if (task.after && !features.includes("after")) return missing("after", "the option after");
   if (task.payloadRef && !features.includes("blobs")) return missing("blobs", "a payload in the blob store");
   return undefined;
 }

@@ -47,6 +47,12 @@ export interface TaskInfo {
   failure?: { reason: Reason; message: string };
   /** The ID of the task that `onFinish` asked for, once this one has finished. */
   callbackId?: string;
+  /** The IDs of its dependencies, if it has any. `get` has all, other calls the first 16. */
+  after?: string[];
+  /** How many of them have no outcome yet, while the task is "scheduled" for that. */
+  waiting?: number;
+  /** If it was cancelled with DEPENDENCY_FAILED, the task at which that began. */
+  causeId?: string;
 }
 
 export function infoOf(task: Task): TaskInfo {
@@ -66,6 +72,9 @@ export function infoOf(task: Task): TaskInfo {
     finishedAt: task.finishTime && timestampDate(task.finishTime),
     failure: task.failure && { reason: task.failure.reason, message: task.failure.message },
     callbackId: task.callbackTaskId || undefined,
+    after: task.after?.taskIds,
+    waiting: task.waiting?.open,
+    causeId: task.cause?.taskId,
   };
 }
 

@@ -2,9 +2,11 @@
 
 import { onlyNames, type Names } from "../names.js";
 import type {
+  After,
   CallOptions,
   CommonClientOptions,
   EnqueueOptions,
+  GraphOptions,
   ListOptions,
   RunOptions,
   SubmitOptions,
@@ -39,6 +41,7 @@ const DURABLE: Names<DurableOptions> = {
   retention: true,
   backoff: true,
   onFinish: true,
+  after: true,
   wait: true,
   idempotent: true,
 };
@@ -52,6 +55,12 @@ const DURABLE_ADVICE = {
 };
 
 const SUBMIT_ADVICE = Object.fromEntries(Object.keys(DURABLE).map((name) => [name, "use enqueue or run"]));
+
+const STEP = Object.fromEntries(
+  Object.entries(DURABLE).filter(([name]) => !["signal", "wait", "idempotent"].includes(name)),
+);
+
+const GRAPH_ADVICE = Object.fromEntries(Object.keys(STEP).map((name) => [name, "pass it to each step"]));
 
 export const checkNames = {
   submit: onlyNames<SubmitOptions>(
@@ -69,6 +78,13 @@ export const checkNames = {
   list: onlyNames<ListOptions>("list", { signal: true, state: true, function: true }, CALL_ADVICE),
   call: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE),
   read: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE, DURABLE),
+  graph: onlyNames<GraphOptions>("this call", { signal: true, id: true }, GRAPH_ADVICE),
+  step: onlyNames<object>(
+    "a step",
+    { ...STEP, function: true, input: true },
+    { payload: "did you mean input?" },
+  ),
+  after: onlyNames<After>("after", { ids: true, always: true, pipe: true, omitResults: true }),
   backoff: onlyNames<NonNullable<EnqueueOptions["backoff"]>>(
     "backoff",
     { initial: true, multiplier: true, maximum: true, jitter: true },

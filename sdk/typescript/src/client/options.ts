@@ -83,6 +83,31 @@ export interface EnqueueOptions extends TaskOptions {
    * finished-message. Like any task, it may run more than once.
    */
   onFinish?: { function: string; metadata?: Record<string, string> };
+  /** The IDs of the tasks that must succeed first. An empty array waits for nothing. */
+  after?: string | readonly string[] | After;
+}
+
+/**
+ * The enqueued tasks that must finish before another one runs. Its handler gets their outcomes as `task.inputs`.
+ * If one does not succeed, the task is cancelled with DEPENDENCY_FAILED. Its time to live includes the wait.
+ */
+export interface After {
+  /** Up to 10,000 tasks of the same owner that are stored, or that this client is storing. */
+  ids?: readonly string[];
+  /** Run when all have ended, also if some did not succeed. */
+  always?: boolean;
+  /** The result of the only dependency is the payload, so any worker can run the task. */
+  pipe?: boolean;
+  /** The inputs have no results. */
+  omitResults?: boolean;
+}
+
+export interface GraphOptions extends CallOptions {
+  /**
+   * That of the last task; the others are ID.1, ID.2 and so on. With it, repeating the call after an error or a
+   * crash completes the graph and runs nothing twice. Default: a UUIDv7.
+   */
+  id?: string;
 }
 
 export interface WaitOptions extends CallOptions {

@@ -1,13 +1,15 @@
 import { Code } from "@connectrpc/connect";
 import type { Blobs } from "../blobs.js";
 import { quote, shorten } from "../check.js";
+import type { Client } from "../client/client.js";
 import { encode, type Source, type TypedFunction } from "../content.js";
 import { messageOf } from "../causes.js";
 import { NoVerdict } from "../errors.js";
 import type { Download } from "../gen/reparto/v1/payload_pb.js";
 import { json } from "../json.js";
 import { failureOf, giveBack, overLimit, tooLarge } from "./failure.js";
-import { Cancelled, Fail, Retry, Task, type Handler } from "./handler.js";
+import { Cancelled, Fail, Retry, Task, type WorkerHandler } from "./handler.js";
+import { Input } from "./inputs.js";
 import { JobContext, type Job } from "./job.js";
 import type { Settings } from "./options.js";
 import { Pool, type Outcome } from "./pool.js";
@@ -19,7 +21,7 @@ import { Watchdog } from "./watchdog.js";
 export interface Offer {
   /** Its position among the worker's functions. */
   index: number;
-  handler: Handler<unknown, unknown>;
+  handler: WorkerHandler<unknown, unknown>;
   typed?: TypedFunction<unknown, unknown>;
 }
 
@@ -32,6 +34,7 @@ export class Executor {
     private readonly settings: Settings,
     private readonly offers: ReadonlyMap<string, Offer>,
     private readonly blobs: Blobs,
+    private readonly client: () => Client,
   ) {
     this.pool = new Pool(settings, new Stragglers(settings), (job) => this.#run(job));
     this.watchdog = new Watchdog([...offers.keys()]);
@@ -39,23 +42,23 @@ export class Executor {
 
   // Callbacks instead of `await`: with AsyncLocalStorage, promises are the main cost of a short task.
   #run(job: Job): void {
-    const { function: name, payload, payloadDownload } = job.assigned;
+    const { function: name, payload, payloadDownload, inputs } = job.assigned;
     const offer = this.offers.get(name);
     if (!offer)
       return this.#fail(job, new Fail("UNKNOWN_FUNCTION", `this worker does not offer ${quote(name)}`));
     const { maxPayload } = this.settings;
     if (maxPayload && payload.length > maxPayload)
       return this.#fail(job, overLimit(payload.length, maxPayload));
-    if (!payloadDownload) return this.#call(job, offer, payload);
-    this.#download(job, payloadDownload).then(
-      (source) => this.#call(job, offer, source),
+    if (!payloadDownload && inputs.length === 0) return this.#call(job, offer, payload);
+    this.#fetch(job).then(
+      ([source, inputs]) => this.#call(job, offer, source, inputs),
       (error) => this.#fail(job, error),
     );
   }
 
-  #call(job: Job, { index, handler, typed }: Offer, payload: Source): void {
-    const task = new Task(job.assigned, payload, typed?.input);
-    const invoke = () => handler(task, new JobContext(job, this.pool.report));
+  #call(job: Job, { index, handler, typed }: Offer, payload: Source, inputs?: Input[]): void {
+    const task = new Task(job.assigned, payload, typed?.input, inputs);
+    const invoke = () => handler(task, new JobContext(job, this.pool.report, this.client));
     const onThrow = (error: unknown) => {
       this.watchdog.count(index, -1);
       if (!job.cancelled) void this.#reportError(error, task);
@@ -127,8 +130,22 @@ export class Executor {
     return { result: new Uint8Array(await result.arrayBuffer()) };
   }
 
-  async #download(job: Job, from: Download): Promise<Source> {
-    const source = await this.blobs.open(from, job.signal).catch(transferFailed);
+  /** The inputs share `maxInMemory`. Those beyond it can only be streamed. */
+  async #fetch(job: Job): Promise<[Source, Input[]]> {
+    const { payload, payloadDownload } = job.assigned;
+    const source = payloadDownload ? await this.#download(job, payloadDownload) : payload;
+    const inputs: Input[] = [];
+    let bytes = 0;
+    for (const input of job.assigned.inputs) {
+      const from = input.resultDownload;
+      inputs.push(new Input(input, from ? await this.#download(job, from, bytes) : input.result));
+      bytes += Number(from?.sizeBytes ?? 0);
+    }
+    return [source, inputs];
+  }
+
+  async #download(job: Job, from: Download, inMemory = 0): Promise<Source> {
+    const source = await this.blobs.openBeside(inMemory, from, job.signal).catch(transferFailed);
     if (source instanceof Uint8Array) return source;
     return {
       size: source.size,

@@ -1,8 +1,13 @@
-import { Content, type Data, type Source } from "../content.js";
+import type { Client } from "../client/client.js";
+import { Content, type Data, type Source, type TypedFunction } from "../content.js";
 import { messageOf } from "../causes.js";
 import { type Reason } from "../errors.js";
-import { onlyNames } from "../names.js";
-import { milliseconds, type Duration } from "../time.js";
+import { Fail } from "./fail.js";
+import { childId, type Input } from "./inputs.js";
+
+export { Fail, Retry, type RetryOptions } from "./fail.js";
+
+const NO_INPUTS: readonly Input[] = Object.freeze([]);
 
 /**
  * Runs one task and returns its result. If it throws, the task fails with HANDLER_ERROR and is not
@@ -21,17 +26,35 @@ export class Task<T = unknown> extends Content<T> {
   /** Counts the assignments of this task, from 1. */
   readonly attempt: number;
   readonly metadata: Readonly<Record<string, string>>;
+  /** The outcomes of the tasks that this one has waited for, in the order of its `after`. */
+  readonly inputs: readonly Input[];
 
   constructor(
     assigned: { taskId: string } & Pick<Task, "function" | "attempt" | "metadata">,
     payload: Source,
     parse?: (value: unknown) => T,
+    inputs = NO_INPUTS,
   ) {
     super(payload, parse);
     this.id = assigned.taskId;
     this.function = assigned.function;
     this.attempt = assigned.attempt;
     this.metadata = assigned.metadata;
+    this.inputs = inputs;
+  }
+
+  /** Returns the JSON of each input, as results of that function. */
+  results<Out>(fn: TypedFunction<unknown, Out>): Out[] {
+    return this.inputs.map((input) => input.json(fn));
+  }
+
+  /**
+   * Returns an ID for a task that the handler enqueues; `name` has up to 48 characters. It is the same in every
+   * attempt, so a second attempt joins the tasks of the first. It is `id`, with : in place of @, then : and
+   * the name. Of an `id` above 64 characters it has the first 31, a hyphen and 32 digits of its SHA-256.
+   */
+  childId(name: string): string {
+    return childId(this.id, name);
   }
 
   override text(): string {
@@ -67,54 +90,21 @@ export interface Context {
   readonly progress: (percent: number, message?: string) => void;
 }
 
-const checkFail = onlyNames<ErrorOptions>(
-  "Fail",
-  { cause: true },
-  { after: "throw a Retry", retry: "throw a Retry" },
-);
-
-/** Throw it to fail the task with a reason of your own: in CAPITALS by convention, at most 128 bytes. */
-export class Fail extends Error {
-  override name = "Fail";
-
-  constructor(
-    readonly reason: Reason,
-    message?: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-    if (new.target === Fail) checkFail(options);
-  }
+/** What a worker passes to its handlers. */
+export interface WorkerContext extends Context {
+  /**
+   * A client with the worker's address and credentials; don't close it. The worker's principal needs the right
+   * to submit, and owns the tasks. A handler must not wait for them: once such handlers fill the slots, those
+   * tasks never run. Enqueue a task that comes `after` them; see `mapJoin` and `Task.childId`.
+   */
+  readonly client: Client;
 }
 
-export interface RetryOptions extends ErrorOptions {
-  /** The wait before the next attempt. Default: the task's backoff. */
-  after?: Duration;
-  /** Default: HANDLER_ERROR. */
-  reason?: Reason;
-}
-
-const checkRetry = onlyNames<RetryOptions>(
-  "Retry",
-  { after: true, reason: true, cause: true },
-  { delay: "did you mean after?", retryAfter: "did you mean after?" },
-);
-
-/**
- * Throw it to ask for another attempt, also as the `cause` of another error or in an AggregateError. The
- * task fails if it has used up its `maxAttempts`.
- */
-export class Retry extends Fail {
-  override name = "Retry";
-  /** In milliseconds. */
-  readonly after: number;
-
-  constructor(message: string, options: RetryOptions = {}) {
-    super(options.reason ?? "HANDLER_ERROR", message, options);
-    if (new.target === Retry) checkRetry(options); // a subclass may pass on options of its own
-    this.after = milliseconds("after", options.after);
-  }
-}
+/** A {@link Handler} that may use all of its worker's context. */
+export type WorkerHandler<In = unknown, Out = Data | void> = (
+  task: Task<In>,
+  context: WorkerContext,
+) => Out | PromiseLike<Out>;
 
 /** The reason of a handler's aborted signal. */
 export class Cancelled extends Error {

@@ -1,6 +1,7 @@
+import type { Client } from "../client/client.js";
 import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
-import { Cancelled, type Context } from "./handler.js";
+import { Cancelled, type Context, type WorkerContext } from "./handler.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
 
@@ -63,13 +64,19 @@ export class Job {
 type Report = (job: Job, percent: number, message?: string) => void;
 
 /** The part of a job that its handler sees. */
-export class JobContext implements Context {
+export class JobContext implements WorkerContext {
   readonly #job: Job;
   readonly #report: Report;
+  readonly #client: () => Client;
 
-  constructor(job: Job, report: Report) {
+  constructor(job: Job, report: Report, client: () => Client) {
     this.#job = job;
     this.#report = report;
+    this.#client = client;
+  }
+
+  get client(): Client {
+    return this.#client();
   }
 
   get signal(): AbortSignal {

@@ -131,6 +131,7 @@ export class Runner {
       build,
       running,
       blobs: true,
+      notes: true,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,
     });

@@ -2,11 +2,13 @@ import { createHash } from "node:crypto";
 import { onAbort } from "../abort.js";
 import { Blobs } from "../blobs.js";
 import { string } from "../check.js";
+import type { Client } from "../client/client.js";
+import { grpcClient } from "../client/grpc-client.js";
 import type { Data, TypedFunction } from "../content.js";
 import { Channel } from "../grpc/channel.js";
 import { onlyNames } from "../names.js";
 import { Executor, type Offer } from "./executor.js";
-import type { Handler } from "./handler.js";
+import type { WorkerHandler } from "./handler.js";
 import { settingsOf, type Settings, type WorkerOptions } from "./options.js";
 import { Runner } from "./runner.js";
 import { onSignals } from "./signals.js";
@@ -38,6 +40,8 @@ export class Worker {
   readonly #stop = new AbortController();
   readonly #uploads: Channel;
   readonly #blobs: Blobs;
+  readonly #lendClient: () => Client;
+  #client?: Client;
   #running?: Promise<void>;
 
   /** Throws if an option is invalid. It does not connect before `run`. */
@@ -45,6 +49,9 @@ export class Worker {
     this.#settings = settingsOf(options);
     this.#uploads = new Channel(this.#settings.endpoint);
     this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
+    const { logger, maxInMemory, fetch } = options;
+    this.#lendClient = () =>
+      (this.#client ??= grpcClient(this.#settings.endpoint, { logger, maxInMemory, fetch }));
   }
 
   /** The ID under which the worker registers. */
@@ -58,7 +65,7 @@ export class Worker {
    */
   task<In = unknown, Out = Data | void>(
     fn: string | TypedFunction<In, Out>,
-    handler: NoInfer<Handler<In, Out>>,
+    handler: NoInfer<WorkerHandler<In, Out>>,
   ): this {
     const typed = typeof fn === "string" ? undefined : fn;
     const name = string("function", typed?.name ?? (fn as string));
@@ -101,7 +108,7 @@ export class Worker {
   }
 
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
-    const executor = new Executor(this.#settings, this.#offers, this.#blobs);
+    const executor = new Executor(this.#settings, this.#offers, this.#blobs, this.#lendClient);
     const runner = new Runner(this.#settings, executor);
     const drain = () => runner.drain();
     const drainAloud = () => {
@@ -118,6 +125,7 @@ export class Worker {
       await runner.run();
     } finally {
       for (const cleanup of cleanups) cleanup();
+      this.#client?.close();
     }
   }
 }

@@ -1,0 +1,24 @@
+import { createHash } from "node:crypto";
+import { onAbort } from "../abort.js";
+import { Blobs } from "../blobs.js";
+import { Caller } from "./caller.js";
+import { Client } from "./client.js";
+import { settingsOf, type CommonClientOptions } from "./options.js";
+import { rememberRoutes } from "./routes.js";
+import { Submitter } from "./submitter.js";
+import { Channel } from "../grpc/channel.js";
+import { type Endpoint } from "../grpc/connection.js";
+
+/** Returns a client for the gRPC port. It connects with the first call. */
+export function grpcClient(endpoint: Endpoint, options: CommonClientOptions): Client {
+  const channel = new Channel(endpoint);
+  const transport = rememberRoutes(channel);
+  const caller = new Caller(settingsOf(endpoint.url, options), transport, channel.check);
+  channel.onChange = () => caller.features.forget();
+  onAbort(caller.closed, () => channel.close());
+  return new Client({
+    caller,
+    blobs: new Blobs(transport, () => createHash("sha256"), options),
+    stream: new Submitter(endpoint, channel.addresses, caller),
+  });
+}

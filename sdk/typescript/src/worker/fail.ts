@@ -1,0 +1,54 @@
+// The errors with which a handler fails its task.
+
+import type { Reason } from "../errors.js";
+import { onlyNames } from "../names.js";
+import { milliseconds, type Duration } from "../time.js";
+
+const checkFail = onlyNames<ErrorOptions>(
+  "Fail",
+  { cause: true },
+  { after: "throw a Retry", retry: "throw a Retry" },
+);
+
+/** Throw it to fail the task with a reason of your own: in CAPITALS by convention, at most 128 bytes. */
+export class Fail extends Error {
+  override name = "Fail";
+
+  constructor(
+    readonly reason: Reason,
+    message?: string,
+    options?: ErrorOptions,
+  ) {
+    super(message, options);
+    if (new.target === Fail) checkFail(options);
+  }
+}
+
+export interface RetryOptions extends ErrorOptions {
+  /** The wait before the next attempt. Default: the task's backoff. */
+  after?: Duration;
+  /** Default: HANDLER_ERROR. */
+  reason?: Reason;
+}
+
+const checkRetry = onlyNames<RetryOptions>(
+  "Retry",
+  { after: true, reason: true, cause: true },
+  { delay: "did you mean after?", retryAfter: "did you mean after?" },
+);
+
+/**
+ * Throw it to ask for another attempt, also as the `cause` of another error or in an AggregateError. The
+ * task fails if it has used up its `maxAttempts`.
+ */
+export class Retry extends Fail {
+  override name = "Retry";
+  /** In milliseconds. */
+  readonly after: number;
+
+  constructor(message: string, options: RetryOptions = {}) {
+    super(options.reason ?? "HANDLER_ERROR", message, options);
+    if (new.target === Retry) checkRetry(options); // a subclass may pass on options of its own
+    this.after = milliseconds("after", options.after);
+  }
+}

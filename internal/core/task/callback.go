@@ -18,7 +18,7 @@ type Callback struct {
 	Function string
 	Metadata map[string]string
 	// MaxAttempts and TTL are those of the callback. It has the owner, key, priority, backoff
-	// and retention of the finished task.
+	// and retentions of the finished task.
 	MaxAttempts int
 	TTL         time.Duration
 	// TaskID is the ID of the callback for the latest outcome; empty before the first.
@@ -107,7 +107,7 @@ func (r *Record) CallbackTask() *Record {
 		Task: Task{
 			ID: c.TaskID, Owner: r.Owner, Key: r.Key, Function: c.Function, Payload: o.Result, Blob: o.Blob, Metadata: metadata,
 			Deadline: r.Finished.Add(c.TTL), MaxAttempts: c.MaxAttempts, Priority: r.Priority,
-			Durable: &Durable{Backoff: r.Durable.Backoff, TTL: c.TTL, Retention: r.Durable.Retention},
+			Durable: &Durable{Backoff: r.Durable.Backoff, TTL: c.TTL, Retention: r.Durable.Retention, FailedRetention: r.Durable.FailedRetention},
 		},
 		PayloadBytes: size, State: Queued, Enqueued: r.Finished, Due: r.Finished,
 	}

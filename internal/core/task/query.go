@@ -11,9 +11,12 @@ import (
 // Query selects the records of a listing that match all its fields. The zero value of a
 // field matches every task.
 type Query struct {
-	State    State
+	State State
+	// Among selects the tasks in any of these states.
+	Among    States
 	Function string
 	Owner    string
+	Key      string
 	// Worker is the ID of the worker that had the task's last attempt.
 	Worker string
 	// Reason is why the task ended without a result; see Record.Reason.
@@ -25,8 +28,11 @@ type Query struct {
 	EnqueuedFrom, EnqueuedBefore time.Time
 	// Metadata are pairs that the task must have; it may have others.
 	Metadata map[string]string
+	// KeptAt leaves out the finished tasks whose ForgetAt is not after it, which a store may still have.
+	KeptAt time.Time
 
-	// Before selects IDs that are less than it; empty: all.
+	Order ListOrder
+	// Before selects the tasks whose ListOrder.Position is less than it; empty: all.
 	Before string
 	// Limit is the maximum number of records in a page; at least 1.
 	Limit int
@@ -35,7 +41,8 @@ type Query struct {
 // Matches reports whether the query selects a task, regardless of Before, Metadata and
 // Limit. The record must have its attempts if Worker is set.
 func (q *Query) Matches(r *Record) bool {
-	return (q.State == None || q.State == r.State) &&
+	return q.States().Has(r.State) && !q.lapsed(r) &&
+		(q.Key == "" || q.Key == r.Key) &&
 		(q.Function == "" || q.Function == r.Function) &&
 		(q.Owner == "" || q.Owner == r.Owner) &&
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
@@ -53,20 +60,6 @@ func (q *Query) MatchesMetadata(metadata map[string]string) bool {
 		}
 	}
 	return true
-}
-
-// End returns an ID that is greater than all that the query selects; empty if there is no
-// such limit.
-func (q *Query) End() string {
-	if q.Prefix == "" {
-		return q.Before
-	}
-	last := len(q.Prefix) - 1
-	end := q.Prefix[:last] + string(q.Prefix[last]+1) // IDs are ASCII
-	if q.Before == "" {
-		return end
-	}
-	return min(q.Before, end)
 }
 
 func (r *Record) lastWorker() string {

@@ -73,10 +73,24 @@ type Durable struct {
 	TTL time.Duration
 	// Retention is how long the outcome is kept.
 	Retention time.Duration
+	// FailedRetention replaces Retention if the task ends FAILED or EXPIRED; 0: the balancer decides.
+	FailedRetention time.Duration
 	// OnFinish is enqueued with each outcome; nil: nothing is.
 	OnFinish *Callback
 	// Unknown holds the stored fields of a newer balancer, as the store has encoded them.
 	Unknown string
+}
+
+// KeptFor returns how long an outcome in this state is kept. least is the balancer's minimum for FAILED
+// and EXPIRED tasks without a FailedRetention.
+func (d *Durable) KeptFor(s State, least time.Duration) time.Duration {
+	switch {
+	case s != Failed && s != Expired:
+		return d.Retention
+	case d.FailedRetention != 0:
+		return d.FailedRetention
+	}
+	return max(d.Retention, least)
 }
 
 // Priorities, from the most urgent to the least.

@@ -97,6 +97,7 @@ type Store struct {
 	damageLog rate.Sometimes        // limits the log lines about damage
 	room      reclaimer
 	collector collector
+	indexer   indexer
 
 	closing chan struct{} // closed by the first Close
 	stopped chan struct{} // closed after the last write
@@ -185,6 +186,7 @@ func Open(ctx context.Context, dir string, o Options) (*Store, error) {
 		}
 		return nil, errors.Join(openError(dir, err), s.release())
 	}
+	s.startIndexer(s.current.Load())
 	return s, nil
 }
 

@@ -137,7 +137,7 @@ func keysOf(t *testing.T, s *Store) (keys []string) {
 	}
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		if k := string(it.Key()); k != numberKey && k != epochKey && k != versionKey && !strings.HasPrefix(k, segmentPrefix) {
+		if k := string(it.Key()); k != numberKey && k != epochKey && k != versionKey && k != indexedKey && !strings.HasPrefix(k, segmentPrefix) {
 			keys = append(keys, k)
 		}
 	}

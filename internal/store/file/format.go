@@ -22,7 +22,10 @@ import (
 //
 // Format 5 has its log in the segments. An older balancer would lose the newest writes. Older
 // data is valid without changes: Pebble still replays a log of its own.
-const format = 5
+//
+// Format 6 has indexes by time, which an older balancer would not keep up. The indexer adds older data
+// to them.
+const format = 6
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -34,6 +37,7 @@ var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 	2: func(*pebble.DB, *pebble.Batch) error { return nil },
 	3: func(*pebble.DB, *pebble.Batch) error { return nil },
 	4: func(*pebble.DB, *pebble.Batch) error { return nil },
+	5: func(*pebble.DB, *pebble.Batch) error { return nil },
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses

@@ -27,9 +27,10 @@ type instance struct {
 	log      *slog.Logger
 	damaged  func(error) // receives corruption that Pebble finds
 
-	readOnly  bool // set before open
-	interim   bool // see startInterim
-	uncounted bool // an old balancer has written the database without numbering its commits
+	readOnly  bool        // set before open
+	interim   bool        // see startInterim
+	uncounted bool        // an old balancer has written the database without numbering its commits
+	indexed   atomic.Bool // all tasks are in the indexes; see indexer
 	segments  segments
 	gap       gap
 	// columns are the keys, in order, at which new tables end while the disk is nearly full; else

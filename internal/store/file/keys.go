@@ -23,6 +23,7 @@ import (
 //	s/<kind>/<name>      a setting of any other kind: its body
 //	b/<segment>          a segment's valid and used bytes; all three have 8 bytes.
 //	                     Values in p/ and o/ may refer to one; see segments
+//	i                    the key of the next record that the indexer must add, or indexedAll
 //	v                    the format of the database
 //	e                    the epoch of the commits; see segment.Mark
 //	w                    the number of the last commit
@@ -30,8 +31,20 @@ import (
 // <state> and <kind> are one byte each. <forget-at> is 8 bytes, in nanoseconds since
 // 1970, and <number> 4 bytes; both are big-endian. An id is either in u/ or under one
 // state in d/, never in both.
+//
+// The indexes of package listing have keys that end with <time><id>; see task.ListOrder.Position:
+//
+//	U                    unfinished tasks by enqueue
+//	E, D                 finished tasks by enqueue, and by finish
+//	S<state><order>      those of a state other than SUCCEEDED
+//	F<length><function>  those of a function, by enqueue
+//	K<length><key>       those of a key, by enqueue
+//
+// The value of a finished task is its state and, in an order by enqueue, the time of its finish.
 const (
 	unfinishedPrefix = "u/"
+	finishedPrefix   = "d/"
+	indexedKey       = "i"
 	resultPrefix     = "o/"
 	messagePrefix    = "m/"
 	contentPrefix    = "p/"

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/listing"
 	"reparto/internal/store/record"
 )
 
@@ -20,9 +21,9 @@ const (
 	contentPerLook = 4 << 10
 )
 
-// List returns a page of records in descending order of their ids, without payloads,
+// List returns a page of records in the order of the query, without payloads,
 // metadata, results and attempts. next continues the list as Query.Before, and is empty
-// at the end. List reads at most 10,000 tasks, so a page may be short.
+// at the end. List reads at most 10,000 records, so a page may be short.
 func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	q.Limit = max(q.Limit, 1)
 	page, next, err = readPage(ctx, s, func(in *instance) ([]task.Record, string, error) { return in.list(ctx, q) })
@@ -55,59 +56,62 @@ func readPage(ctx context.Context, s *Store, f func(*instance) ([]task.Record, s
 	return a.page, a.next, err
 }
 
-// source is a key range of records that ends before Query.Before. It is read backwards.
-type source struct {
-	it   *pebble.Iterator
-	head int // length of the key before the id
-}
-
-func (c source) id() []byte { return c.it.Key()[c.head:] }
-
 func (in *instance) list(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
-	sources, err := in.sources(q)
-	defer func() {
-		for _, c := range sources {
-			err = errors.Join(err, c.it.Close())
-		}
-	}()
+	sources, err := listing.Plan(&q, in.indexed.Load())
 	if err != nil {
 		return nil, "", err
 	}
-	var d record.Decoder
+	s := &search{q: &q}
+	if s.records, err = in.view.NewIter(nil); err != nil {
+		return nil, "", err
+	}
+	defer func() { err = errors.Join(err, s.close()) }()
+	var cursors []*cursor
+	for _, source := range sources {
+		some, err := s.cursors(source)
+		if err != nil {
+			return nil, "", err
+		}
+		cursors = append(cursors, some...)
+	}
+	return in.fillPage(ctx, s, cursors)
+}
+
+// fillPage merges the cursors, until the page is full or maxLooks tasks were read.
+func (in *instance) fillPage(ctx context.Context, s *search, cursors []*cursor) (page []task.Record, next string, err error) {
 	for looks := 0; ; looks++ {
-		c, ok := last(sources)
-		if !ok {
+		c := first(cursors)
+		if c == nil {
 			return page, "", nil
 		}
-		if len(page) >= q.Limit || looks >= maxLooks {
+		if len(page) >= s.q.Limit || looks >= maxLooks {
 			return page, next, nil
 		}
 		if looks%contextEvery == 0 && ctx.Err() != nil {
 			return nil, "", context.Cause(ctx)
 		}
-		next = string(c.id())
-		value, err := c.it.ValueAndErr()
-		if err != nil {
-			return nil, "", err
+		next = c.at.position
+		id, value, err := s.record(c)
+		r, matches := task.Record{Task: task.Task{ID: id}}, false
+		if value != nil && err == nil {
+			matches, err = matching(&s.dec, value, &r, s.q)
 		}
-		r := task.Record{Task: task.Task{ID: next}}
-		matches, err := matching(&d, value, &r, &q)
-		if matches && err == nil && len(q.Metadata) > 0 {
+		if matches && err == nil && len(s.q.Metadata) > 0 {
 			var read int
-			matches, read, err = in.matchesMetadata(&d, &r, &q)
+			matches, read, err = in.matchesMetadata(&s.dec, &r, s.q)
 			looks += read / contentPerLook
 		}
 		if err != nil {
-			return nil, "", fmt.Errorf("task %s: %w", next, err)
+			return nil, "", fmt.Errorf("task %s: %w", id, err)
 		}
 		if matches {
 			if page == nil { // records are large, so growing the page is slow
-				page = make([]task.Record, 0, min(q.Limit, maxLooks))
+				page = make([]task.Record, 0, min(s.q.Limit, maxLooks))
 			}
 			page = append(page, r)
 		}
-		if !c.it.Prev() && c.it.Error() != nil {
-			return nil, "", c.it.Error()
+		if err := c.next(); err != nil {
+			return nil, "", err
 		}
 	}
 }
@@ -144,53 +148,6 @@ func (in *instance) matchesMetadata(d *record.Decoder, r *task.Record, q *task.Q
 		return err
 	})
 	return matches, read, err
-}
-
-// sources returns iterators over all ranges that may contain selected tasks, each at
-// its last task. All see the same snapshot. The caller must close them, also after an
-// error.
-func (in *instance) sources(q task.Query) ([]source, error) {
-	var prefixes []string
-	if !q.State.Terminal() {
-		prefixes = append(prefixes, unfinishedPrefix)
-	}
-	for _, state := range finishedStates {
-		if q.State == task.None || q.State == state {
-			prefixes = append(prefixes, string(appendFinishedKey(nil, state, "")))
-		}
-	}
-	var sources []source
-	for _, prefix := range prefixes {
-		o := &pebble.IterOptions{LowerBound: []byte(prefix + q.Prefix), UpperBound: after(prefix)}
-		if end := q.End(); end != "" {
-			o.UpperBound = []byte(prefix + end)
-		}
-		var it *pebble.Iterator
-		var err error
-		if len(sources) == 0 {
-			it, err = in.view.NewIter(o)
-		} else {
-			it, err = sources[0].it.Clone(pebble.CloneOptions{IterOptions: o})
-		}
-		if err != nil {
-			return sources, err
-		}
-		sources = append(sources, source{it, len(prefix)})
-		if !it.Last() && it.Error() != nil {
-			return sources, it.Error()
-		}
-	}
-	return sources, nil
-}
-
-// last returns the source with the greatest id. ok is false if all are at their end.
-func last(sources []source) (best source, ok bool) {
-	for _, c := range sources {
-		if c.it.Valid() && (!ok || string(c.id()) > string(best.id())) {
-			best, ok = c, true
-		}
-	}
-	return best, ok
 }
 
 // forgettable reads the retention index, oldest first.

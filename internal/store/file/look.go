@@ -119,17 +119,24 @@ func (w *writer) look(id string, forget bool) error {
 		}
 	}
 	unfinished := appendKey(nil, unfinishedPrefix, id)
-	if forget && !seen && !unsure {
+	if !seen && (forget || unsure) {
 		old := task.Record{Task: task.Task{ID: id}}
-		if _, _, err := w.read(unfinished, &old, record.All); err != nil {
+		there, _, err := w.read(unfinished, &old, record.All)
+		if err != nil && (!unsure || !errors.As(err, new(*refusal))) { // the rest of a failed write is replaced unread
 			return err
 		}
-		w.dropApart(&old)
+		if there && err == nil {
+			w.drop = indexKeys(w.drop, &old)
+		}
+		if !unsure {
+			w.dropApart(&old)
+		}
 	}
 	w.dropMessages = forget && (seen || unsure)
 	w.drop = append(w.drop, unfinished)
 	if seen {
 		w.drop = append(w.drop, keys.done, keys.forget, appendKey(nil, resultPrefix, id))
+		w.drop = append(w.drop, keys.index...)
 	}
 	return nil
 }
@@ -164,6 +171,7 @@ func (w *writer) lookFinished(state task.State, id string, forget bool) (there b
 		return false, err
 	}
 	w.drop = append(w.drop, append([]byte(nil), key...), appendForgetKey(nil, old.ForgetAt, id))
+	w.drop = indexKeys(w.drop, &old)
 	if apart {
 		w.drop = append(w.drop, appendKey(nil, resultPrefix, id))
 	}

@@ -23,7 +23,10 @@ func (in *instance) recoverLog() error {
 	if err := in.replay(); err != nil {
 		return err
 	}
-	if err := in.loadSegments(); err != nil || in.readOnly {
+	if err := in.loadSegments(); err != nil {
+		return err
+	}
+	if err := in.indexAtOpen(); err != nil || in.readOnly {
 		return err
 	}
 	last := &in.segments.last

@@ -85,8 +85,11 @@ type writer struct {
 }
 
 // keyPair holds the keys of a finished task's record and of its entry in the retention
-// index. Both are empty for an unfinished task.
-type keyPair struct{ done, forget []byte }
+// index, which are empty for an unfinished task, and its keys in the indexes by time.
+type keyPair struct {
+	done, forget []byte
+	index        [][]byte
+}
 
 var errAbandonedWrite = errors.New("the caller no longer waits for the write")
 
@@ -148,6 +151,7 @@ func (w *writer) run() error {
 	if err == nil {
 		s.room.deleted(w.changes)
 		s.reclaim(w.in)
+		s.startIndexer(w.in)
 		err = w.blocking(func() error { s.startCollector(w.in); return nil })
 	}
 	if err == nil && len(s.unsure) == 0 {
@@ -255,7 +259,8 @@ func (w *writer) record(c *task.Change) error {
 			return &refusal{fmt.Errorf("the disk of %s is nearly full: a new task must leave %d MiB free", w.s.dir, w.s.o.MinFree>>20), task.NoRoom}
 		}
 	}
-	if w.mustLook(c) {
+	looks := w.mustLook(c)
+	if looks {
 		if err := w.look(r.ID, false); err != nil {
 			return err
 		}
@@ -282,8 +287,8 @@ func (w *writer) record(c *task.Change) error {
 			return err
 		}
 	}
-	if !c.New {
-		return nil
+	if err := w.index(r, c.New || looks); err != nil || !c.New {
+		return err
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, r.ID) // also without content, because checkID relies on this key
 	w.s.value = record.AppendContent(w.s.value[:0], &r.Task)
@@ -347,7 +352,7 @@ func (w *writer) messages(c *task.Change) error {
 
 func (w *writer) note(id string, done, forget []byte) {
 	if w.seen != nil {
-		w.seen[id] = keyPair{append([]byte(nil), done...), append([]byte(nil), forget...)}
+		w.seen[id] = keyPair{done: append([]byte(nil), done...), forget: append([]byte(nil), forget...)}
 	}
 }
 

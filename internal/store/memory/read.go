@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"time"
 
 	"reparto/internal/core/task"
@@ -76,26 +77,34 @@ func (s *Store) GetMany(ctx context.Context, ids []string) (found []task.Record,
 	return found, nil
 }
 
-// List returns a page of records in descending order of their ids, without payloads,
-// metadata, results and attempts. next continues the list as Query.Before, and is empty
-// at the end. List reads at most 10,000 tasks, so a page may be short.
+// List returns a page of records in the order of the query, without payloads, metadata, results and
+// attempts. next continues the list as Query.Before, and is empty at the end. In the order by ID, List
+// reads at most 10,000 tasks, so a page may be short. In the others it reads all.
 func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	if ctx.Err() != nil {
 		return nil, "", context.Cause(ctx)
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	i := len(s.ids)
-	if end := q.End(); end != "" {
-		i, _ = slices.BinarySearch(s.ids, end)
+	ids := s.ids
+	position := func(id string) string { return q.Order.Position(s.tasks[id]) }
+	matches := func(id string) bool { return q.Matches(s.tasks[id]) && q.MatchesMetadata(s.tasks[id].Metadata) }
+	if q.Prefix != "" {
+		from, _ := slices.BinarySearch(ids, q.Prefix)
+		to, _ := slices.BinarySearch(ids, q.Prefix+"\xff")
+		ids = ids[from:to]
 	}
-	for looks := 0; i > 0 && s.ids[i-1] >= q.Prefix; looks++ {
+	if q.Order != task.ByID {
+		ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !matches(id) })
+		slices.SortStableFunc(ids, func(a, b string) int { return cmp.Compare(q.Order.Time(s.tasks[a]), q.Order.Time(s.tasks[b])) })
+	}
+	i := sort.Search(len(ids), func(i int) bool { return q.Before != "" && position(ids[i]) >= q.Before })
+	for looks := 0; i > 0; looks++ {
 		if len(page) >= max(q.Limit, 1) || looks >= maxLooks {
-			return page, s.ids[i], nil
+			return page, position(ids[i]), nil
 		}
-		i--
-		if r := s.tasks[s.ids[i]]; q.Matches(r) && q.MatchesMetadata(r.Metadata) {
-			page = append(page, listed(r))
+		if i--; matches(ids[i]) {
+			page = append(page, listed(s.tasks[ids[i]]))
 		}
 	}
 	return page, "", nil

@@ -31,6 +31,7 @@ func (a *array) addBytes(b []byte) {
 func (a *array) addString(s string) { a.elements = append(a.next(len(s)), s...) }
 func (a *array) addInt16(n int16)   { a.elements = binary.BigEndian.AppendUint16(a.next(2), uint16(n)) }
 func (a *array) addInt32(n int32)   { a.elements = binary.BigEndian.AppendUint32(a.next(4), uint32(n)) }
+func (a *array) addInt64(n int64)   { a.elements = binary.BigEndian.AppendUint64(a.next(8), uint64(n)) }
 
 // addTime adds a timestamptz: infinity for the zero time, and for times that a record can't
 // store.
@@ -58,7 +59,7 @@ func (a *array) reset() {
 
 // registerArrays lets a connection accept an *array as a parameter.
 func registerArrays(m *pgtype.Map) {
-	for _, oid := range []uint32{pgtype.TextArrayOID, pgtype.ByteaArrayOID, pgtype.Int2ArrayOID, pgtype.Int4ArrayOID, pgtype.TimestamptzArrayOID} {
+	for _, oid := range []uint32{pgtype.TextArrayOID, pgtype.ByteaArrayOID, pgtype.Int2ArrayOID, pgtype.Int4ArrayOID, pgtype.Int8ArrayOID, pgtype.TimestamptzArrayOID} {
 		t, _ := m.TypeForOID(oid)
 		m.RegisterType(&pgtype.Type{Name: t.Name, OID: oid, Codec: arrayCodec{t.Codec.(*pgtype.ArrayCodec)}})
 	}

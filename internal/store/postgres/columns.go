@@ -13,9 +13,9 @@ type columns struct {
 	entries []*entry
 	record  []byte // a buffer
 
-	ids, journals, states, was, records, messages array
-	functions, owners, payloads, metadata         array // of new tasks
-	forgetAt, results                             array // of finished tasks
+	ids, journals, states, was, records, messages   array
+	functions, owners, payloads, metadata, enqueued array // of new tasks
+	forgetAt, results, finished                     array // of finished tasks
 }
 
 // add adds the task of e, with the values for its columns journal and state.
@@ -33,6 +33,7 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 	if e.change.New {
 		c.functions.addString(r.Function)
 		c.owners.addString(r.Owner)
+		c.enqueued.addInt64(task.ListTime(r.Enqueued))
 		c.payloads.addBytes(e.payload)
 		var metadata []byte
 		if len(e.metadata) > 0 {
@@ -42,6 +43,7 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 	}
 	if state.Terminal() {
 		c.forgetAt.addTime(r.ForgetAt)
+		c.finished.addInt64(task.ListTime(r.Finished))
 		c.results.addBytes(r.Outcome.Result)
 	}
 }
@@ -52,7 +54,7 @@ func (c *columns) reset() {
 	c.entries = c.entries[:0]
 	for _, a := range [...]*array{
 		&c.ids, &c.journals, &c.states, &c.was, &c.records, &c.messages,
-		&c.functions, &c.owners, &c.payloads, &c.metadata, &c.forgetAt, &c.results,
+		&c.functions, &c.owners, &c.payloads, &c.metadata, &c.enqueued, &c.forgetAt, &c.results, &c.finished,
 	} {
 		a.reset()
 	}

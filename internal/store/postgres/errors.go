@@ -18,6 +18,7 @@ const (
 	fenced       = "RP001" // error code of the function reparto.fence
 	lockTimeout  = "55P03"
 	readOnly     = "25006"
+	noTable      = "42P01"
 	duplicateKey = "23505"
 	noIdentity   = "55000" // among other causes: a table in a publication has no replica identity
 )
@@ -103,7 +104,7 @@ func broken(err error) bool {
 	if errors.As(err, &pg) {
 		return pg.Code == readOnly || pg.Code == "57P01" || pg.Code == "57P02" || strings.HasPrefix(pg.Code, "08") // a failover, an administrator or a crash
 	}
-	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer)
+	return err != nil && !errors.Is(err, task.ErrFenced) && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrNewer) && !errors.Is(err, task.ErrUnindexed)
 }
 
 // retryBroken calls f, which must be repeatable, and repeats it if its connection has failed: the

@@ -3,95 +3,100 @@ package postgres
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgindex"
 	"reparto/internal/store/record"
 )
 
-// Limits of the number of tasks that one List reads if it filters. It takes some
-// milliseconds. The server filters by columns; for the other filters, each record must be
-// transferred and decoded.
-const (
-	maxLooks    = 5000
-	maxDecoding = 1000
-)
-
-// List returns a page of records in descending order of their IDs, without payloads,
-// metadata, results and attempts. next continues the list as Query.Before, and is empty at
-// the end. List reads at most 5,000 tasks, so a page may be short.
+// List returns a page of records in the order of the query, without payloads, metadata, results
+// and attempts. next continues the list as Query.Before, and is empty at the end. List reads a
+// limited number of tasks, so a page may be short. It takes one or two statements.
 func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	ctx, end, err := s.begin(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 	defer end()
-	limit := max(q.Limit, 1)
-	looks, found := limit, limit
-	decoding := q.Worker != "" || q.Reason != "" || len(q.Metadata) > 0 || !q.EnqueuedFrom.IsZero() || !q.EnqueuedBefore.IsZero()
-	switch {
-	case decoding:
-		looks = maxDecoding
-		found = looks
-	case q.State != task.None || q.Function != "" || q.Owner != "":
-		looks = max(limit, maxLooks)
+	var found []candidate
+	err = retryBroken(ctx, s.reads, func() error {
+		if err := s.noticeUpgrade(ctx); err != nil {
+			return err
+		}
+		list, err := pgindex.List(ctx, s.reads, &q, s.indexed.Load())
+		if err == nil && list.SQL != "" {
+			found, next, err = s.candidates(ctx, &q, list)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, "", s.explain(ctx, "list tasks", err)
 	}
-	before := q.End()
-	if before == "" {
-		before = "~" // above all IDs
+	slices.SortFunc(found, func(a, b candidate) int { return strings.Compare(b.position, a.position) })
+	for _, c := range found {
+		if c.position < next { // a range that was cut may have tasks before this one
+			break
+		}
+		if page = append(page, *c.Record); len(page) >= q.Limit {
+			return page, c.position, nil
+		}
 	}
+	return page, next, nil
+}
+
+// candidate is a task that matches a query.
+type candidate struct {
+	*task.Record
+	position string
+}
+
+// candidates returns the matching tasks of all ranges, and the first position at which one was cut.
+func (s *Store) candidates(ctx context.Context, q *task.Query, list *pgindex.Statement) (found []candidate, cut string, err error) {
+	rows, err := s.reads.Query(ctx, list.SQL, list.Args...)
+	if err != nil {
+		return nil, "", err
+	}
+	defer rows.Close()
 	want := record.Listed
 	if q.Worker != "" {
 		want = record.All
 	}
-	var read int
-	var lowest *string // ID of those read
-	page, err = s.query(ctx, nil, want,
-		func(w *row) []any {
-			return []any{&w.id, &w.journal, &w.record, &w.messages, &w.metadata, &read, &lowest}
-		},
-		listStatement(&q), before, looks, int16(q.State), q.Function, []byte(q.Owner), found, q.Prefix)
-	if err != nil {
-		return nil, "", s.explain(ctx, "list tasks", err)
-	}
-	if decoding {
-		page = slices.DeleteFunc(page, func(r task.Record) bool { return !q.Matches(&r) || !q.MatchesMetadata(r.Metadata) })
-		for i := range page {
-			r := &page[i]
+	var d record.Decoder
+	for rows.Next() {
+		var w row
+		var last bool
+		var at int64
+		if err := rows.Scan(&last, &at, &w.id, &w.journal, &w.record, &w.messages, &w.metadata); err != nil {
+			return nil, "", err
+		}
+		position := w.id
+		if q.Order != task.ByID {
+			position = task.TimePosition(at, w.id)
+		}
+		if last {
+			cut = max(cut, position)
+		}
+		r, err := w.task(s, &d, want)
+		if err != nil {
+			return nil, "", err
+		}
+		if q.Matches(&r) && q.MatchesMetadata(r.Metadata) {
 			r.Attempts, r.Metadata, r.PayloadBytes, r.CountedLost = nil, nil, 0, r.LostAttempts
+			found = append(found, candidate{&r, position})
 		}
 	}
-	if len(page) >= limit {
-		return page[:limit], page[limit-1].ID, nil
-	}
-	if read == looks && lowest != nil {
-		return page, *lowest, nil
-	}
-	return page, "", nil
+	return found, cut, rows.Err()
 }
 
-// listStatement returns the statement for List. Each table is limited by itself, so that
-// the server reads only the last rows.
-func listStatement(q *task.Query) string {
-	messages, metadata := "NULL::bytea AS messages", "NULL::bytea AS metadata"
-	if q.Worker != "" {
-		messages = "messages" // which attempts can't be decoded without
+// noticeUpgrade finds out whether the tables have got their last step and their indexes, which
+// another process may have added.
+func (s *Store) noticeUpgrade(ctx context.Context) error {
+	if s.indexed.Load() {
+		return nil
 	}
-	if len(q.Metadata) > 0 {
-		metadata = "metadata"
-	}
-	columns := "(SELECT id, journal, state, function, owner, record, " + messages + ", " + metadata + " FROM reparto."
-	const last = " WHERE id < $1 AND id >= $7 ORDER BY id DESC LIMIT $2)"
-	unfinished, finished := columns+"task"+last, columns+"outcome"+last
-	tables := unfinished + " UNION ALL " + finished
-	switch {
-	case q.State.Terminal():
-		tables = finished
-	case q.State != task.None:
-		tables = unfinished
-	}
-	return `WITH looked AS MATERIALIZED (SELECT * FROM (` + tables + `) t ORDER BY id DESC LIMIT $2),
-	found AS (SELECT * FROM looked WHERE ($3 = 0 OR state = $3) AND ($4 = '' OR function = $4) AND ($5::bytea = '' OR owner = $5) ORDER BY id DESC LIMIT $6)
-SELECT coalesce(f.id, ''), coalesce(f.journal, 0), f.record, f.messages, f.metadata, l.count, l.min
-FROM (SELECT count(*), min(id) FROM looked) l LEFT JOIN found f ON true -- one row without a record if none is found
-ORDER BY f.id DESC`
+	upgraded, indexed, err := pgindex.Ready(ctx, s.reads)
+	s.upgraded.CompareAndSwap(false, upgraded)
+	s.indexed.CompareAndSwap(false, indexed)
+	return err
 }

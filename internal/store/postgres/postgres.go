@@ -18,6 +18,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -44,6 +45,9 @@ type Options struct {
 	// Lease is how long a balancer may be silent before others adopt its tasks; default
 	// 15 s. The server cancels a statement that takes longer.
 	Lease time.Duration
+	// FailedRetention is the least time for which the balancers keep failed tasks. Write needs it to find
+	// the outcome of a task that a client has just repeated.
+	FailedRetention time.Duration
 	// Log receives warnings and errors; default: none.
 	Log *slog.Logger
 }
@@ -79,6 +83,10 @@ type Store struct {
 	reads, writes, session, notifications *pgxpool.Pool
 
 	gets chan *get // to runGets
+
+	// upgraded means that the tables have version 3, and indexed that they also have all its indexes.
+	// Neither is ever cleared; see noticeUpgrade.
+	upgraded, indexed atomic.Bool
 
 	writing chan struct{} // holds a value while a Write runs, which guards unsure and sorted
 	sorted  sortedTasks   // empty between Writes, which reuse its memory
@@ -138,6 +146,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 		}
 	}
 	if err := s.checkTables(ctx); err != nil {
+		return err
+	}
+	if err := s.noticeUpgrade(ctx); err != nil {
 		return err
 	}
 	if err := s.partition(ctx, 0); isCode(err, lockTimeout) { // there are enough for days

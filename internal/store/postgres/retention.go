@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -24,7 +25,7 @@ func (s *Store) runMaintenance() {
 			return
 		case <-tick.C:
 		}
-		err := s.countTasks(s.life)
+		err := cmp.Or(s.noticeUpgrade(s.life), s.countTasks(s.life))
 		if n%60 == 0 && err == nil {
 			if err = s.partition(s.life, 0); err == nil {
 				err = s.deleteOutcomes(s.life)

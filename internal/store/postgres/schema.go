@@ -8,6 +8,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+
+	"reparto/internal/store/postgres/pgindex"
 )
 
 // step is a change of the tables from one version to the next.
@@ -26,6 +28,7 @@ var files embed.FS
 var steps = []step{
 	{file("1.sql"), 1},
 	{file("2.sql"), 1},
+	{file("3.sql"), 1},
 }
 
 // oldestUsable is the oldest version of the tables that this balancer can work with.
@@ -39,12 +42,11 @@ func file(name string) string {
 	return string(sql)
 }
 
-// Classes of advisory locks. schema/1.sql has lockJournal too.
+// Classes of advisory locks. schema/1.sql has lockJournal too, and pgindex has the next one.
 const (
 	lockJournal     = 1919250549 // shared while a transaction writes to a journal
 	lockTables      = 1919250550 // while the tables are created or changed
 	lockMaintenance = 1919250551 // while partitions are created and dropped
-	lockIndexes     = 1919250552 // while the index of a partition is built
 )
 
 const meta = `CREATE SCHEMA reparto;
@@ -80,13 +82,13 @@ func (s *Store) checkTables(ctx context.Context) error {
 		return err
 	case readsFrom > len(steps):
 		return tooNew(from)
-	case to <= from:
+	case to <= from && hasIndexes(ctx, conn):
 		return nil
 	case from >= oldestUsable && s.o.Migrate:
 		s.upgradeAside(ctx)
 		return nil
 	case from >= oldestUsable:
-		s.o.Log.Warn(`the tables have an older version, which works but not with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
+		s.o.Log.Warn(`the tables have an older version or lack indexes: tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
 		return nil
 	case !s.o.Migrate:
 		return fmt.Errorf("the tables have version %d (0: none), and this balancer needs %d: run \"client store migrate\", or let the balancer do it with --migrate auto", from, oldestUsable)
@@ -96,6 +98,12 @@ func (s *Store) checkTables(ctx context.Context) error {
 		s.o.Log.Info("the tables were created", "database", s.Database, "from_version", from, "to_version", to)
 	}
 	return err
+}
+
+// hasIndexes reports whether the tables are known to have all their indexes.
+func hasIndexes(ctx context.Context, db pgindex.Querier) bool {
+	_, indexed, err := pgindex.Ready(ctx, db)
+	return indexed && err == nil
 }
 
 func tooNew(version int) error {

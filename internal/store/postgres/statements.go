@@ -13,6 +13,10 @@ import "time"
 const (
 	insertTasks = `INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata)
 SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::bytea[]), unnest($5::smallint[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bytea[]), unnest($9::bytea[])`
+	// insertTasks3 and finishTasks3 are for tables of version 3. The statements for older ones work there
+	// too, but the server must then decode each record.
+	insertTasks3 = `INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata, enqueued)
+SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::bytea[]), unnest($5::smallint[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bytea[]), unnest($9::bytea[]), unnest($10::bigint[])`
 	skipKnown = ` ON CONFLICT (id) DO NOTHING RETURNING id`
 
 	// takeBack deletes tasks that were just inserted although there is an outcome of the
@@ -32,6 +36,12 @@ WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal`
 	WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal AND (t.state = 0) = $8
 	RETURNING t.id, t.journal, t.function, t.owner, u.state, u.forget_at, reparto.drop_on(u.forget_at), u.record, coalesce(u.messages, t.messages), t.payload, t.metadata, u.result)
 INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record, messages, payload, metadata, result) SELECT * FROM ended`
+	finishTasks3 = `WITH ended AS (
+	DELETE FROM reparto.task t
+	USING (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::timestamptz[]), unnest($5::bytea[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($9::bigint[])) u (id, journal, state, forget_at, record, messages, result, finished)
+	WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal AND (t.state = 0) = $8
+	RETURNING t.id, t.journal, t.function, t.owner, u.state, u.forget_at, reparto.drop_on(u.forget_at), u.record, coalesce(u.messages, t.messages), t.payload, t.metadata, u.result, t.enqueued, u.finished)
+INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record, messages, payload, metadata, result, enqueued, finished) SELECT * FROM ended`
 
 	// reviveTasks moves outcomes back to the tasks. An outcome of another balancer must have
 	// the expected state: it may have revived and finished the task meanwhile.

@@ -80,12 +80,12 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 		publish)
 	open(t, url, "new")
 	conn := session(t, url)
-	testkit.Eventually(t, "the tables have version 2", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "2" })
+	testkit.Eventually(t, "the tables have version 3", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "3" })
 	for query, want := range map[string]string{
 		withoutIdentity:                       "",
 		"SELECT reads_from FROM reparto.meta": "1",
-		"SELECT (count(*), count(DISTINCT id)) FROM reparto.outcome":                      "(3002,3001)",
-		"SELECT count(*) FROM pg_index WHERE indrelid = 'reparto.outcome_rest'::regclass": "3",
+		"SELECT (count(*), count(DISTINCT id)) FROM reparto.outcome":                                                               "(3002,3001)",
+		"SELECT count(*) FROM pg_index WHERE indrelid = 'reparto.outcome_rest'::regclass AND indexrelid::regclass::text !~ '_by_'": "3",
 	} {
 		if got := ask(t, conn, query); got != want {
 			t.Errorf("%s: got %q, want %q", query, got, want)

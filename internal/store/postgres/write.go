@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -299,10 +300,14 @@ func (t *transaction) queueNew(conflicts bool) {
 	}
 	conflict := func(e *entry) { e.verdict = task.Verdict{Code: task.Conflict, Reason: conflictNew} }
 	args := []any{&c.ids, &c.journals, &c.functions, &c.owners, &c.states, &c.records, &c.messages, &c.payloads, &c.metadata}
+	insert := insertTasks
+	if t.s.upgraded.Load() {
+		insert, args = insertTasks3, append(args, &c.enqueued)
+	}
 	if conflicts {
-		t.batch.Queue(insertTasks+skipKnown, args...).Query(eachOf(c, nil, conflict))
+		t.batch.Queue(insert+skipKnown, args...).Query(eachOf(c, nil, conflict))
 	} else {
-		t.batch.Queue(insertTasks, args...)
+		t.batch.Queue(insert, args...)
 	}
 	var used []string
 	recent := map[time.Time]*array{} // by the day on which an outcome of now is forgotten
@@ -312,11 +317,13 @@ func (t *transaction) queueNew(conflicts bool) {
 		case mayBeUsed(r, now):
 			used = append(used, e.id)
 		case r.OwnID && r.Durable != nil:
-			day := now.Add(min(r.Durable.Retention, partitionDays*24*time.Hour)).Truncate(24 * time.Hour)
-			if recent[day] == nil {
-				recent[day] = &array{}
+			usual, failed := forgetDay(now, r.Durable.Retention), forgetDay(now, r.Durable.KeptFor(task.Failed, t.s.o.FailedRetention))
+			for _, day := range slices.Compact([]time.Time{usual, failed}) {
+				if recent[day] == nil {
+					recent[day] = &array{}
+				}
+				recent[day].addString(e.id)
 			}
-			recent[day].addString(e.id)
 		}
 	}
 	if len(used) > 0 {
@@ -326,8 +333,20 @@ func (t *transaction) queueNew(conflicts bool) {
 		t.batch.Queue(takeBackRecent(day, now), ids).Query(eachOf(c, conflict, nil))
 	}
 	if c := &t.bornFinished; len(c.entries) > 0 {
-		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, true)
+		t.queueFinish(c, true)
 	}
+}
+
+func forgetDay(now time.Time, retention time.Duration) time.Time {
+	return now.Add(min(retention, partitionDays*24*time.Hour)).Truncate(24 * time.Hour)
+}
+
+// queueFinish moves tasks to the outcomes; see finishTasks.
+func (t *transaction) queueFinish(c *columns, born bool) *pgx.QueuedQuery {
+	if t.s.upgraded.Load() {
+		return t.batch.Queue(finishTasks3, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, born, &c.finished)
+	}
+	return t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, born)
 }
 
 // newest is the age up to which an ID counts as just made.
@@ -363,7 +382,7 @@ func (t *transaction) queueKnown() (missing *bool) {
 		t.batch.Queue(updateTasks, &c.ids, &c.journals, &c.states, &c.records, &c.messages).Exec(check(c))
 	}
 	if c := &t.ended; len(c.entries) > 0 {
-		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, false).Exec(check(c))
+		t.queueFinish(c, false).Exec(check(c))
 	}
 	return missing
 }
@@ -377,7 +396,7 @@ func (t *transaction) queueUnsure(moved, ended *columns) {
 		t.batch.Queue(updateTasks+" RETURNING t.id", &c.ids, &c.journals, &c.states, &c.records, &c.messages).Query(eachOf(c, nil, conflicts))
 	}
 	if c := ended; len(c.entries) > 0 {
-		t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, false)
+		t.queueFinish(c, false)
 		t.batch.Queue(updateOutcomes, &c.ids, &c.journals, &c.was, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results).Query(eachOf(c, nil, conflicts))
 	}
 }

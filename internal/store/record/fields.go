@@ -10,15 +10,12 @@ import (
 )
 
 // taggedFields has one entry for each tagged field, which both writes and reads it:
-//
-//	number(c, 1|maySkip, &d.Patience)
-//	text(c, 2|mustKnow, &r.Queue)
-//
-// A field with its zero value is not written. Never change or reuse a tag: give a new field the
-// next number. For another type, call c.put if c.writing is set, and else c.take.
+// number, text, flag or instant. For another type, call c.put if c.writing is set, and else c.take.
+// A field with its zero value is not written. Never change or reuse a tag.
 //
 // d is the Durable of r; use it instead of r.Durable.
-func taggedFields(_ *coder, _ *task.Record, _ *task.Durable) {
+func taggedFields(c *coder, _ *task.Record, d *task.Durable) {
+	number(c, 1|maySkip, &d.FailedRetention)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

@@ -96,6 +96,8 @@ var Cases = []Case{
 	{"a listing descends, page by page", listPages},
 	{"a listing filters", listFilters},
 	{"a listing searches", listSearches},
+	{"every order, with every filter, follows the changes", listOrders},
+	{"a listing leaves out what has reached the end of its retention", listKept},
 	{"a short page has a next", listShort},
 	{"what may be forgotten", listForgettable},
 	{"a listing leaves out what is long", listLeavesOut},

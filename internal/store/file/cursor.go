@@ -1,0 +1,210 @@
+package file
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/listing"
+	"reparto/internal/store/record"
+)
+
+// listed is a task that a listing may contain.
+type listed struct {
+	position string     // in the order of the query; empty at the end of a cursor
+	state    task.State // None: unfinished
+}
+
+// cursor yields tasks in descending order of their positions: from an iterator, or from a sorted list.
+type cursor struct {
+	at     listed
+	it     *pebble.Iterator
+	head   int // length of a key before the position
+	order  task.ListOrder
+	sorted []listed // ascending
+}
+
+// move sets at to the iterator's entry, if it is valid.
+func (c *cursor) move(valid bool) error {
+	if !valid {
+		c.at.position = ""
+		return c.it.Error()
+	}
+	c.at.position = string(c.it.Key()[c.head:])
+	if c.order == task.ByID {
+		return nil
+	}
+	value, err := c.it.ValueAndErr()
+	if len(value) > 0 {
+		c.at.state = task.State(value[0])
+	}
+	if err == nil && len(c.at.position) <= task.PositionTimeSize {
+		err = fmt.Errorf("an index has the key %x: %w", c.it.Key(), errDamaged)
+	}
+	return err
+}
+
+func (c *cursor) next() error {
+	if c.it != nil {
+		return c.move(c.it.Prev())
+	}
+	c.at = listed{}
+	if last := len(c.sorted) - 1; last >= 0 {
+		c.at, c.sorted = c.sorted[last], c.sorted[:last]
+	}
+	return nil
+}
+
+// search reads the indexes and records for one page of a query. All its iterators see the same snapshot.
+type search struct {
+	q       *task.Query
+	records *pebble.Iterator   // finds the record of an entry
+	opened  []*pebble.Iterator // the others
+	dec     record.Decoder
+	key     []byte
+}
+
+func (s *search) close() (err error) {
+	for _, it := range append(s.opened, s.records) {
+		err = errors.Join(err, it.Close())
+	}
+	return err
+}
+
+// cursors returns the cursors of a source, each at its first task.
+func (s *search) cursors(source listing.Source) (all []*cursor, err error) {
+	for _, r := range source.Narrow {
+		if c, err := s.sort(r); c != nil || err != nil {
+			return []*cursor{c}, err
+		}
+	}
+	for _, r := range source.Ordered {
+		some, err := s.open(r)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	return all, nil
+}
+
+// open returns the cursors of a range. The records are their own index by ID, with one for each
+// final state.
+func (s *search) open(r listing.Range) (all []*cursor, err error) {
+	prefixes := map[task.State][]byte{}
+	switch {
+	case r.Before != "" && r.From >= r.Before:
+	case r.Order != task.ByID:
+		prefixes[task.None] = appendIndexPrefix(nil, &r)
+	case !r.Finished:
+		prefixes[task.None] = []byte(unfinishedPrefix)
+	default:
+		for _, state := range finishedStates {
+			if s.q.States().Has(state) && (r.State == task.None || r.State == state) {
+				prefixes[state] = appendFinishedKey(nil, state, "")
+			}
+		}
+	}
+	for state, prefix := range prefixes {
+		before := r.Before
+		if before == "" {
+			before = "\xff" // above all IDs and times
+		}
+		bounds := &pebble.IterOptions{LowerBound: append(slices.Clip(prefix), r.From...), UpperBound: append(slices.Clip(prefix), before...)}
+		it, err := s.records.Clone(pebble.CloneOptions{IterOptions: bounds})
+		if err != nil {
+			return nil, err
+		}
+		s.opened = append(s.opened, it)
+		c := &cursor{at: listed{state: state}, it: it, head: len(prefix), order: r.Order}
+		if err := c.move(it.Last()); err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+// sort returns a cursor for the tasks of a range, in the order of the query; nil if they are too many.
+func (s *search) sort(r listing.Range) (*cursor, error) {
+	parts, err := s.open(r)
+	if err != nil {
+		return nil, err
+	}
+	sorted, seen := &cursor{}, 0
+	for _, c := range parts {
+		for c.at.position != "" {
+			if seen++; seen > listing.MaxNarrow {
+				return nil, nil
+			}
+			position, err := s.reorder(c)
+			if s.q.Before == "" || position < s.q.Before {
+				sorted.sorted = append(sorted.sorted, listed{position, c.at.state})
+			}
+			if err = errors.Join(err, c.next()); err != nil {
+				return nil, err
+			}
+		}
+	}
+	slices.SortFunc(sorted.sorted, func(a, b listed) int { return strings.Compare(a.position, b.position) })
+	return sorted, sorted.next()
+}
+
+// reorder returns the position of a cursor's task in the order of the query.
+func (s *search) reorder(c *cursor) (string, error) {
+	value, err := c.it.ValueAndErr()
+	switch {
+	case err != nil:
+		return "", err
+	case c.order == task.ByID:
+		r := task.Record{Task: task.Task{ID: c.at.position}}
+		_, err := s.dec.Record(value, &r, record.Listed)
+		return s.q.Order.Position(&r), err
+	case s.q.Order == task.ByID:
+		return c.at.position[task.PositionTimeSize:], nil
+	case s.q.Order == task.ByFinished:
+		finished, _ := binary.Uvarint(value[min(1, len(value)):])
+		return task.TimePosition(int64(finished), c.at.position[task.PositionTimeSize:]), nil
+	}
+	return c.at.position, nil
+}
+
+// record returns the ID and the encoded record of a cursor's task, which is valid until the next
+// call. It is nil if the query can't select the task, or if the entry is left over: a balancer whose clock
+// was set may finish a task with another time of enqueue.
+func (s *search) record(c *cursor) (id string, value []byte, err error) {
+	if id = c.at.position; s.q.Order != task.ByID {
+		id = id[task.PositionTimeSize:]
+	}
+	switch {
+	case c.it != nil && c.order == task.ByID:
+		value, err = c.it.ValueAndErr()
+		return id, value, err
+	case c.at.state == task.None:
+		s.key = appendKey(s.key[:0], unfinishedPrefix, id)
+	case s.q.States().Has(c.at.state) && strings.HasPrefix(id, s.q.Prefix):
+		s.key = appendFinishedKey(s.key[:0], c.at.state, id)
+	default:
+		return id, nil, nil
+	}
+	if !s.records.SeekPrefixGE(s.key) {
+		return id, nil, s.records.Error()
+	}
+	value, err = s.records.ValueAndErr()
+	return id, value, err
+}
+
+// first returns the cursor with the greatest position; nil if all are at their end.
+func first(cursors []*cursor) (best *cursor) {
+	for _, c := range cursors {
+		if c.at.position != "" && (best == nil || c.at.position > best.at.position) {
+			best = c
+		}
+	}
+	return best
+}

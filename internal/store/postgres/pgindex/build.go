@@ -1,0 +1,107 @@
+package pgindex
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// taskIndexes are the indexes of reparto.task that schema/3.sql creates only if the table is small.
+var taskIndexes = []struct{ name, definition string }{
+	{"task_by_enqueued", `(enqueued, id COLLATE "POSIX")`},
+}
+
+// missingParts selects each index of the outcomes with each partition that lacks it.
+const missingParts = `SELECT x.indexrelid::regclass::text, replace(index.relname, 'outcome', part.relname), part.oid::regclass::text, pg_get_indexdef(index.oid)
+FROM pg_index x JOIN pg_class index ON index.oid = x.indexrelid JOIN pg_inherits p ON p.inhparent = x.indrelid JOIN pg_class part ON part.oid = p.inhrelid
+WHERE x.indrelid = 'reparto.outcome'::regclass AND index.relname LIKE 'outcome\_by\_%'
+AND NOT EXISTS (SELECT FROM pg_inherits i JOIN pg_index c ON c.indexrelid = i.inhrelid WHERE i.inhparent = x.indexrelid AND c.indrelid = part.oid)`
+
+const withoutTime = "SELECT id FROM reparto.task WHERE enqueued IS NULL"
+
+// Ready reports whether the tables have version 3, and whether they also have all indexes.
+func Ready(ctx context.Context, db Querier) (upgraded, indexed bool, err error) {
+	err = db.QueryRow(ctx, `SELECT version >= 3, to_jsonb(m) @> '{"indexed": true}' FROM reparto.meta m`).Scan(&upgraded, &indexed)
+	return upgraded, indexed, err
+}
+
+// ErrAgain means that the call must be repeated: another session builds an index, or has locked rows.
+var ErrAgain = errors.New("the indexes are not complete yet")
+
+// Build adds what is missing of the indexes, without blocking writes for more than a moment. It waits
+// for transactions that are open. After an error, another call continues with the rest. It calls
+// checkSession before it changes the settings of the session.
+func Build(ctx context.Context, conn *pgx.Conn, checkSession func() error) error {
+	if _, indexed, err := Ready(ctx, conn); indexed || err != nil {
+		return err
+	}
+	if err := checkSession(); err != nil {
+		return err
+	}
+	return whileIndexing(ctx, conn, func() error { return build(ctx, conn) })
+}
+
+func build(ctx context.Context, conn *pgx.Conn) error {
+	if _, err := conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET enable_seqscan = off"); err != nil {
+		return err
+	}
+	for _, x := range taskIndexes {
+		if err := create(ctx, conn, x.name, "reparto.task "+x.definition); err != nil {
+			return err
+		}
+	}
+	if err := setTimes(ctx, conn); err != nil {
+		return err
+	}
+	rows, err := conn.Query(ctx, missingParts)
+	if err != nil {
+		return err
+	}
+	parts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[struct{ Parent, Name, Table, Definition string }])
+	if err != nil {
+		return err
+	}
+	for _, p := range parts {
+		_, using, _ := strings.Cut(p.Definition, " USING ")
+		if err := create(ctx, conn, p.Name, p.Table+" USING "+using); err != nil {
+			return err
+		}
+		if _, err := conn.Exec(ctx, fmt.Sprintf("SET LOCAL lock_timeout = 200; ALTER INDEX %s ATTACH PARTITION reparto.%s", p.Parent, p.Name)); err != nil {
+			return err
+		}
+	}
+	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
+	if err == nil && tag.RowsAffected() == 0 {
+		return ErrAgain
+	}
+	return err
+}
+
+// create builds an index unless it is there. It replaces what an interrupted attempt has left.
+func create(ctx context.Context, conn *pgx.Conn, name, on string) error {
+	var built bool
+	err := conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid)", "reparto."+name).Scan(&built)
+	if built || err != nil {
+		return err
+	}
+	if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS reparto."+name); err != nil {
+		return err
+	}
+	_, err = conn.Exec(ctx, "CREATE INDEX CONCURRENTLY "+name+" ON "+on)
+	return err
+}
+
+// setTimes fills the column for the tasks that were there before it. It waits for no row, so it
+// can't deadlock with a write.
+func setTimes(ctx context.Context, conn *pgx.Conn) error {
+	for {
+		tag, err := conn.Exec(ctx, `UPDATE reparto.task SET enqueued = reparto.record_time(record, false)
+WHERE id = ANY(ARRAY(`+withoutTime+` LIMIT 500 FOR UPDATE SKIP LOCKED))`)
+		if err != nil || tag.RowsAffected() == 0 {
+			return err
+		}
+	}
+}

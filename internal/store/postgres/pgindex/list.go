@@ -1,0 +1,198 @@
+// Package pgindex builds the indexes of package postgres beside the writes, and writes the statements of
+// listings, which read them. schema/2.sql and schema/3.sql define them.
+package pgindex
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/listing"
+)
+
+// Querier is a connection or a pool.
+type Querier interface {
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+}
+
+// Limits of the number of tasks that a statement reads in one range. That takes some milliseconds.
+// The server filters by columns; for the other filters, each record must be transferred and decoded.
+const (
+	maxLooks    = 5000
+	maxDecoding = 1000
+)
+
+// Statement reads the candidates for a page. They may fail conditions that the server can't check.
+//
+// Its columns are: whether the row's range was cut after it, and may have further candidates;
+// the time of the order, or 0; and id, journal, record, messages and metadata.
+type Statement struct {
+	SQL  string // empty if no task can match
+	Args []any
+}
+
+// arg adds an argument and returns its placeholder.
+func (s *Statement) arg(value any, sqlType string) string {
+	s.Args = append(s.Args, value)
+	return fmt.Sprintf("$%d::%s", len(s.Args), sqlType)
+}
+
+// List returns the statement for a page of q. It may first ask the server for the sizes of ranges.
+// indexed is the result of Ready.
+func List(ctx context.Context, db Querier, q *task.Query, indexed bool) (*Statement, error) {
+	sources, err := listing.Plan(q, indexed)
+	if err != nil {
+		return nil, err
+	}
+	narrow, err := chooseNarrow(ctx, db, sources)
+	if err != nil {
+		return nil, err
+	}
+	s := &Statement{}
+	var parts []string
+	for i, source := range sources {
+		if narrow[i] < 0 {
+			for _, r := range source.Ordered {
+				parts = append(parts, s.candidates(q, r, s.from(r), indexed))
+			}
+			continue
+		}
+		r := source.Narrow[narrow[i]]
+		page := listing.Range{Finished: r.Finished, Order: q.Order, Before: q.Before}
+		// OFFSET keeps the server from reading the index of the order instead.
+		from := fmt.Sprintf("(SELECT * FROM %s OFFSET 0) narrow WHERE %s", s.from(r), s.bounds(page))
+		parts = append(parts, s.candidates(q, page, from, indexed))
+	}
+	s.SQL = strings.Join(parts, "\nUNION ALL ")
+	return s, nil
+}
+
+// chooseNarrow returns for each source the number of its first small range, or -1.
+func chooseNarrow(ctx context.Context, db Querier, sources []listing.Source) (chosen []int32, err error) {
+	var s Statement
+	var choices []string
+	for _, source := range sources {
+		choice := "-1"
+		for i := len(source.Narrow) - 1; i >= 0; i-- {
+			choice = fmt.Sprintf("CASE WHEN EXISTS (SELECT FROM %s OFFSET %d) THEN %s ELSE %d END", s.from(source.Narrow[i]), listing.MaxNarrow, choice, i)
+		}
+		chosen, choices = append(chosen, -1), append(choices, choice)
+	}
+	if len(s.Args) > 0 {
+		err = db.QueryRow(ctx, "SELECT ARRAY["+strings.Join(choices, ", ")+"]", s.Args...).Scan(&chosen)
+	}
+	return chosen, err
+}
+
+// candidates returns the query that reads from in the order of r, until it has a page or has reached
+// its limit. It returns the row at the limit even if that does not match, to show how far it has come.
+func (s *Statement) candidates(q *task.Query, r listing.Range, from string, indexed bool) string {
+	messages, metadata := "NULL::bytea", "NULL::bytea"
+	if q.Worker != "" {
+		messages = "messages" // which attempts can't be decoded without
+	}
+	if len(q.Metadata) > 0 {
+		metadata = "metadata"
+	}
+	wanted := max(q.Limit, 1)
+	looks := max(wanted, maxLooks)
+	timed := !q.EnqueuedFrom.IsZero() || !q.EnqueuedBefore.IsZero()
+	if q.Worker != "" || q.Reason != "" || len(q.Metadata) > 0 || timed && !indexed {
+		wanted, looks = maxDecoding, maxDecoding
+	}
+	time, order := "0::bigint", idOf(r)+" DESC"
+	if r.Order != task.ByID {
+		time = timeOf(r.Finished, r.Order)
+		order = time + " DESC, " + order
+	}
+	const rows = "row_number() OVER (ROWS UNBOUNDED PRECEDING)"
+	return fmt.Sprintf(`(SELECT n = %[1]s OR %[2]s = %[3]s, at, id, journal, record, %[4]s, %[5]s
+FROM (SELECT *, %[2]s AS n FROM (SELECT *, %[6]s AS at FROM %[7]s ORDER BY %[8]s LIMIT %[1]s) ordered) numbered
+WHERE %[9]s OR n = %[1]s LIMIT %[3]s)`,
+		s.arg(looks, "int"), rows, s.arg(wanted, "int"), messages, metadata, time, from, order, s.matches(q, r.Finished, timed && indexed))
+}
+
+// matches returns those conditions of q that the server can check.
+func (s *Statement) matches(q *task.Query, finished, timed bool) string {
+	all := "(1 << state) & " + s.arg(int32(q.States()), "int") + " <> 0"
+	if q.Function != "" {
+		all += " AND function = " + s.arg(q.Function, "text")
+	}
+	if q.Owner != "" {
+		all += " AND owner = " + s.arg([]byte(q.Owner), "bytea")
+	}
+	if q.Prefix != "" {
+		all += " AND starts_with(id, " + s.arg(q.Prefix, "text") + ")"
+	}
+	if q.Key != "" { // quicker than record_key, and true for few other tasks
+		stored := append(binary.AppendUvarint(nil, uint64(len(q.Key))), q.Key...)
+		all += " AND position(" + s.arg(stored, "bytea") + " IN record) > 0"
+	}
+	if finished && !q.KeptAt.IsZero() {
+		all += " AND forget_at >= " + s.arg(q.KeptAt, "timestamptz")
+	}
+	if timed {
+		last := int64(math.MaxInt64)
+		if !q.EnqueuedBefore.IsZero() {
+			last = task.ListTime(q.EnqueuedBefore)
+		}
+		all += fmt.Sprintf(" AND %s BETWEEN %s AND %s", timeOf(finished, task.ByEnqueued), s.arg(task.ListTime(q.EnqueuedFrom), "bigint"), s.arg(last, "bigint"))
+	}
+	return all
+}
+
+// from returns the table and the conditions of a range, in the words of its index.
+func (s *Statement) from(r listing.Range) string {
+	table := "reparto.outcome WHERE "
+	switch {
+	case !r.Finished:
+		table = "reparto.task WHERE "
+	case r.State != task.None: // no parameter, since the index is partial
+		table += fmt.Sprintf("state = %d AND ", r.State)
+	case r.Function != "":
+		table += `function COLLATE "C" = ` + s.arg(r.Function, "text") + " AND "
+	case r.Key != "":
+		table += "get_byte(record, 0) >= 6 AND reparto.record_key(record) = " + s.arg([]byte(r.Key), "bytea") + " AND "
+	}
+	return table + s.bounds(r)
+}
+
+// bounds returns the conditions on the positions of a range.
+func (s *Statement) bounds(r listing.Range) string {
+	const aboveIDs = "~"
+	if r.Order == task.ByID {
+		return fmt.Sprintf("%[1]s >= %[2]s AND %[1]s < %[3]s", idOf(r), s.arg(r.From, "text"), s.arg(cmp.Or(r.Before, aboveIDs), "text"))
+	}
+	from, _, _ := task.SplitPosition(r.From)
+	before, id, limited := task.SplitPosition(r.Before)
+	if !limited {
+		before, id = math.MaxInt64, aboveIDs
+	}
+	return fmt.Sprintf("%[1]s >= %[2]s AND (%[1]s, %[3]s) < (%[4]s, %[5]s)",
+		timeOf(r.Finished, r.Order), s.arg(from, "bigint"), idOf(r), s.arg(before, "bigint"), s.arg(id, "text"))
+}
+
+// idOf returns the ID in the collation of a range's index.
+func idOf(r listing.Range) string {
+	if r.Order == task.ByID && r.State == task.None {
+		return "id"
+	}
+	return `id COLLATE "POSIX"`
+}
+
+// timeOf returns the indexed expression for the time of an order.
+func timeOf(finished bool, order task.ListOrder) string {
+	switch {
+	case !finished:
+		return "enqueued"
+	case order == task.ByFinished:
+		return "coalesce(finished, reparto.record_time(record, true))"
+	}
+	return "coalesce(enqueued, reparto.record_time(record, false))"
+}

@@ -1,0 +1,132 @@
+-- Every statement here is quick on large tables, since all writes wait for this step. The indexes of
+-- large tables are built afterwards, beside the writes (package pgindex).
+SET LOCAL lock_timeout = 200;
+
+ALTER TABLE reparto.meta ADD indexed bool NOT NULL DEFAULT false; -- all indexes of this step are complete
+
+-- The times of a record, in nanoseconds since 1970. They are NULL if the balancer that wrote the row
+-- knows no such columns; the functions below then read them from the record.
+ALTER TABLE reparto.task ADD enqueued bigint;
+ALTER TABLE reparto.outcome ADD enqueued bigint, ADD finished bigint;
+
+-- skip returns the position in a record after some fields: v is a varint, s a string, f 8 bytes.
+CREATE FUNCTION reparto.skip(r bytea, pos int, fields text) RETURNS int LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+DECLARE
+	field text;
+	size  int;
+	shift int;
+BEGIN
+	FOREACH field IN ARRAY string_to_array(fields, NULL) LOOP
+		IF field = 'v' THEN
+			WHILE get_byte(r, pos) > 127 LOOP pos := pos + 1; END LOOP;
+			pos := pos + 1;
+		ELSIF field = 'f' THEN
+			pos := pos + 8;
+		ELSE
+			size := 0; shift := 0;
+			WHILE get_byte(r, pos) > 127 LOOP
+				size := size + ((get_byte(r, pos) & 127) << shift); shift := shift + 7; pos := pos + 1;
+			END LOOP;
+			pos := pos + 1 + size + (get_byte(r, pos) << shift);
+		END IF;
+	END LOOP;
+	RETURN pos;
+END $$;
+
+-- record_key returns the key in a record (package record) of version 6 or later. Its head has
+-- version, state, function, owner, journal and key.
+CREATE FUNCTION reparto.record_key(r bytea) RETURNS bytea LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+DECLARE
+	pos   int;
+	start int;
+BEGIN
+	pos := reparto.skip(r, 2, 'ssvv');
+	start := reparto.skip(r, pos, 'v');
+	RETURN substr(r, start + 1, reparto.skip(r, pos, 's') - start);
+EXCEPTION WHEN data_exception THEN -- a damaged record must not stop an index
+	RETURN '';
+END $$;
+
+-- record_time returns when a task was enqueued, or when it finished; 0 if the record has no such time.
+CREATE FUNCTION reparto.record_time(stored bytea, finished bool) RETURNS bigint LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+DECLARE
+	r     bytea := stored || ''; -- decompresses it once
+	pos   int;
+	flags int := 0;
+	shift int := 0;
+	pairs int;
+BEGIN
+	pos := reparto.skip(r, 2, (ARRAY['s', 'ss', 'ss', 'ssvv', 'ssvv', 'ssvvs', 'ssvvs', 'ssvvss'])[get_byte(r, 0)]);
+	IF pos IS NULL THEN -- an unknown version
+		RETURN 0;
+	END IF;
+	LOOP
+		flags := flags | ((get_byte(r, pos) & 127) << shift); shift := shift + 7; pos := pos + 1;
+		EXIT WHEN get_byte(r, pos - 1) < 128;
+	END LOOP;
+	IF flags & (CASE WHEN finished THEN 1024 ELSE 128 END) = 0 THEN
+		RETURN 0;
+	END IF;
+	-- Fingerprint, deadline, three numbers; then the time to run, the backoff and two durations.
+	pos := reparto.skip(r, pos + (flags & 8) * 4 + (flags & 16) / 2,
+		CASE flags & 96 WHEN 96 THEN 'vvvfvfvfvv' WHEN 32 THEN 'vvvvfvfvv' ELSE 'vvv' END);
+	IF flags & 2097152 <> 0 THEN -- a callback, with fewer than 128 pairs of metadata
+		pos := reparto.skip(r, pos, 'ssvv');
+		pairs := get_byte(r, pos);
+		pos := reparto.skip(r, pos + 1, repeat('ss', pairs));
+	END IF;
+	pos := reparto.skip(r, pos, 'v'); -- the sequence number
+	IF finished THEN -- enqueued, due, two counts
+		pos := reparto.skip(r, pos + (flags & 128) / 16 + (flags & 256) / 32, 'vv');
+	END IF;
+	RETURN greatest(0, get_byte(r, pos)::bigint | (get_byte(r, pos + 1)::bigint << 8) | (get_byte(r, pos + 2)::bigint << 16)
+		| (get_byte(r, pos + 3)::bigint << 24) | (get_byte(r, pos + 4)::bigint << 32) | (get_byte(r, pos + 5)::bigint << 40)
+		| (get_byte(r, pos + 6)::bigint << 48) | (get_byte(r, pos + 7)::bigint << 56));
+EXCEPTION WHEN data_exception THEN
+	RETURN 0;
+END $$;
+
+-- An index of the tasks must not depend on the record, or each change of a task would add an entry.
+CREATE FUNCTION reparto.set_enqueued() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+	NEW.enqueued := reparto.record_time(NEW.record, false);
+	RETURN NEW;
+END $$;
+CREATE TRIGGER set_enqueued BEFORE INSERT ON reparto.task
+	FOR EACH ROW WHEN (NEW.enqueued IS NULL) EXECUTE FUNCTION reparto.set_enqueued();
+
+-- An outcome is rarely replaced, and then has another time.
+CREATE FUNCTION reparto.clear_finished() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+	NEW.finished := NULL;
+	RETURN NEW;
+END $$;
+CREATE TRIGGER clear_finished BEFORE UPDATE OF record ON reparto.outcome
+	FOR EACH ROW EXECUTE FUNCTION reparto.clear_finished();
+
+-- The indexes of package listing. For the collation of the IDs, see task_journal. State 4 is SUCCEEDED.
+-- With ONLY, they are for future partitions; pgindex adds them to the present ones.
+DO $$
+DECLARE
+	small    bool := pg_relation_size('reparto.task') + (SELECT sum(pg_relation_size(relid)) FROM pg_partition_tree('reparto.outcome')) < 1 << 18;
+	enqueued text := 'coalesce(enqueued, reparto.record_time(record, false)), id COLLATE "POSIX"';
+	finished text := 'coalesce(finished, reparto.record_time(record, true)), id COLLATE "POSIX"';
+	x        record;
+BEGIN
+	FOR x IN VALUES
+		('enqueued', format('(%s)', enqueued)),
+		('finished', format('(%s)', finished)),
+		('function', format('(function COLLATE "C", %s)', enqueued)),
+		('key', format('(reparto.record_key(record), %s) WHERE get_byte(record, 0) >= 6', enqueued)),
+		('state', '(state, id COLLATE "POSIX") WHERE state <> 4'),
+		('state_enqueued', format('(state, %s) WHERE state <> 4', enqueued)),
+		('state_finished', format('(state, %s) WHERE state <> 4', finished))
+	LOOP
+		EXECUTE format('CREATE INDEX outcome_by_%s ON %s reparto.outcome %s', x.column1, CASE WHEN small THEN '' ELSE 'ONLY' END, x.column2);
+	END LOOP;
+	IF small THEN
+		UPDATE reparto.task t SET enqueued = reparto.record_time(t.record, false);
+		CREATE INDEX task_by_enqueued ON reparto.task (enqueued, id COLLATE "POSIX");
+		UPDATE reparto.meta SET indexed = true;
+	END IF;
+END $$;

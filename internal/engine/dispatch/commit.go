@@ -142,6 +142,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 		return changes, at, err
 	}
 	d.committer.extra = slices.Delete(d.committer.extra, 0, extra)
+	d.revokeSuccessors(changes, verdicts)
 	for i, v := range verdicts {
 		if v.Code == task.Postponed {
 			d.postpone(&changes[i], i-extra, v)

@@ -37,6 +37,10 @@ type Enqueuing struct {
 	// Swap, if set, is written together with the task: both or neither. If the task exists
 	// or the setting has changed, Existed is set or Err is ErrIDConflict.
 	Swap *task.Swap
+	// Request tells the requests apart, if the batch has several. With task.StrictOrder, a refused
+	// task refuses the later ones of its key in its request: with the same error if time can mend
+	// that, and otherwise with an *EarlierRefusedError.
+	Request int
 }
 
 // Explanation is why a task is in its current state. For a task with an outcome, only
@@ -64,6 +68,8 @@ type Explanation struct {
 	StoreDown error
 	// Position is approximately how many tasks are before it in its queue.
 	Position int
+	// Line is set if the function has a key order or a debounce.
+	Line LinePlace
 	// FunctionUse and KeyUse are set while the task is queued.
 	FunctionUse, KeyUse Use
 	// WorkerID is the worker that runs the task. If Awaited, it is the one that ran it:

@@ -49,6 +49,9 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 			d.findConflicting(ctx, b)
 		}
 	}
+	if err == nil && g.refused != nil {
+		d.blameEarlier(ctx, batch)
+	}
 }
 
 // compareByHash looks again at the conflicts that only a checksum has found. Version 0.1.0
@@ -158,8 +161,12 @@ func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
 	defer d.mu.Unlock()
 	now := d.checkWallClock() // so that scheduled times are compared with the current wall clock
 	storeErr := d.storeProblem()
+	var broken brokenLines
 	for i := range batch {
 		b := &batch[i]
+		if err := broken.next(d, batch, i); err != nil && b.Err == nil && !b.Existed && !d.state.Knows(b.Task.ID) {
+			b.Err = err
+		}
 		if b.Err != nil || b.Existed {
 			continue
 		}

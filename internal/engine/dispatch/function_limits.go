@@ -25,6 +25,7 @@ var ErrLimitsInFile = errors.New("the limits of this function come from the bala
 // limitSources holds the limits by function. Those of the file hide the stored ones.
 type limitSources struct {
 	file, stored map[string]task.FunctionLimits
+	lined        linedFunctions // by those in force
 }
 
 // applyLimits puts the limits of a function in force. The caller holds d.mu and must settle.
@@ -34,6 +35,7 @@ func (d *Dispatcher) applyLimits(name string) {
 		l = d.limits.stored[name]
 	}
 	d.state.LimitFunction(d.now(), name, l)
+	d.limits.lined.set(name, &l)
 }
 
 // replaceLimits replaces one of d.limits. The caller holds d.mu and must settle.

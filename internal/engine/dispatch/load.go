@@ -17,6 +17,13 @@ func (d *Dispatcher) load() error {
 	if d.opt.Store == nil {
 		return nil
 	}
+	settings, err := d.opt.Store.Settings(d.reader.ctx)
+	if err != nil {
+		return fmt.Errorf("load: %w", &StoreError{err})
+	}
+	d.mu.Lock()
+	d.applyStoredLimits(settings) // first, so that tasks come straight to their lines
+	d.mu.Unlock()
 	l := loading{began: d.now()}
 	for p := (task.Page{Limit: loadPage}); ; {
 		page, next, err := d.opt.Store.Load(d.reader.ctx, p)
@@ -28,13 +35,8 @@ func (d *Dispatcher) load() error {
 			break
 		}
 	}
-	settings, err := d.opt.Store.Settings(d.reader.ctx)
-	if err != nil {
-		return fmt.Errorf("load: %w", &StoreError{err})
-	}
 	d.mu.Lock()
 	d.state.Restored()
-	d.applyStoredLimits(settings)
 	paused := 0
 	for _, s := range settings {
 		if s.Kind == task.PausedFunction {

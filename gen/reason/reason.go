@@ -37,8 +37,12 @@ const (
 	// NOT_FOUND: no such task was enqueued, its retention has passed, or it belongs to
 	// another principal.
 	TaskNotFound Reason = "TASK_NOT_FOUND"
-	// FAILED_PRECONDITION: RetryTask of a task that has no outcome yet, or has succeeded.
+	// FAILED_PRECONDITION: RetryTask or DeleteTask of a task that has no outcome yet, or RetryTask
+	// of one that has succeeded.
 	TaskNotFinished Reason = "TASK_NOT_FINISHED"
+	// FAILED_PRECONDITION: the store can't list tasks by time, since it is still indexing those
+	// of an older version, or its tables were not migrated. The order by id works.
+	NotIndexed Reason = "NOT_INDEXED"
 	// CANCELLED: the task was cancelled.
 	TaskCancelled Reason = "TASK_CANCELLED"
 	// DEADLINE_EXCEEDED: the time limit passed before there was an outcome. The
@@ -204,6 +208,7 @@ const (
 	ExpireTime        Reason = "EXPIRE_TIME"
 	TimeToLive        Reason = "TIME_TO_LIVE"
 	Retention         Reason = "RETENTION"
+	FailedRetention   Reason = "FAILED_RETENTION"
 	PayloadRef        Reason = "PAYLOAD_REF"
 	SizeBytes         Reason = "SIZE_BYTES"
 	SHA256            Reason = "SHA256"
@@ -217,6 +222,7 @@ const (
 	State             Reason = "STATE"
 	PageSize          Reason = "PAGE_SIZE"
 	PageToken         Reason = "PAGE_TOKEN"
+	Order             Reason = "ORDER"
 	Service           Reason = "SERVICE"
 	Ref               Reason = "REF"
 	// A condition of a TaskFilter is invalid, or the filter is empty.
@@ -334,6 +340,7 @@ func (r Reason) Known() bool {
 		TaskIDConflict,
 		TaskNotFound,
 		TaskNotFinished,
+		NotIndexed,
 		TaskCancelled,
 		TaskExpired,
 		PayloadTooLarge,
@@ -417,6 +424,7 @@ func (r Reason) Known() bool {
 		ExpireTime,
 		TimeToLive,
 		Retention,
+		FailedRetention,
 		PayloadRef,
 		SizeBytes,
 		SHA256,
@@ -430,6 +438,7 @@ func (r Reason) Known() bool {
 		State,
 		PageSize,
 		PageToken,
+		Order,
 		Service,
 		Ref,
 		Filter,

@@ -150,6 +150,10 @@ func Refuse(err error) error {
 	if over, ok := errors.AsType[*dispatch.LimitError](err); ok {
 		return overLimit(over)
 	}
+	if errors.Is(err, task.ErrUnindexed) {
+		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrUnindexed.Error()+
+			`: list by id, or wait until it is built; in PostgreSQL, "client store migrate" builds it`)
+	}
 	if store, ok := errors.AsType[*dispatch.StoreError](err); ok {
 		return &refusal{
 			code: codes.Unavailable, reason: string(reason.StoreUnavailable), message: store.Error(), retryAfter: retryHint,

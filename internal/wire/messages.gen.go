@@ -933,6 +933,9 @@ func (w *writer) hintOfEnqueueTask(m *pb.EnqueueTask) int {
 	if m.Retention != nil {
 		n += flatHint
 	}
+	if m.FailedRetention != nil {
+		n += flatHint
+	}
 	n += len(m.PayloadRef)
 	n += len(m.Key)
 	if m.OnFinish != nil {
@@ -986,6 +989,9 @@ func (w *writer) writeEnqueueTask(m *pb.EnqueueTask) {
 	}
 	if m.Retention != nil {
 		w.flat(14, m.Retention)
+	}
+	if m.FailedRetention != nil {
+		w.flat(17, m.FailedRetention)
 	}
 	if m.FreshId {
 		w.varint(15, protowire.EncodeBool(m.FreshId))
@@ -1043,6 +1049,8 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 			d.flat(orNew(&m.TimeToLive), v)
 		case 14<<3 | bytes:
 			d.flat(orNew(&m.Retention), v)
+		case 17<<3 | bytes:
+			d.flat(orNew(&m.FailedRetention), v)
 		case 15<<3 | varint:
 			m.FreshId = n != 0
 		case 16<<3 | bytes:

@@ -2837,10 +2837,13 @@ type GetServerInfoResponse struct {
 	//	cluster-views   `cluster` of ListWorkers, ListKeys and ListTextPeers; it depends only on
 	//	                the balancer that answers
 	//	extended-cron   L, #, ? and full names in Schedule.cron
+	//	failed-retention  EnqueueTask.failed_retention
+	//	key-filter      TaskFilter.key
 	//	key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
 	//	keys            key
 	//	linger          linger, linger_ms
 	//	task-filters    ListTasksRequest.filter, beyond `state` and `function`
+	//	task-order      ListTasksRequest.order
 	//
 	// Empty: an older balancer. If it has `contract_versions`, it has blobs, callbacks,
 	// cluster-counts, keys, linger and task-filters; otherwise it has none.

@@ -62,8 +62,12 @@ const (
 	// NOT_FOUND: no such task was enqueued, its retention has passed, or it belongs to
 	// another principal.
 	Reason_TASK_NOT_FOUND Reason = 8
-	// FAILED_PRECONDITION: RetryTask of a task that has no outcome yet, or has succeeded.
+	// FAILED_PRECONDITION: RetryTask or DeleteTask of a task that has no outcome yet, or RetryTask
+	// of one that has succeeded.
 	Reason_TASK_NOT_FINISHED Reason = 9
+	// FAILED_PRECONDITION: the store can't list tasks by time, since it is still indexing those
+	// of an older version, or its tables were not migrated. The order by id works.
+	Reason_NOT_INDEXED Reason = 342
 	// CANCELLED: the task was cancelled.
 	Reason_TASK_CANCELLED Reason = 10
 	// DEADLINE_EXCEEDED: the time limit passed before there was an outcome. The
@@ -229,6 +233,7 @@ const (
 	Reason_EXPIRE_TIME        Reason = 153
 	Reason_TIME_TO_LIVE       Reason = 154
 	Reason_RETENTION          Reason = 155
+	Reason_FAILED_RETENTION   Reason = 340
 	Reason_PAYLOAD_REF        Reason = 156
 	Reason_SIZE_BYTES         Reason = 157
 	Reason_SHA256             Reason = 158
@@ -242,6 +247,7 @@ const (
 	Reason_STATE              Reason = 163
 	Reason_PAGE_SIZE          Reason = 164
 	Reason_PAGE_TOKEN         Reason = 165
+	Reason_ORDER              Reason = 341
 	Reason_SERVICE            Reason = 166
 	Reason_REF                Reason = 168
 	// A condition of a TaskFilter is invalid, or the filter is empty.
@@ -360,6 +366,7 @@ var (
 		7:   "TASK_ID_CONFLICT",
 		8:   "TASK_NOT_FOUND",
 		9:   "TASK_NOT_FINISHED",
+		342: "NOT_INDEXED",
 		10:  "TASK_CANCELLED",
 		11:  "TASK_EXPIRED",
 		12:  "PAYLOAD_TOO_LARGE",
@@ -443,6 +450,7 @@ var (
 		153: "EXPIRE_TIME",
 		154: "TIME_TO_LIVE",
 		155: "RETENTION",
+		340: "FAILED_RETENTION",
 		156: "PAYLOAD_REF",
 		157: "SIZE_BYTES",
 		158: "SHA256",
@@ -456,6 +464,7 @@ var (
 		163: "STATE",
 		164: "PAGE_SIZE",
 		165: "PAGE_TOKEN",
+		341: "ORDER",
 		166: "SERVICE",
 		168: "REF",
 		200: "FILTER",
@@ -541,6 +550,7 @@ var (
 		"TASK_ID_CONFLICT":             7,
 		"TASK_NOT_FOUND":               8,
 		"TASK_NOT_FINISHED":            9,
+		"NOT_INDEXED":                  342,
 		"TASK_CANCELLED":               10,
 		"TASK_EXPIRED":                 11,
 		"PAYLOAD_TOO_LARGE":            12,
@@ -624,6 +634,7 @@ var (
 		"EXPIRE_TIME":                  153,
 		"TIME_TO_LIVE":                 154,
 		"RETENTION":                    155,
+		"FAILED_RETENTION":             340,
 		"PAYLOAD_REF":                  156,
 		"SIZE_BYTES":                   157,
 		"SHA256":                       158,
@@ -637,6 +648,7 @@ var (
 		"STATE":                        163,
 		"PAGE_SIZE":                    164,
 		"PAGE_TOKEN":                   165,
+		"ORDER":                        341,
 		"SERVICE":                      166,
 		"REF":                          168,
 		"FILTER":                       200,
@@ -745,7 +757,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\x8e\x1a\n" +
+	"reparto.v1*\xc3\x1a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -757,7 +769,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\rSTORE_REFUSED\x10\x06\x12\x14\n" +
 	"\x10TASK_ID_CONFLICT\x10\a\x12\x12\n" +
 	"\x0eTASK_NOT_FOUND\x10\b\x12\x15\n" +
-	"\x11TASK_NOT_FINISHED\x10\t\x12\x12\n" +
+	"\x11TASK_NOT_FINISHED\x10\t\x12\x10\n" +
+	"\vNOT_INDEXED\x10\xd6\x02\x12\x12\n" +
 	"\x0eTASK_CANCELLED\x10\n" +
 	"\x12\x10\n" +
 	"\fTASK_EXPIRED\x10\v\x12\x15\n" +
@@ -847,7 +860,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x0eBACKOFF_JITTER\x10\x98\x01\x12\x10\n" +
 	"\vEXPIRE_TIME\x10\x99\x01\x12\x11\n" +
 	"\fTIME_TO_LIVE\x10\x9a\x01\x12\x0e\n" +
-	"\tRETENTION\x10\x9b\x01\x12\x10\n" +
+	"\tRETENTION\x10\x9b\x01\x12\x15\n" +
+	"\x10FAILED_RETENTION\x10\xd4\x02\x12\x10\n" +
 	"\vPAYLOAD_REF\x10\x9c\x01\x12\x0f\n" +
 	"\n" +
 	"SIZE_BYTES\x10\x9d\x01\x12\v\n" +
@@ -864,7 +878,9 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x05STATE\x10\xa3\x01\x12\x0e\n" +
 	"\tPAGE_SIZE\x10\xa4\x01\x12\x0f\n" +
 	"\n" +
-	"PAGE_TOKEN\x10\xa5\x01\x12\f\n" +
+	"PAGE_TOKEN\x10\xa5\x01\x12\n" +
+	"\n" +
+	"\x05ORDER\x10\xd5\x02\x12\f\n" +
 	"\aSERVICE\x10\xa6\x01\x12\b\n" +
 	"\x03REF\x10\xa8\x01\x12\v\n" +
 	"\x06FILTER\x10\xc8\x01\x12\v\n" +

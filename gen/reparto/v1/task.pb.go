@@ -149,6 +149,63 @@ func (TaskView) EnumDescriptor() ([]byte, []int) {
 	return file_reparto_v1_task_proto_rawDescGZIP(), []int{1}
 }
 
+// TaskOrder is the order of a listing. Tasks with equal times are in the order by id.
+type TaskOrder int32
+
+const (
+	// As TASK_ORDER_ID.
+	TaskOrder_TASK_ORDER_UNSPECIFIED TaskOrder = 0
+	// By `enqueue_time`, the latest first.
+	TaskOrder_TASK_ORDER_ENQUEUED TaskOrder = 1
+	// By `finish_time`, the latest first. Tasks without an outcome are left out.
+	TaskOrder_TASK_ORDER_FINISHED TaskOrder = 2
+	// By id, the highest first. That is newest first only among ids that a balancer or an SDK made.
+	TaskOrder_TASK_ORDER_ID TaskOrder = 3
+)
+
+// Enum value maps for TaskOrder.
+var (
+	TaskOrder_name = map[int32]string{
+		0: "TASK_ORDER_UNSPECIFIED",
+		1: "TASK_ORDER_ENQUEUED",
+		2: "TASK_ORDER_FINISHED",
+		3: "TASK_ORDER_ID",
+	}
+	TaskOrder_value = map[string]int32{
+		"TASK_ORDER_UNSPECIFIED": 0,
+		"TASK_ORDER_ENQUEUED":    1,
+		"TASK_ORDER_FINISHED":    2,
+		"TASK_ORDER_ID":          3,
+	}
+)
+
+func (x TaskOrder) Enum() *TaskOrder {
+	p := new(TaskOrder)
+	*p = x
+	return p
+}
+
+func (x TaskOrder) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TaskOrder) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_task_proto_enumTypes[2].Descriptor()
+}
+
+func (TaskOrder) Type() protoreflect.EnumType {
+	return &file_reparto_v1_task_proto_enumTypes[2]
+}
+
+func (x TaskOrder) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TaskOrder.Descriptor instead.
+func (TaskOrder) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
+}
+
 // SubmitRequest is one task.
 type SubmitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1261,6 +1318,9 @@ type EnqueueTask struct {
 	TimeToLive *durationpb.Duration   `protobuf:"bytes,13,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
 	// How long the balancer keeps the outcome. 0 or absent: its default (24 h).
 	Retention *durationpb.Duration `protobuf:"bytes,14,opt,name=retention,proto3" json:"retention,omitempty"`
+	// Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
+	// `retention` and the balancer's --failed-retention. Needs the feature `failed-retention`.
+	FailedRetention *durationpb.Duration `protobuf:"bytes,17,opt,name=failed_retention,json=failedRetention,proto3" json:"failed_retention,omitempty"`
 	// Set this if the client has just made `task_id` and never sent it before: it saves the
 	// balancer a search for an existing task. It has an effect only for a UUIDv7 whose time
 	// is within 5 minutes of the balancer's clock. It never replaces a task: an id that is
@@ -1414,6 +1474,13 @@ func (x *EnqueueTask) GetTimeToLive() *durationpb.Duration {
 func (x *EnqueueTask) GetRetention() *durationpb.Duration {
 	if x != nil {
 		return x.Retention
+	}
+	return nil
+}
+
+func (x *EnqueueTask) GetFailedRetention() *durationpb.Duration {
+	if x != nil {
+		return x.FailedRetention
 	}
 	return nil
 }
@@ -1764,7 +1831,7 @@ func (x *Cause) GetFailure() *Failure {
 // other states also "finished-reason" and "finished-message". With DEPENDENCY_FAILED it adds
 // Task.cause, as "finished-cause-task-id", "finished-cause-state" and "finished-cause-reason".
 //
-// It has the owner, key, priority, backoff and retention of the finished task. It also has
+// It has the owner, key, priority, backoff and retentions of the finished task. It also has
 // its `max_attempts` and time to live, but at least the balancer's defaults. A full queue
 // does not refuse it.
 type Callback struct {
@@ -2730,7 +2797,10 @@ type ListTasksRequest struct {
 	// `next_page_token` of the previous response; empty for the first page.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Further conditions. Set `state` and `function` here or above.
-	Filter        *TaskFilter `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
+	Filter *TaskFilter `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
+	// Keep it for all pages. An order by time needs the feature `task-order`, and is refused
+	// with NOT_INDEXED while the store lacks its index.
+	Order         TaskOrder `protobuf:"varint,6,opt,name=order,proto3,enum=reparto.v1.TaskOrder" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2800,6 +2870,13 @@ func (x *ListTasksRequest) GetFilter() *TaskFilter {
 	return nil
 }
 
+func (x *ListTasksRequest) GetOrder() TaskOrder {
+	if x != nil {
+		return x.Order
+	}
+	return TaskOrder_TASK_ORDER_UNSPECIFIED
+}
+
 // TaskFilter selects enqueued tasks that match all its fields. A field that is not set
 // matches every task.
 type TaskFilter struct {
@@ -2823,7 +2900,10 @@ type TaskFilter struct {
 	// with others where many tasks are stored.
 	Metadata map[string]string `protobuf:"bytes,9,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Only tasks that wait for dependencies. Needs the feature `after`.
-	Waiting       bool `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting bool `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The key of the task. Needs the feature `key-filter`: an older balancer would select the
+	// tasks of all keys, also to cancel or delete them.
+	Key           string `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2926,6 +3006,13 @@ func (x *TaskFilter) GetWaiting() bool {
 		return x.Waiting
 	}
 	return false
+}
+
+func (x *TaskFilter) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 type ListTasksResponse struct {
@@ -3160,6 +3247,89 @@ func (x *RetryTaskResponse) GetTask() *Task {
 	return nil
 }
 
+// DeleteTaskRequest names the task to delete.
+type DeleteTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SubmitRequest.
+	TaskId        string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteTaskRequest) Reset() {
+	*x = DeleteTaskRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteTaskRequest) ProtoMessage() {}
+
+func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
+func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *DeleteTaskRequest) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+// DeleteTaskResponse is empty.
+type DeleteTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteTaskResponse) Reset() {
+	*x = DeleteTaskResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteTaskResponse) ProtoMessage() {}
+
+func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
+func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+}
+
 type CancelTasksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Must select by something: an empty filter is refused.
@@ -3174,7 +3344,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3186,7 +3356,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3199,7 +3369,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -3237,7 +3407,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3419,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3432,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -3300,7 +3470,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3482,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3495,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -3367,7 +3537,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3549,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3562,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -3438,7 +3608,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3450,7 +3620,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3463,7 +3633,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -3502,7 +3672,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3684,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3697,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -3563,7 +3733,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3575,7 +3745,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3588,7 +3758,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -3618,7 +3788,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3800,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3813,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -3684,7 +3854,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3866,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3879,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -3764,7 +3934,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +3946,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +3959,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -3848,7 +4018,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +4030,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +4043,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -4037,7 +4207,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4219,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4232,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -4094,7 +4264,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4276,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4289,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -4158,7 +4328,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4340,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4353,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -4221,7 +4391,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4403,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4416,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -4366,7 +4536,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x0eEnqueueRequest\x12-\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\xf6\x06\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\xbc\a\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -4384,7 +4554,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"expireTime\x12;\n" +
 	"\ftime_to_live\x18\r \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"timeToLive\x127\n" +
-	"\tretention\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x19\n" +
+	"\tretention\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\tretention\x12D\n" +
+	"\x10failed_retention\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x0ffailedRetention\x12\x19\n" +
 	"\bfresh_id\x18\x0f \x01(\bR\afreshId\x12\x1f\n" +
 	"\vpayload_ref\x18\x10 \x01(\tR\n" +
 	"payloadRef\x12\x10\n" +
@@ -4498,14 +4669,15 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05blobs\x18\x04 \x01(\bR\x05blobs\"L\n" +
 	"\x10WaitTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done\"\xc7\x01\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\"\xf4\x01\n" +
 	"\x10ListTasksRequest\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
-	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\"\xdc\x03\n" +
+	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
+	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\"\xee\x03\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -4518,7 +4690,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x0fenqueued_before\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x0eenqueuedBefore\x12@\n" +
 	"\bmetadata\x18\t \x03(\v2$.reparto.v1.TaskFilter.MetadataEntryR\bmetadata\x12\x18\n" +
 	"\awaiting\x18\n" +
-	" \x01(\bR\awaiting\x1a;\n" +
+	" \x01(\bR\awaiting\x12\x10\n" +
+	"\x03key\x18\v \x01(\tR\x03key\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -4532,7 +4705,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x10RetryTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"9\n" +
 	"\x11RetryTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"|\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\",\n" +
+	"\x11DeleteTaskRequest\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x14\n" +
+	"\x12DeleteTaskResponse\"|\n" +
 	"\x12CancelTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
@@ -4634,7 +4810,12 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bTaskView\x12\x19\n" +
 	"\x15TASK_VIEW_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eTASK_VIEW_FULL\x10\x01\x12\x13\n" +
-	"\x0fTASK_VIEW_BASIC\x10\x022\xa7\v\n" +
+	"\x0fTASK_VIEW_BASIC\x10\x02*l\n" +
+	"\tTaskOrder\x12\x1a\n" +
+	"\x16TASK_ORDER_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13TASK_ORDER_ENQUEUED\x10\x01\x12\x17\n" +
+	"\x13TASK_ORDER_FINISHED\x10\x02\x12\x11\n" +
+	"\rTASK_ORDER_ID\x10\x032\x80\f\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
 	"\xea\xf1(\x06submit\x12a\n" +
@@ -4651,6 +4832,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"CancelTask\x12\x1d.reparto.v1.CancelTaskRequest\x1a\x1e.reparto.v1.CancelTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12T\n" +
 	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\"\n" +
+	"\xea\xf1(\x06manage\x12W\n" +
+	"\n" +
+	"DeleteTask\x12\x1d.reparto.v1.DeleteTaskRequest\x1a\x1e.reparto.v1.DeleteTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12Z\n" +
 	"\vCancelTasks\x12\x1e.reparto.v1.CancelTasksRequest\x1a\x1f.reparto.v1.CancelTasksResponse\"\n" +
 	"\xea\xf1(\x06manage\x12W\n" +
@@ -4678,199 +4862,206 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_task_proto_rawDescData
 }
 
-var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(TaskView)(0),                      // 1: reparto.v1.TaskView
-	(*SubmitRequest)(nil),              // 2: reparto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 3: reparto.v1.SubmitResponse
-	(*Failure)(nil),                    // 4: reparto.v1.Failure
-	(*SubmitStreamRequest)(nil),        // 5: reparto.v1.SubmitStreamRequest
-	(*StreamTask)(nil),                 // 6: reparto.v1.StreamTask
-	(*SubmitStreamResponse)(nil),       // 7: reparto.v1.SubmitStreamResponse
-	(*ClientLimits)(nil),               // 8: reparto.v1.ClientLimits
-	(*StreamOutcome)(nil),              // 9: reparto.v1.StreamOutcome
-	(*Error)(nil),                      // 10: reparto.v1.Error
-	(*EnqueueRequest)(nil),             // 11: reparto.v1.EnqueueRequest
-	(*EnqueueTask)(nil),                // 12: reparto.v1.EnqueueTask
-	(*After)(nil),                      // 13: reparto.v1.After
-	(*Input)(nil),                      // 14: reparto.v1.Input
-	(*Waiting)(nil),                    // 15: reparto.v1.Waiting
-	(*Cause)(nil),                      // 16: reparto.v1.Cause
-	(*Callback)(nil),                   // 17: reparto.v1.Callback
-	(*Backoff)(nil),                    // 18: reparto.v1.Backoff
-	(*EnqueueResponse)(nil),            // 19: reparto.v1.EnqueueResponse
-	(*EnqueueStreamRequest)(nil),       // 20: reparto.v1.EnqueueStreamRequest
-	(*EnqueueStreamResponse)(nil),      // 21: reparto.v1.EnqueueStreamResponse
-	(*Enqueued)(nil),                   // 22: reparto.v1.Enqueued
-	(*Task)(nil),                       // 23: reparto.v1.Task
-	(*Attempt)(nil),                    // 24: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 25: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 26: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 27: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 28: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 29: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 30: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 31: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 32: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 33: reparto.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),           // 34: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 35: reparto.v1.RetryTaskResponse
-	(*CancelTasksRequest)(nil),         // 36: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 37: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 38: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 39: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 40: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 41: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 42: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 43: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 44: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 45: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 46: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 47: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 48: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 49: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 50: reparto.v1.WatchTasksResponse
-	nil,                                // 51: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 52: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 53: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 54: reparto.v1.Error.MetadataEntry
-	nil,                                // 55: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 56: reparto.v1.Callback.MetadataEntry
-	nil,                                // 57: reparto.v1.Task.MetadataEntry
-	nil,                                // 58: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 59: google.protobuf.Duration
-	(*Download)(nil),                   // 60: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 61: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 62: reparto.v1.Blob
+	(TaskOrder)(0),                     // 2: reparto.v1.TaskOrder
+	(*SubmitRequest)(nil),              // 3: reparto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 4: reparto.v1.SubmitResponse
+	(*Failure)(nil),                    // 5: reparto.v1.Failure
+	(*SubmitStreamRequest)(nil),        // 6: reparto.v1.SubmitStreamRequest
+	(*StreamTask)(nil),                 // 7: reparto.v1.StreamTask
+	(*SubmitStreamResponse)(nil),       // 8: reparto.v1.SubmitStreamResponse
+	(*ClientLimits)(nil),               // 9: reparto.v1.ClientLimits
+	(*StreamOutcome)(nil),              // 10: reparto.v1.StreamOutcome
+	(*Error)(nil),                      // 11: reparto.v1.Error
+	(*EnqueueRequest)(nil),             // 12: reparto.v1.EnqueueRequest
+	(*EnqueueTask)(nil),                // 13: reparto.v1.EnqueueTask
+	(*After)(nil),                      // 14: reparto.v1.After
+	(*Input)(nil),                      // 15: reparto.v1.Input
+	(*Waiting)(nil),                    // 16: reparto.v1.Waiting
+	(*Cause)(nil),                      // 17: reparto.v1.Cause
+	(*Callback)(nil),                   // 18: reparto.v1.Callback
+	(*Backoff)(nil),                    // 19: reparto.v1.Backoff
+	(*EnqueueResponse)(nil),            // 20: reparto.v1.EnqueueResponse
+	(*EnqueueStreamRequest)(nil),       // 21: reparto.v1.EnqueueStreamRequest
+	(*EnqueueStreamResponse)(nil),      // 22: reparto.v1.EnqueueStreamResponse
+	(*Enqueued)(nil),                   // 23: reparto.v1.Enqueued
+	(*Task)(nil),                       // 24: reparto.v1.Task
+	(*Attempt)(nil),                    // 25: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 26: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 27: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 28: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 29: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 30: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 31: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 32: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 33: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 34: reparto.v1.CancelTaskResponse
+	(*RetryTaskRequest)(nil),           // 35: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 36: reparto.v1.RetryTaskResponse
+	(*DeleteTaskRequest)(nil),          // 37: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 38: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 39: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 40: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 41: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 42: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 43: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 44: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 45: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 46: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 47: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 48: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 49: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 50: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 51: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 52: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 53: reparto.v1.WatchTasksResponse
+	nil,                                // 54: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 55: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 56: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 57: reparto.v1.Error.MetadataEntry
+	nil,                                // 58: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 59: reparto.v1.Callback.MetadataEntry
+	nil,                                // 60: reparto.v1.Task.MetadataEntry
+	nil,                                // 61: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 62: google.protobuf.Duration
+	(*Download)(nil),                   // 63: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 64: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 65: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	51,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	59,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	59,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	59,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
-	4,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	60,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	52,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
-	6,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	53,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
-	8,   // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
-	9,   // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
-	4,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
-	10,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	54,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	12,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	55,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	61,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	59,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	18,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	59,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	61,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	59,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	59,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	17,  // 23: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	13,  // 24: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	0,   // 25: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	60,  // 26: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
-	4,   // 27: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
-	0,   // 28: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
-	4,   // 29: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	56,  // 30: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	59,  // 31: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	59,  // 32: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	22,  // 33: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	12,  // 34: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	22,  // 35: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	10,  // 36: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,   // 37: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	61,  // 38: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,   // 39: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	61,  // 40: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	61,  // 41: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	61,  // 42: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	61,  // 43: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	61,  // 44: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	24,  // 45: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	57,  // 46: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	4,   // 47: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	62,  // 48: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	62,  // 49: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	17,  // 50: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	15,  // 51: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	13,  // 52: reparto.v1.Task.after:type_name -> reparto.v1.After
-	16,  // 53: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
-	61,  // 54: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	61,  // 55: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	4,   // 56: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	1,   // 57: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	23,  // 58: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	59,  // 59: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	1,   // 60: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	23,  // 61: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 62: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	30,  // 63: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	0,   // 64: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	61,  // 65: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	61,  // 66: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	58,  // 67: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	23,  // 68: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	23,  // 69: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	23,  // 70: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	30,  // 71: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	30,  // 72: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	30,  // 73: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	30,  // 74: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	44,  // 75: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	61,  // 76: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 77: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	61,  // 78: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	59,  // 79: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	59,  // 80: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	61,  // 81: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	15,  // 82: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	16,  // 83: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	12,  // 84: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	59,  // 85: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	23,  // 86: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	23,  // 87: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	2,   // 88: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	5,   // 89: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	11,  // 90: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	20,  // 91: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	25,  // 92: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	27,  // 93: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	29,  // 94: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	32,  // 95: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	34,  // 96: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	36,  // 97: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	38,  // 98: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	40,  // 99: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	42,  // 100: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	45,  // 101: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	47,  // 102: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	49,  // 103: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	3,   // 104: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	7,   // 105: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	19,  // 106: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	21,  // 107: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	26,  // 108: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	28,  // 109: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	31,  // 110: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	33,  // 111: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	35,  // 112: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	37,  // 113: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	39,  // 114: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	41,  // 115: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	43,  // 116: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	46,  // 117: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	48,  // 118: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	50,  // 119: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	104, // [104:120] is the sub-list for method output_type
-	88,  // [88:104] is the sub-list for method input_type
-	88,  // [88:88] is the sub-list for extension type_name
-	88,  // [88:88] is the sub-list for extension extendee
-	0,   // [0:88] is the sub-list for field type_name
+	54,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	62,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	62,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	62,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	5,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
+	63,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	55,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	7,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
+	56,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	9,   // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
+	10,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
+	5,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
+	11,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
+	57,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	13,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	58,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	64,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	62,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	19,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	62,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	64,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	62,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	62,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	62,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	18,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	14,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
+	0,   // 26: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
+	63,  // 27: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	5,   // 28: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	0,   // 29: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
+	5,   // 30: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	59,  // 31: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	62,  // 32: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	62,  // 33: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	23,  // 34: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	13,  // 35: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	23,  // 36: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	11,  // 37: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,   // 38: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	64,  // 39: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,   // 40: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	64,  // 41: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	64,  // 42: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	64,  // 43: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	64,  // 44: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	64,  // 45: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	25,  // 46: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	60,  // 47: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	5,   // 48: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	65,  // 49: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	65,  // 50: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	18,  // 51: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	16,  // 52: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	14,  // 53: reparto.v1.Task.after:type_name -> reparto.v1.After
+	17,  // 54: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	64,  // 55: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	64,  // 56: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	5,   // 57: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	1,   // 58: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	24,  // 59: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	62,  // 60: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	1,   // 61: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	24,  // 62: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 63: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	31,  // 64: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	2,   // 65: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 66: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	64,  // 67: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	64,  // 68: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	61,  // 69: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	24,  // 70: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	24,  // 71: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	24,  // 72: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	31,  // 73: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	31,  // 74: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	31,  // 75: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	31,  // 76: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	47,  // 77: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	64,  // 78: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 79: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	64,  // 80: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	62,  // 81: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	62,  // 82: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	64,  // 83: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	16,  // 84: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	17,  // 85: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	13,  // 86: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	62,  // 87: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	24,  // 88: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	24,  // 89: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	3,   // 90: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	6,   // 91: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	12,  // 92: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	21,  // 93: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	26,  // 94: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	28,  // 95: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	30,  // 96: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	33,  // 97: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	35,  // 98: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	37,  // 99: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	39,  // 100: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	41,  // 101: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	43,  // 102: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	45,  // 103: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	48,  // 104: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	50,  // 105: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	52,  // 106: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	4,   // 107: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	8,   // 108: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	20,  // 109: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	22,  // 110: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	27,  // 111: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	29,  // 112: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	32,  // 113: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	34,  // 114: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	36,  // 115: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	38,  // 116: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	40,  // 117: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	42,  // 118: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	44,  // 119: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	46,  // 120: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	49,  // 121: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	51,  // 122: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	53,  // 123: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	107, // [107:124] is the sub-list for method output_type
+	90,  // [90:107] is the sub-list for method input_type
+	90,  // [90:90] is the sub-list for extension type_name
+	90,  // [90:90] is the sub-list for extension extendee
+	0,   // [0:90] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -4899,8 +5090,8 @@ func file_reparto_v1_task_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   57,
+			NumEnums:      3,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

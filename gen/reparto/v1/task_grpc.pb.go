@@ -28,6 +28,7 @@ const (
 	TaskService_ListTasks_FullMethodName          = "/reparto.v1.TaskService/ListTasks"
 	TaskService_CancelTask_FullMethodName         = "/reparto.v1.TaskService/CancelTask"
 	TaskService_RetryTask_FullMethodName          = "/reparto.v1.TaskService/RetryTask"
+	TaskService_DeleteTask_FullMethodName         = "/reparto.v1.TaskService/DeleteTask"
 	TaskService_CancelTasks_FullMethodName        = "/reparto.v1.TaskService/CancelTasks"
 	TaskService_RetryTasks_FullMethodName         = "/reparto.v1.TaskService/RetryTasks"
 	TaskService_DeleteTasks_FullMethodName        = "/reparto.v1.TaskService/DeleteTasks"
@@ -141,10 +142,10 @@ type TaskServiceClient interface {
 	// WaitTask waits until an enqueued task has its outcome, but no longer than `timeout`.
 	// If the task has no outcome by then, `done` is false; that is not an error.
 	WaitTask(ctx context.Context, in *WaitTaskRequest, opts ...grpc.CallOption) (*WaitTaskResponse, error)
-	// ListTasks lists enqueued tasks in the descending order of their ids, which is newest
-	// first where the balancer made the ids. A page may have fewer tasks than requested, or
-	// none, and still have a next page. It has at most 3 MiB. If several balancers share a
-	// store, the list has the tasks of all.
+	// ListTasks lists enqueued tasks, by default in the descending order of their ids. Each
+	// call reads a limited number of tasks. So a page may have fewer than requested, or none,
+	// and still have a next page: only the last page shows that no more tasks match. A page
+	// has at most 3 MiB. If several balancers share a store, the list has the tasks of all.
 	ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error)
 	// CancelTask cancels an enqueued task. If the task has its outcome already, nothing
 	// changes and the response has that outcome.
@@ -153,6 +154,9 @@ type TaskServiceClient interface {
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
+	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
+	// with TASK_NOT_FINISHED. A repeated call gets TASK_NOT_FOUND.
+	DeleteTask(ctx context.Context, in *DeleteTaskRequest, opts ...grpc.CallOption) (*DeleteTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some
 	// seconds. Call it again with `next_page_token` until that is empty.
@@ -298,6 +302,16 @@ func (c *taskServiceClient) RetryTask(ctx context.Context, in *RetryTaskRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RetryTaskResponse)
 	err := c.cc.Invoke(ctx, TaskService_RetryTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) DeleteTask(ctx context.Context, in *DeleteTaskRequest, opts ...grpc.CallOption) (*DeleteTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_DeleteTask_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -487,10 +501,10 @@ type TaskServiceServer interface {
 	// WaitTask waits until an enqueued task has its outcome, but no longer than `timeout`.
 	// If the task has no outcome by then, `done` is false; that is not an error.
 	WaitTask(context.Context, *WaitTaskRequest) (*WaitTaskResponse, error)
-	// ListTasks lists enqueued tasks in the descending order of their ids, which is newest
-	// first where the balancer made the ids. A page may have fewer tasks than requested, or
-	// none, and still have a next page. It has at most 3 MiB. If several balancers share a
-	// store, the list has the tasks of all.
+	// ListTasks lists enqueued tasks, by default in the descending order of their ids. Each
+	// call reads a limited number of tasks. So a page may have fewer than requested, or none,
+	// and still have a next page: only the last page shows that no more tasks match. A page
+	// has at most 3 MiB. If several balancers share a store, the list has the tasks of all.
 	ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error)
 	// CancelTask cancels an enqueued task. If the task has its outcome already, nothing
 	// changes and the response has that outcome.
@@ -499,6 +513,9 @@ type TaskServiceServer interface {
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
+	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
+	// with TASK_NOT_FINISHED. A repeated call gets TASK_NOT_FOUND.
+	DeleteTask(context.Context, *DeleteTaskRequest) (*DeleteTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some
 	// seconds. Call it again with `next_page_token` until that is empty.
@@ -580,6 +597,9 @@ func (UnimplementedTaskServiceServer) CancelTask(context.Context, *CancelTaskReq
 }
 func (UnimplementedTaskServiceServer) RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTask not implemented")
+}
+func (UnimplementedTaskServiceServer) DeleteTask(context.Context, *DeleteTaskRequest) (*DeleteTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteTask not implemented")
 }
 func (UnimplementedTaskServiceServer) CancelTasks(context.Context, *CancelTasksRequest) (*CancelTasksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelTasks not implemented")
@@ -763,6 +783,24 @@ func _TaskService_RetryTask_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TaskService_DeleteTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).DeleteTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_DeleteTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).DeleteTask(ctx, req.(*DeleteTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TaskService_CancelTasks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CancelTasksRequest)
 	if err := dec(in); err != nil {
@@ -916,6 +954,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RetryTask",
 			Handler:    _TaskService_RetryTask_Handler,
+		},
+		{
+			MethodName: "DeleteTask",
+			Handler:    _TaskService_DeleteTask_Handler,
 		},
 		{
 			MethodName: "CancelTasks",

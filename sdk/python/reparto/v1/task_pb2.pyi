@@ -8,6 +8,10 @@ from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+TASK_ORDER_ENQUEUED: TaskOrder
+TASK_ORDER_FINISHED: TaskOrder
+TASK_ORDER_ID: TaskOrder
+TASK_ORDER_UNSPECIFIED: TaskOrder
 TASK_STATE_CANCELLED: TaskState
 TASK_STATE_EXPIRED: TaskState
 TASK_STATE_FAILED: TaskState
@@ -137,6 +141,16 @@ class ClientLimits(_message.Message):
     server_id: str
     def __init__(self, max_payload_bytes: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., max_frame_tasks: _Optional[int] = ..., max_in_flight: _Optional[int] = ..., server_id: _Optional[str] = ..., max_timeout_ms: _Optional[int] = ..., heartbeat_interval_ms: _Optional[int] = ..., features: _Optional[_Iterable[str]] = ..., answers_heartbeats: bool = ...) -> None: ...
 
+class DeleteTaskRequest(_message.Message):
+    __slots__ = ["task_id"]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ...) -> None: ...
+
+class DeleteTaskResponse(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
 class DeleteTasksRequest(_message.Message):
     __slots__ = ["dry_run", "filter", "page_token"]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
@@ -182,7 +196,7 @@ class EnqueueStreamResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueTask(_message.Message):
-    __slots__ = ["after", "attempt_timeout", "backoff", "delay", "expire_time", "fresh_id", "function", "key", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    __slots__ = ["after", "attempt_timeout", "backoff", "delay", "expire_time", "failed_retention", "fresh_id", "function", "key", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -195,6 +209,7 @@ class EnqueueTask(_message.Message):
     BACKOFF_FIELD_NUMBER: _ClassVar[int]
     DELAY_FIELD_NUMBER: _ClassVar[int]
     EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
+    FAILED_RETENTION_FIELD_NUMBER: _ClassVar[int]
     FRESH_ID_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -214,6 +229,7 @@ class EnqueueTask(_message.Message):
     backoff: Backoff
     delay: _duration_pb2.Duration
     expire_time: _timestamp_pb2.Timestamp
+    failed_retention: _duration_pb2.Duration
     fresh_id: bool
     function: str
     key: str
@@ -228,7 +244,7 @@ class EnqueueTask(_message.Message):
     task_id: str
     text: str
     time_to_live: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., failed_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ...) -> None: ...
 
 class Enqueued(_message.Message):
     __slots__ = ["error", "existed", "ordered", "run_at", "state", "task_id"]
@@ -398,18 +414,20 @@ class ListFailureReasonsResponse(_message.Message):
     def __init__(self, reasons: _Optional[_Iterable[_Union[FailureReason, _Mapping]]] = ..., other_tasks: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
-    __slots__ = ["filter", "function", "page_size", "page_token", "state"]
+    __slots__ = ["filter", "function", "order", "page_size", "page_token", "state"]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    ORDER_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     filter: TaskFilter
     function: str
+    order: TaskOrder
     page_size: int
     page_token: str
     state: TaskState
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., filter: _Optional[_Union[TaskFilter, _Mapping]] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., order: _Optional[_Union[TaskOrder, str]] = ...) -> None: ...
 
 class ListTasksResponse(_message.Message):
     __slots__ = ["next_page_token", "tasks"]
@@ -678,7 +696,7 @@ class Task(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
-    __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
+    __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "key", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -690,6 +708,7 @@ class TaskFilter(_message.Message):
     ENQUEUED_FROM_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     ID_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -700,13 +719,14 @@ class TaskFilter(_message.Message):
     enqueued_from: _timestamp_pb2.Timestamp
     function: str
     id_prefix: str
+    key: str
     metadata: _containers.ScalarMap[str, str]
     owner: str
     reason: str
     state: TaskState
     waiting: bool
     worker_id: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ...) -> None: ...
 
 class WaitTaskRequest(_message.Message):
     __slots__ = ["blobs", "task_id", "timeout", "view"]
@@ -758,4 +778,7 @@ class TaskState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class TaskView(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class TaskOrder(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -435,6 +435,9 @@ func (w *writer) hintOfLinkAssign(m *linkpb.Assign) int {
 	}
 	n += 2 * baseHint * len(m.Cancels)
 	n += numberHint * len(m.Acked)
+	if m.Bids != nil {
+		n += 4 + w.hintOfLinkBids(m.Bids)
+	}
 	return n
 }
 
@@ -462,6 +465,12 @@ func (w *writer) writeLinkAssign(m *linkpb.Assign) {
 	}
 	if m.Answer {
 		w.varint(7, protowire.EncodeBool(m.Answer))
+	}
+	if m.Bids != nil {
+		hint := w.hintOfLinkBids(m.Bids)
+		at := w.open(8, hint)
+		w.writeLinkBids(m.Bids)
+		w.close(at, hint)
 	}
 }
 
@@ -491,6 +500,8 @@ func (d *decoder) readLinkAssign(m *linkpb.Assign) {
 			m.Acked = appendFixed64s(d, m.Acked, v)
 		case 7<<3 | varint:
 			m.Answer = n != 0
+		case 8<<3 | bytes:
+			d.readLinkBids(orNew(&m.Bids), v)
 		default:
 			d.useLibrary = true
 			return
@@ -1240,6 +1251,53 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 	}
 }
 
+func (w *writer) hintOfLinkBids(m *linkpb.Bids) int {
+	n := 0
+	n += 2 * baseHint * len(m.Bids)
+	for _, e := range m.Released {
+		n += taskHint + w.hintOfLinkSlots(e)
+	}
+	return n
+}
+
+func (w *writer) writeLinkBids(m *linkpb.Bids) {
+	for _, e := range m.Bids {
+		w.flat(1, e)
+	}
+	for _, e := range m.Released {
+		hint := w.hintOfLinkSlots(e)
+		at := w.open(2, hint)
+		w.writeLinkSlots(e)
+		w.close(at, hint)
+	}
+}
+
+func (d *decoder) readLinkBids(m *linkpb.Bids, b []byte) {
+	for len(b) > 0 {
+		tag, _, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.Bid
+			d.flat(orNew(&e), v)
+			m.Bids = append(m.Bids, e)
+		case 2<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.Slots
+			d.readLinkSlots(orNew(&e), v)
+			m.Released = append(m.Released, e)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
 func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
 	n := 17
 	n += len(m.TaskId)
@@ -1316,7 +1374,7 @@ func (d *decoder) readLinkResult(m *linkpb.Result, b []byte) {
 }
 
 func (w *writer) hintOfLinkSlots(m *linkpb.Slots) int {
-	n := 3
+	n := 4
 	return n
 }
 
@@ -1329,6 +1387,9 @@ func (w *writer) writeLinkSlots(m *linkpb.Slots) {
 	}
 	if m.Running != 0 {
 		w.varint(3, uint64(m.Running))
+	}
+	if m.Reserved != 0 {
+		w.varint(4, uint64(m.Reserved))
 	}
 }
 
@@ -1343,6 +1404,8 @@ func (d *decoder) readLinkSlots(m *linkpb.Slots, b []byte) {
 			m.Free = int32(n)
 		case 3<<3 | varint:
 			m.Running = int32(n)
+		case 4<<3 | varint:
+			m.Reserved = int32(n)
 		default:
 			d.useLibrary = true
 			return

@@ -15,6 +15,10 @@
 // from earlier conversations. Then the owner of tasks sends Assign, and the peer sends
 // Results. Both are numbered from 1.
 //
+// BIDS. A peer with a backlog has no free slot to report. So the owner describes its waiting
+// tasks in Bids. If one of them goes before the peer's own next task, the peer reserves the next
+// free slot for the owner, and says so in Slots. The owner sends a task, or releases the slot.
+//
 // REPAIR. Any message may be lost. When a number is missing, the receiver ignores the rest
 // of the conversation, and the owner opens a new one with a higher number. What Running
 // does not list never arrived, or has been forgotten, so the owner takes those tasks back.
@@ -161,6 +165,8 @@ type Report struct {
 	// Identifies the balancer's blob store. Empty: it has none. Balancers with the same one
 	// exchange references instead of large payloads and results.
 	Blobs string `protobuf:"bytes,5,opt,name=blobs,proto3" json:"blobs,omitempty"`
+	// The balancer reserves slots for Bids. An older one ignores them.
+	TakesBids bool `protobuf:"varint,6,opt,name=takes_bids,json=takesBids,proto3" json:"takes_bids,omitempty"`
 	// Changes when the balancer's Descriptions do. 0: it has none.
 	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -230,6 +236,13 @@ func (x *Report) GetBlobs() string {
 		return x.Blobs
 	}
 	return ""
+}
+
+func (x *Report) GetTakesBids() bool {
+	if x != nil {
+		return x.TakesBids
+	}
+	return false
 }
 
 func (x *Report) GetDescriptions() uint64 {
@@ -609,7 +622,9 @@ type Assign struct {
 	// Tokens of the results that the peer may delete.
 	Acked []uint64 `protobuf:"fixed64,6,rep,packed,name=acked,proto3" json:"acked,omitempty"`
 	// The peer must answer at once, even if it has no results.
-	Answer        bool `protobuf:"varint,7,opt,name=answer,proto3" json:"answer,omitempty"`
+	Answer bool `protobuf:"varint,7,opt,name=answer,proto3" json:"answer,omitempty"`
+	// If set, it replaces the earlier bids of this conversation, for all offers.
+	Bids          *Bids `protobuf:"bytes,8,opt,name=bids,proto3" json:"bids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -693,6 +708,180 @@ func (x *Assign) GetAnswer() bool {
 	return false
 }
 
+func (x *Assign) GetBids() *Bids {
+	if x != nil {
+		return x.Bids
+	}
+	return nil
+}
+
+// Bids describes the tasks that wait at the owner and that the peer could run.
+type Bids struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 256. Those of one function are adjacent, and so are those of one of its principals
+	// and of one of their keys.
+	Bids []*Bid `protobuf:"bytes,1,rep,name=bids,proto3" json:"bids,omitempty"`
+	// The reserved slots that the owner has no task for, in Slots.reserved.
+	Released      []*Slots `protobuf:"bytes,2,rep,name=released,proto3" json:"released,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bids) Reset() {
+	*x = Bids{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bids) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bids) ProtoMessage() {}
+
+func (x *Bids) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bids.ProtoReflect.Descriptor instead.
+func (*Bids) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Bids) GetBids() []*Bid {
+	if x != nil {
+		return x.Bids
+	}
+	return nil
+}
+
+func (x *Bids) GetReleased() []*Slots {
+	if x != nil {
+		return x.Released
+	}
+	return nil
+}
+
+// Bid describes waiting tasks that differ only in their age.
+type Bid struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Function  string                 `protobuf:"bytes,1,opt,name=function,proto3" json:"function,omitempty"`
+	Principal string                 `protobuf:"bytes,2,opt,name=principal,proto3" json:"principal,omitempty"`
+	Key       string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Priority  int32                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	Durable   bool                   `protobuf:"varint,5,opt,name=durable,proto3" json:"durable,omitempty"`
+	Tasks     int32                  `protobuf:"varint,6,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// How long the first and the last of them have waited, in microseconds.
+	LongestUs  int64 `protobuf:"varint,7,opt,name=longest_us,json=longestUs,proto3" json:"longest_us,omitempty"`
+	ShortestUs int64 `protobuf:"varint,8,opt,name=shortest_us,json=shortestUs,proto3" json:"shortest_us,omitempty"`
+	// The size of the first one's payload.
+	PayloadBytes  int32 `protobuf:"varint,9,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bid) Reset() {
+	*x = Bid{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bid) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bid) ProtoMessage() {}
+
+func (x *Bid) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bid.ProtoReflect.Descriptor instead.
+func (*Bid) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Bid) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *Bid) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Bid) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Bid) GetPriority() int32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Bid) GetDurable() bool {
+	if x != nil {
+		return x.Durable
+	}
+	return false
+}
+
+func (x *Bid) GetTasks() int32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *Bid) GetLongestUs() int64 {
+	if x != nil {
+		return x.LongestUs
+	}
+	return 0
+}
+
+func (x *Bid) GetShortestUs() int64 {
+	if x != nil {
+		return x.ShortestUs
+	}
+	return 0
+}
+
+func (x *Bid) GetPayloadBytes() int32 {
+	if x != nil {
+		return x.PayloadBytes
+	}
+	return 0
+}
+
 // Task is an assignment. The peer's worker sees the same task ID and attempt as a worker
 // of the owner would.
 type Task struct {
@@ -728,7 +917,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +929,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[8]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +942,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{8}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Task) GetTaskId() string {
@@ -879,7 +1068,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -891,7 +1080,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[9]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -904,7 +1093,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{9}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Input) GetTaskId() string {
@@ -968,7 +1157,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -980,7 +1169,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[10]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -993,7 +1182,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{10}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Blob) GetKey() string {
@@ -1029,7 +1218,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1041,7 +1230,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1054,7 +1243,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Cancel) GetToken() uint64 {
@@ -1090,7 +1279,7 @@ type Results struct {
 
 func (x *Results) Reset() {
 	*x = Results{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1291,7 @@ func (x *Results) String() string {
 func (*Results) ProtoMessage() {}
 
 func (x *Results) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1304,7 @@ func (x *Results) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Results.ProtoReflect.Descriptor instead.
 func (*Results) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Results) GetConversation() uint64 {
@@ -1198,7 +1387,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1399,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1412,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Result) GetTaskId() string {
@@ -1304,7 +1493,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1505,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1518,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Failure) GetReason() string {
@@ -1378,7 +1567,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1579,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1592,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -1434,7 +1623,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1635,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1648,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -1504,7 +1693,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1705,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1718,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -1573,14 +1762,16 @@ type Slots struct {
 	Offer uint32                 `protobuf:"varint,1,opt,name=offer,proto3" json:"offer,omitempty"`
 	Free  int32                  `protobuf:"varint,2,opt,name=free,proto3" json:"free,omitempty"`
 	// How many tasks they run for the owner, beside the free ones.
-	Running       int32 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	Running int32 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	// How many of the free ones are reserved for the owner.
+	Reserved      int32 `protobuf:"varint,4,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1592,7 +1783,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1605,7 +1796,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -1629,6 +1820,13 @@ func (x *Slots) GetRunning() int32 {
 	return 0
 }
 
+func (x *Slots) GetReserved() int32 {
+	if x != nil {
+		return x.Reserved
+	}
+	return 0
+}
+
 // Resume asks the owner for a new Hello, because an Assign is missing.
 type Resume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1639,7 +1837,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1849,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1862,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -1683,7 +1881,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1893,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1906,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
 }
 
 // Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
@@ -1723,7 +1921,7 @@ type Descriptions struct {
 
 func (x *Descriptions) Reset() {
 	*x = Descriptions{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1933,7 @@ func (x *Descriptions) String() string {
 func (*Descriptions) ProtoMessage() {}
 
 func (x *Descriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1946,7 @@ func (x *Descriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
 func (*Descriptions) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Descriptions) GetVersion() uint64 {
@@ -1777,7 +1975,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +1987,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1802,7 +2000,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Description) GetDescriptors() []byte {
@@ -1833,13 +2031,15 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xbc\x01\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xdb\x01\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
 	"\bdraining\x18\x03 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x14\n" +
-	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\"\n" +
+	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\x1d\n" +
+	"\n" +
+	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\"\n" +
 	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xd1\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
@@ -1867,7 +2067,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x04 \x01(\rR\x05offer\x12\x1a\n" +
-	"\bfinished\x18\x05 \x01(\bR\bfinished\"\xe8\x01\n" +
+	"\bfinished\x18\x05 \x01(\bR\bfinished\"\x93\x02\n" +
 	"\x06Assign\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
@@ -1875,7 +2075,23 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05tasks\x18\x04 \x03(\v2\x15.reparto.link.v1.TaskR\x05tasks\x121\n" +
 	"\acancels\x18\x05 \x03(\v2\x17.reparto.link.v1.CancelR\acancels\x12\x14\n" +
 	"\x05acked\x18\x06 \x03(\x06R\x05acked\x12\x16\n" +
-	"\x06answer\x18\a \x01(\bR\x06answer\"\xc7\x04\n" +
+	"\x06answer\x18\a \x01(\bR\x06answer\x12)\n" +
+	"\x04bids\x18\b \x01(\v2\x15.reparto.link.v1.BidsR\x04bids\"d\n" +
+	"\x04Bids\x12(\n" +
+	"\x04bids\x18\x01 \x03(\v2\x14.reparto.link.v1.BidR\x04bids\x122\n" +
+	"\breleased\x18\x02 \x03(\v2\x16.reparto.link.v1.SlotsR\breleased\"\x82\x02\n" +
+	"\x03Bid\x12\x1a\n" +
+	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x1c\n" +
+	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1a\n" +
+	"\bpriority\x18\x04 \x01(\x05R\bpriority\x12\x18\n" +
+	"\adurable\x18\x05 \x01(\bR\adurable\x12\x14\n" +
+	"\x05tasks\x18\x06 \x01(\x05R\x05tasks\x12\x1d\n" +
+	"\n" +
+	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
+	"\vshortest_us\x18\b \x01(\x03R\n" +
+	"shortestUs\x12#\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xc7\x04\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -1960,11 +2176,12 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x12\x18\n" +
 	"\apercent\x18\x03 \x01(\x01R\apercent\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1b\n" +
-	"\tworker_id\x18\x05 \x01(\tR\bworkerId\"K\n" +
+	"\tworker_id\x18\x05 \x01(\tR\bworkerId\"g\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05offer\x18\x01 \x01(\rR\x05offer\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x05R\x04free\x12\x18\n" +
-	"\arunning\x18\x03 \x01(\x05R\arunning\",\n" +
+	"\arunning\x18\x03 \x01(\x05R\arunning\x12\x1a\n" +
+	"\breserved\x18\x04 \x01(\x05R\breserved\",\n" +
 	"\x06Resume\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\"\n" +
 	"\n" +
@@ -1988,7 +2205,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),      // 0: reparto.link.v1.Message
 	(*Report)(nil),       // 1: reparto.link.v1.Report
@@ -1998,60 +2215,65 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Running)(nil),      // 5: reparto.link.v1.Running
 	(*RunningTask)(nil),  // 6: reparto.link.v1.RunningTask
 	(*Assign)(nil),       // 7: reparto.link.v1.Assign
-	(*Task)(nil),         // 8: reparto.link.v1.Task
-	(*Input)(nil),        // 9: reparto.link.v1.Input
-	(*Blob)(nil),         // 10: reparto.link.v1.Blob
-	(*Cancel)(nil),       // 11: reparto.link.v1.Cancel
-	(*Results)(nil),      // 12: reparto.link.v1.Results
-	(*Result)(nil),       // 13: reparto.link.v1.Result
-	(*Failure)(nil),      // 14: reparto.link.v1.Failure
-	(*Returned)(nil),     // 15: reparto.link.v1.Returned
-	(*Lost)(nil),         // 16: reparto.link.v1.Lost
-	(*Progress)(nil),     // 17: reparto.link.v1.Progress
-	(*Slots)(nil),        // 18: reparto.link.v1.Slots
-	(*Resume)(nil),       // 19: reparto.link.v1.Resume
-	(*Describe)(nil),     // 20: reparto.link.v1.Describe
-	(*Descriptions)(nil), // 21: reparto.link.v1.Descriptions
-	(*Description)(nil),  // 22: reparto.link.v1.Description
-	nil,                  // 23: reparto.link.v1.Task.MetadataEntry
-	nil,                  // 24: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                  // 25: reparto.link.v1.Result.MetadataEntry
+	(*Bids)(nil),         // 8: reparto.link.v1.Bids
+	(*Bid)(nil),          // 9: reparto.link.v1.Bid
+	(*Task)(nil),         // 10: reparto.link.v1.Task
+	(*Input)(nil),        // 11: reparto.link.v1.Input
+	(*Blob)(nil),         // 12: reparto.link.v1.Blob
+	(*Cancel)(nil),       // 13: reparto.link.v1.Cancel
+	(*Results)(nil),      // 14: reparto.link.v1.Results
+	(*Result)(nil),       // 15: reparto.link.v1.Result
+	(*Failure)(nil),      // 16: reparto.link.v1.Failure
+	(*Returned)(nil),     // 17: reparto.link.v1.Returned
+	(*Lost)(nil),         // 18: reparto.link.v1.Lost
+	(*Progress)(nil),     // 19: reparto.link.v1.Progress
+	(*Slots)(nil),        // 20: reparto.link.v1.Slots
+	(*Resume)(nil),       // 21: reparto.link.v1.Resume
+	(*Describe)(nil),     // 22: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 23: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 24: reparto.link.v1.Description
+	nil,                  // 25: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 26: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 27: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
 	3,  // 1: reparto.link.v1.Message.hello:type_name -> reparto.link.v1.Hello
 	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
-	12, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	19, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	20, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
-	21, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	14, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
+	21, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	22, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	23, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
 	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
 	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
 	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
 	6,  // 11: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
-	8,  // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
-	11, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
-	23, // 14: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	10, // 15: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	9,  // 16: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
-	10, // 17: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	24, // 18: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	14, // 19: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
-	13, // 20: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	15, // 21: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	16, // 22: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	17, // 23: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	18, // 24: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	14, // 25: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	10, // 26: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	25, // 27: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	22, // 28: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	10, // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
+	13, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
+	8,  // 14: reparto.link.v1.Assign.bids:type_name -> reparto.link.v1.Bids
+	9,  // 15: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
+	20, // 16: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
+	25, // 17: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	12, // 18: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	11, // 19: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	12, // 20: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	26, // 21: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	16, // 22: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	15, // 23: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	17, // 24: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	18, // 25: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	19, // 26: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	20, // 27: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	16, // 28: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	12, // 29: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	27, // 30: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	24, // 31: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -2065,7 +2287,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -17,7 +17,7 @@ import (
 	"reparto/internal/wire/feature"
 )
 
-func (s *Admin) ListWorkers(_ context.Context, req *pb.ListWorkersRequest) (*pb.ListWorkersResponse, error) {
+func (s *Admin) ownWorkers(req *pb.ListWorkersRequest) (*pb.ListWorkersResponse, error) {
 	if req.GetFunction() != "" {
 		if err := task.CheckFunctionName(req.GetFunction()); err != nil {
 			return nil, Refuse(err)
@@ -55,10 +55,10 @@ func (s *Admin) ListFunctions(ctx context.Context, req *pb.ListFunctionsRequest)
 	if err != nil {
 		return nil, err
 	}
-	resp, functions := &pb.ListFunctionsResponse{}, s.backend.Functions
+	resp, functions := &pb.ListFunctionsResponse{Coverage: s.ownCoverage()}, s.backend.Functions
 	if req.GetCluster() && s.opt.ClusterLoad != nil {
 		all := s.opt.ClusterLoad(ctx, after, limit+1) // one more shows whether there is a next page
-		functions, resp.MissingNodes = inOrder(all.Functions), all.Missing
+		functions, resp.MissingNodes, resp.Coverage = inOrder(all.Functions), all.Missing, s.loadCoverage(all.Missing)
 	}
 	resp.Functions, resp.NextPageToken = fillPage(limit, after, functions, func(f *dispatch.FunctionInfo) (string, *pb.Function) {
 		return f.Name, functionToWire(f)
@@ -113,9 +113,12 @@ func (s *shared) features() feature.Set {
 func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
 	info, l := s.backend.Info(), s.backend.Limits()
 	var missing []string
+	var coverage *pb.Coverage
 	if req.GetCluster() && s.opt.ClusterLoad != nil {
 		all := s.opt.ClusterLoad(ctx, "", 0)
-		info.Counts, missing = all.Totals, all.Missing
+		info.Counts, missing, coverage = all.Totals, all.Missing, s.loadCoverage(all.Missing)
+	} else if req.GetCluster() || admission.From(ctx).SeesAll() {
+		coverage = s.ownCoverage()
 	}
 	resp := &pb.GetServerInfoResponse{
 		ContractVersions: []string{string(pb.File_reparto_v1_admin_proto.Package())}, Features: s.Features(),
@@ -131,7 +134,7 @@ func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest)
 			DefaultTimeout:         durationpb.New(l.DefaultTimeout), MaxTimeout: durationpb.New(l.MaxTimeout),
 			HeartbeatInterval: durationpb.New(l.Heartbeat), ReconnectWindow: durationpb.New(l.ReconnectWindow),
 		},
-		Store: info.Store, Time: timestamppb.Now(), MissingNodes: missing,
+		Store: info.Store, Time: timestamppb.Now(), MissingNodes: missing, Coverage: coverage,
 		Caller: callerToWire(admission.From(ctx)),
 	}
 	if p := s.opt.Payloads; p != nil {

@@ -51,6 +51,7 @@ type Tasks struct {
 	*shared
 	backend  TaskBackend
 	blobs    *Payloads
+	admin    *Admin
 	enqueues enqueues
 	calls    sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
 	scans    chan struct{} // holds a token for each watch that searches the store
@@ -94,8 +95,9 @@ func New(b Backend, o Options) *Services {
 		Schedules: &Schedules{shared: all},
 		Payloads:  &Payloads{shared: all, backend: b, copies: make(chan struct{}, maxCopies)},
 	}
-	s.Tasks = &Tasks{shared: all, backend: b, blobs: s.Payloads, calls: sync.Pool{New: newCall}, scans: make(chan struct{}, maxScans)}
+	s.Tasks = &Tasks{shared: all, backend: b, blobs: s.Payloads, admin: s.Admin, calls: sync.Pool{New: newCall}, scans: make(chan struct{}, maxScans)}
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
+	s.serveOthers()
 	s.limitOwners()
 	return s
 }

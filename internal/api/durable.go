@@ -125,7 +125,11 @@ func (s *Tasks) retry(ctx context.Context, id string) (*task.Record, error) {
 	if !errors.Is(err, dispatch.ErrNotFinished) {
 		return r, err
 	}
-	if r, unknown := s.backend.Task(ctx, id); unknown == nil && r.State == task.Succeeded {
+	r, unknown := s.backend.Task(ctx, id)
+	if _, lost := errors.AsType[*dispatch.StoreError](unknown); lost { // another balancer may have finished it
+		return nil, unknown
+	}
+	if unknown == nil && r.State == task.Succeeded {
 		return nil, NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished,
 			"the task has succeeded, and only failed, cancelled or expired tasks run again; enqueue a new task with another id")
 	}

@@ -28,6 +28,7 @@ func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*p
 	if len(x.StuckAt) > 0 {
 		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
 	}
+	resp.Explanation += s.admin.explainScope(ctx, x)
 	explainSchedule(resp)
 	if x.Record.Blob != nil && s.opt.Payloads == nil && !x.Record.State.Terminal() {
 		resp.Explanation += " Its payload is in a blob store, and this balancer was started without one: start it with --blobs."

@@ -41,7 +41,7 @@ func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimits
 	return &pb.SetFunctionLimitsResponse{}, nil
 }
 
-func (s *Admin) ListKeys(_ context.Context, req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
+func (s *Admin) ownKeys(req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
 	if err := cmp.Or(task.CheckFunctionName(req.GetFunction()), task.CheckText("key_prefix", req.GetKeyPrefix(), task.MaxKeyLen)); err != nil {
 		return nil, Refuse(err)
 	}

@@ -5,7 +5,6 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/dispatch"
 )
 
 func (s *Admin) PauseFunction(ctx context.Context, req *pb.PauseFunctionRequest) (*pb.PauseFunctionResponse, error) {
@@ -34,12 +33,13 @@ func (s *Admin) pause(ctx context.Context, function string, paused bool) (was bo
 	return was, nil
 }
 
-func (s *Admin) DrainWorker(_ context.Context, req *pb.DrainWorkerRequest) (*pb.DrainWorkerResponse, error) {
+// drainHere drains a worker at this balancer. The response has one entry in Nodes if it is connected.
+func (s *Admin) drainHere(req *pb.DrainWorkerRequest) (*pb.DrainWorkerResponse, error) {
 	if err := task.CheckWorkerID(req.GetWorkerId()); err != nil {
 		return nil, Refuse(err)
 	}
 	if !s.backend.DrainWorker(req.GetWorkerId()) {
-		return nil, Refuse(dispatch.ErrWorkerNotFound)
+		return &pb.DrainWorkerResponse{}, nil
 	}
-	return &pb.DrainWorkerResponse{}, nil
+	return &pb.DrainWorkerResponse{Nodes: []string{s.ownCoverage().GetNode()}}, nil
 }

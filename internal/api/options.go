@@ -53,6 +53,8 @@ type Options struct {
 	// ClusterLoad returns the numbers of all these balancers, added up, with at most limit
 	// functions after a name. Default: the numbers are those of the backend.
 	ClusterLoad func(ctx context.Context, after string, limit int) dispatch.ClusterLoad
+	// Cluster reaches these balancers. Default: there are none.
+	Cluster Cluster
 	// Features returns the features that all these balancers have. Default: feature.All.
 	Features func() feature.Set
 	// Payloads gives access to payloads and results in a blob store. Default: there is none.

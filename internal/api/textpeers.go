@@ -42,7 +42,7 @@ func (s *Admin) ReportTextPeers(ctx context.Context, req *pb.ReportTextPeersRequ
 	return &pb.ReportTextPeersResponse{}, nil
 }
 
-func (s *Admin) ListTextPeers(_ context.Context, req *pb.ListTextPeersRequest) (*pb.ListTextPeersResponse, error) {
+func (s *Admin) ownTextPeers(req *pb.ListTextPeersRequest) (*pb.ListTextPeersResponse, error) {
 	limit, token, err := pageUpTo(req.GetPageSize(), req.GetPageToken(), task.MaxIDLen+2*maxTextAddress+8)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,14 @@ func (s *Tasks) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(
 		return err
 	}
 	w := &watch{s: s, who: admission.From(ctx), send: send, changes: changes{ready: make(chan struct{}, 1)}, silence: min(watchSilence, s.limits.Heartbeat*3/2)}
+	if c := s.opt.Cluster; c != nil {
+		var stop func()
+		ctx, stop = c.WhileLeased(ctx)
+		defer stop()
+	}
+	if err := cutOff(ctx); err != nil {
+		return err
+	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	ended := s.Polls.begin(end)
@@ -42,7 +51,18 @@ func (s *Tasks) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(
 	if ended() && err != nil {
 		return Refuse(dispatch.ErrDraining)
 	}
-	return err
+	if err != nil {
+		return cmp.Or(cutOff(ctx), err)
+	}
+	return nil
+}
+
+// cutOff returns a refusal if Cluster.WhileLeased has ended the context.
+func cutOff(ctx context.Context) error {
+	if lost, ok := errors.AsType[*dispatch.StoreError](context.Cause(ctx)); ok {
+		return Refuse(lost)
+	}
+	return nil
 }
 
 func checkWatch(req *pb.WatchTasksRequest) error {

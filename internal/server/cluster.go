@@ -57,6 +57,7 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, s.cluster.Features
+	s.o.API.Cluster = s.cluster
 	s.o.API.Scheduler.Delay = s.tickDelay
 	if s.metrics != nil {
 		s.metrics.WatchCluster(metrics.Cluster{Sharing: s.cluster.Sharing, Connections: p.Connections})

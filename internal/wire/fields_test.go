@@ -16,10 +16,10 @@ import (
 func isRare(path string) bool {
 	first, _, _ := strings.Cut(path, ".")
 	switch first {
-	case "limits", "register", "progress", "ack", "report", "hello", "running", "resume":
+	case "limits", "register", "progress", "ack", "report", "hello", "running", "resume", "describe", "descriptions":
 		return true
 	}
-	return strings.Contains(path, "rare_") || strings.HasPrefix(path, "describe") || strings.HasPrefix(path, "descriptions")
+	return strings.Contains(path, "rare_")
 }
 
 // variants returns a message of the type of m for each field, and one with all fields that are

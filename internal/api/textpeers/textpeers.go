@@ -276,7 +276,8 @@ type Place struct {
 	Kind    Kind
 }
 
-func (p Place) compare(q Place) int {
+// Compare orders places as a listing does.
+func (p Place) Compare(q Place) int {
 	return cmp.Or(cmp.Compare(p.Port, q.Port), p.Address.Compare(q.Address), cmp.Compare(p.Adapter, q.Adapter), cmp.Compare(p.Kind, q.Kind))
 }
 
@@ -286,13 +287,13 @@ func (t *Inventory) List(now time.Time, after Place, limit int) []Listed {
 	defer t.mu.Unlock()
 	var found []Listed
 	shorten := func() {
-		slices.SortFunc(found, func(p, q Listed) int { return p.compare(q.Place) })
+		slices.SortFunc(found, func(p, q Listed) int { return p.Compare(q.Place) })
 		found = found[:min(len(found), limit)]
 	}
 	for id, a := range t.adapters {
 		for key, p := range a.peers {
 			place := Place{p.port.Value(), key.Address, id, key.Kind}
-			if place.compare(after) <= 0 || t.forgotten(now, p) {
+			if place.Compare(after) <= 0 || t.forgotten(now, p) {
 				continue
 			}
 			found = append(found, Listed{

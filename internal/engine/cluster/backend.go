@@ -22,7 +22,7 @@ type Backend struct {
 func (b *Backend) WaitTask(ctx context.Context, id string) (*task.Record, error) {
 	for first := true; ; first = false {
 		if b.Holds(id) {
-			return b.Dispatcher.WaitTask(ctx, id)
+			return b.waitHeld(ctx, id)
 		}
 		r, err := b.read(ctx, id, !first)
 		if err != nil || r != nil && r.State.Terminal() {

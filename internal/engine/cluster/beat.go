@@ -16,12 +16,16 @@ func (c *Cluster) runBeats(ctx context.Context) error {
 	interval := c.rule.interval()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	defer c.lease.stop()
 	renewed, warned := time.Now(), false
 	for {
+		extra := false
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
+		case <-c.newcomer:
+			extra = true
 		}
 		began := time.Now()
 		next, err := c.beat(ctx)
@@ -42,6 +46,9 @@ func (c *Cluster) runBeats(ctx context.Context) error {
 				warned = true
 				c.log.Warn("this balancer can write to the store, but not renew its tasks there; other balancers will adopt them", "error", err, "after", c.opt.Lease)
 			}
+		}
+		if extra {
+			continue
 		}
 		wait := interval - time.Since(began)
 		if !next.IsZero() {
@@ -68,6 +75,7 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	c.seen(journals)
 	adopt, next := c.rule.observe(time.Now(), journals)
 	c.mu.Unlock()
+	c.lease.renew(ctx, began.Add(c.opt.Lease))
 	wake(c.features.beat)
 	if c.local.Info().Draining { // adopted tasks would wait here until it has ended
 		return time.Time{}, nil
@@ -235,4 +243,14 @@ func (c *Cluster) holder(journal uint32) (j task.JournalInfo) {
 		return c.journals[i]
 	}
 	return j
+}
+
+// heardOf makes the next beat come at once if a holder is not known yet, so that questions to all
+// balancers include it.
+func (c *Cluster) heardOf(holder string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if holder != "" && !slices.ContainsFunc(c.journals, func(j task.JournalInfo) bool { return j.Holder == holder }) {
+		wake(c.newcomer)
+	}
 }

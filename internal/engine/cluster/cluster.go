@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/cluster/feed"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/feature"
 )
@@ -84,12 +85,15 @@ type Cluster struct {
 	local *dispatch.Dispatcher // set by Join
 
 	health    health
+	lease     lease
+	feed      *feed.Feed // set by Join
 	waits     waits
 	watches   watches
 	follows   follows
 	questions questions
 	features  features
 	adopted   chan struct{} // wakes runAdoptions
+	newcomer  chan struct{} // wakes runBeats
 	reads     chan struct{} // holds a value for each call that reads an awaited task
 	reload    atomic.Bool   // the journals of this balancer must be loaded again
 
@@ -127,6 +131,7 @@ func New(s Store, o Options) (*Cluster, error) {
 	}
 	return &Cluster{
 		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{}, adopted: make(chan struct{}, 1),
+		newcomer:  make(chan struct{}, 1),
 		reads:     make(chan struct{}, maxReads),
 		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1)},
 		watches:   watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
@@ -155,6 +160,8 @@ func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
 // the Backend for clients. Call it once, before Run.
 func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
+	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
+	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 	return &Backend{d, c}
 }
 
@@ -165,7 +172,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
-		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures,
+		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures, c.feed.Run,
 	} {
 		running.Go(func() {
 			if err := run(ctx); errors.Is(err, task.ErrFenced) {

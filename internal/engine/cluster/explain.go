@@ -76,6 +76,9 @@ func (c *Cluster) explainTo(ctx context.Context, m *message) error {
 // ExplainTask asks the balancer that holds the task. If that does not answer in time, the
 // explanation has only the record and the holder's name.
 func (b *Backend) ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error) {
+	if err := b.doubt(ctx, id); err != nil {
+		return nil, err
+	}
 	x, err := b.Dispatcher.ExplainTask(ctx, id)
 	if err != nil || x.Record.State.Terminal() || b.Holds(id) {
 		return x, err

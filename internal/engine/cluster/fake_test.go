@@ -26,6 +26,7 @@ type sharedStore struct {
 	mute    atomic.Bool  // only Beat fails
 	queries atomic.Int64 // calls of GetMany
 	others  atomic.Int64 // calls of Write and Get
+	sent    atomic.Int64 // messages
 	server  atomic.Int64 // identifies the server
 }
 
@@ -68,6 +69,11 @@ func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
 		journals[i].Server = fmt.Sprint(s.server.Load())
 	}
 	return journals, err
+}
+
+func (s *sharedStore) Send(ctx context.Context, messages []task.Message) error {
+	s.sent.Add(int64(len(messages)))
+	return s.Store.Send(ctx, messages)
 }
 
 func (s *sharedStore) Receive(ctx context.Context) (task.Inbox, error) {

@@ -58,7 +58,7 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 		})
 		var lacking feature.Set
 		for _, has := range answered {
-			lacking |= c.opt.Features &^ has
+			lacking |= c.opt.Features &^ has &^ feature.ClusterViews // a view names the balancers that lack it
 		}
 		if was := c.features.lacking.Swap(uint64(lacking)); lacking != 0 && was != uint64(lacking) {
 			c.log.Info("an older balancer shares the store; clients can't use these features until it is updated", "features", lacking.Names())

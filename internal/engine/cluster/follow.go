@@ -14,12 +14,12 @@ import (
 // tasks, that includes tasks of other balancers. Their changes are found by a query of the
 // store about once a second, so short states may be missing, but never an outcome: their holders
 // report those at once. A task that is deleted before its outcome was found comes without a state.
-// Without IDs, only the changes of tasks that this balancer holds are passed.
+// Without IDs, see package feed.
 func (b *Backend) Follow(f dispatch.Follower, which dispatch.Followed) (stop func()) {
-	stopLocal := b.Dispatcher.Follow(f, which)
 	if len(which.IDs) == 0 {
-		return stopLocal
+		return b.c.feed.Follow(f, which.Owner)
 	}
+	stopLocal := b.Dispatcher.Follow(f, which)
 	stopQueries := b.c.follows.add(f, which.IDs)
 	return func() {
 		stopLocal()

@@ -53,6 +53,7 @@ func (c *Cluster) askLoads(ctx context.Context, asked map[uint32]string, questio
 	ctx, cancel := context.WithTimeout(ctx, c.opt.AnswerLimit)
 	defer cancel()
 	question.From, question.Question = c.ownJournal(), number
+	question.Holder = c.holder(question.From).Holder
 	for journal := range asked {
 		_ = c.send(ctx, journal, askLoad, question) // else it stays in asked
 	}

@@ -40,7 +40,7 @@ func TestLoad_SeveralBalancers_AddsUp(t *testing.T) {
 			if l.Totals.Queued != 1 || !slices.Equal(l.Missing, []string{"balancer-1"}) || time.Since(began) != wait {
 				t.Errorf("without an answer: %+v after %v, want it after %v", l, time.Since(began), wait)
 			}
-			time.Sleep(time.Second)
+			time.Sleep(3 * time.Second)
 		}
 	})
 }

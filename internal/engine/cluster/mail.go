@@ -27,6 +27,7 @@ const (
 
 // message is the body of a task.Message. Which fields are set depends on the kind.
 type message struct {
+	Holder   string               `json:",omitempty"` // of the journal From
 	ID       string               `json:",omitempty"`
 	IDs      []string             `json:",omitempty"`
 	From     uint32               `json:",omitempty"`
@@ -152,6 +153,7 @@ func (c *Cluster) handle(ctx context.Context, received *task.Message) error {
 	case askExplanation:
 		return c.explainTo(ctx, &m)
 	case askLoad:
+		c.heardOf(m.Holder)
 		return c.send(ctx, m.From, answerLoad, message{From: received.Journal, Question: m.Question, Load: c.load(m.After, m.Limit)})
 	case askTopic:
 		return c.answer(ctx, received.Journal, &m)

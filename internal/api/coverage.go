@@ -1,0 +1,120 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/engine/cluster"
+)
+
+// Cluster is the other balancers of a shared store; see cluster.Cluster.
+type Cluster interface {
+	Serve(topic string, handle func(ctx context.Context, question []byte) ([]byte, error))
+	AskOthers(ctx context.Context, topic string, question []byte) []cluster.Reply
+	CutOff() bool
+	WhileLeased(ctx context.Context) (_ context.Context, stop func())
+}
+
+// ownCoverage returns the coverage of a response that describes only this balancer; nil if it works
+// alone.
+func (s *Admin) ownCoverage() *pb.Coverage {
+	if s.opt.Nodes == nil {
+		return nil
+	}
+	nodes := s.opt.Nodes()
+	if len(nodes) == 0 {
+		return nil
+	}
+	c := &pb.Coverage{CutOff: s.opt.Cluster != nil && s.opt.Cluster.CutOff()}
+	for _, n := range nodes {
+		switch {
+		case n.Self:
+			c.Node, c.Nodes = n.Name, []string{n.Name}
+		case n.Name == "":
+		case len(n.Journals) > 0:
+			c.UnaskedNodes = append(c.UnaskedNodes, n.Name)
+		default:
+			c.LinkedNodes = append(c.LinkedNodes, n.Name)
+		}
+	}
+	slices.Sort(c.UnaskedNodes)
+	return c
+}
+
+// loadCoverage returns the coverage of a response from Options.ClusterLoad.
+func (s *Admin) loadCoverage(missing []string) *pb.Coverage {
+	c := s.ownCoverage()
+	if c == nil {
+		return nil
+	}
+	c.Nodes = append(c.Nodes, slices.DeleteFunc(c.UnaskedNodes, func(name string) bool { return slices.Contains(missing, name) })...)
+	slices.Sort(c.Nodes)
+	c.SilentNodes, c.UnaskedNodes = missing, nil
+	return c
+}
+
+// relayed is a call that a balancer passes on to the others, after it has checked the request and
+// the caller's right. The others answer for themselves alone.
+type relayed[Request, Response proto.Message] struct {
+	topic string
+	own   func(*Admin, Request) (Response, error)
+}
+
+// answer is the response of one balancer.
+type answer[Response any] struct {
+	node string
+	resp Response
+}
+
+func (r relayed[Request, Response]) serve(s *Admin) {
+	s.opt.Cluster.Serve(r.topic, func(_ context.Context, question []byte) ([]byte, error) {
+		req, err := decode[Request](question)
+		if err != nil {
+			return nil, err
+		}
+		resp, err := r.own(s, req)
+		if err != nil {
+			return nil, err
+		}
+		return proto.Marshal(resp)
+	})
+}
+
+// gather returns the response of this balancer, and if all is true those of the others after it.
+func (r relayed[Request, Response]) gather(ctx context.Context, s *Admin, req Request, all bool) ([]answer[Response], *pb.Coverage, error) {
+	own, err := r.own(s, req)
+	if err != nil {
+		return nil, nil, err
+	}
+	c := s.ownCoverage()
+	answers := []answer[Response]{{c.GetNode(), own}}
+	if !all || c == nil || s.opt.Cluster == nil {
+		return answers, c, nil
+	}
+	question, err := proto.Marshal(req)
+	if err != nil {
+		return nil, nil, failed(ctx, s.log.log, err)
+	}
+	c.UnaskedNodes = nil
+	for _, reply := range s.opt.Cluster.AskOthers(ctx, r.topic, question) {
+		resp, err := decode[Response](reply.Answer)
+		switch {
+		case reply.TooOld:
+			c.OutdatedNodes = append(c.OutdatedNodes, reply.Balancer)
+		case reply.Err != nil || err != nil:
+			c.SilentNodes = append(c.SilentNodes, reply.Balancer)
+		default:
+			c.Nodes, answers = append(c.Nodes, reply.Balancer), append(answers, answer[Response]{reply.Balancer, resp})
+		}
+	}
+	slices.Sort(c.Nodes)
+	return answers, c, nil
+}
+
+func decode[M proto.Message](encoded []byte) (m M, err error) {
+	m, _ = m.ProtoReflect().New().Interface().(M)
+	return m, proto.Unmarshal(encoded, m)
+}

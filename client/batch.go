@@ -162,21 +162,25 @@ func (b *batches) requests() int {
 	return min(max(n/tasksPerRequest, minRequests), maxRequests)
 }
 
-// alone enqueues a task in a request of its own. The balancer asks the blob store about such a
-// task first, and others should not wait for that.
-func (b *batches) alone(c *Client, k *enqueuing) {
+// alone enqueues tasks in a request of their own: a part of a graph, or a task about which the
+// balancer asks the blob store first. It takes over the slice.
+func (b *batches) alone(c *Client, tasks ...*enqueuing) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
-		k.fail(c.errClosed(k.wire.TaskId))
+		for _, k := range tasks {
+			k.fail(c.errClosed(k.wire.TaskId))
+		}
 		return
 	}
 	s := &sender{c: c}
 	s.request.begin(c.life)
-	s.request.add(k)
+	for _, k := range tasks {
+		s.request.add(k)
+	}
 	b.sending.Go(func() {
 		defer s.request.cancel()
-		s.send([]*enqueuing{k}, false)
+		s.send(tasks, false)
 	})
 }
 

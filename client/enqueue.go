@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -53,6 +54,8 @@ type DurableTask struct {
 	Retention time.Duration
 	// OnFinish is enqueued when the task gets its outcome. The zero Callback: nothing is.
 	OnFinish Callback
+	// After names the tasks that must finish first. The zero After: none.
+	After After
 }
 
 // Backoff is the wait between a failed attempt and the next one. For each zero field the
@@ -111,9 +114,12 @@ func (c *Client) Enqueue(ctx context.Context, t DurableTask) (id string, err err
 
 // EnqueueAll stores any number of tasks, with a few thousand under way at a time. It
 // blocks until each is on disk or rejected, or ctx ends. It returns one result per task,
-// in the order of tasks; a rejected task does not affect the others. Errors are those of
-// Enqueue.
+// in the order of tasks; a rejected task does not affect the others, except those that come
+// After it. If a task has an After, one request is under way at a time. Errors are those of Enqueue.
 func (c *Client) EnqueueAll(ctx context.Context, tasks []DurableTask) []Enqueued {
+	if len(tasks) > 1 && slices.ContainsFunc(tasks, func(t DurableTask) bool { return len(t.After.IDs) > 0 }) {
+		return slices.Concat(slices.Collect(c.inOrder(ctx, tasks))...)
+	}
 	const ahead = 4 * maxBatch // the most tasks under way
 	results := make([]Enqueued, len(tasks))
 	calls := make([]*enqueuing, len(tasks))
@@ -190,10 +196,13 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	if err := t.OnFinish.check(t.ID); err != nil {
 		return nil, err
 	}
+	if err := t.After.check(t.ID); err != nil {
+		return nil, err
+	}
 	k := c.batches.spare()
 	k.ended = ctx.Done()
 	w := &k.wire
-	(*convert.Durable[Backoff, Callback])(t).Enqueue(w)
+	(*convert.Durable[Backoff, Callback, After])(t).Enqueue(w)
 	if t.ID == "" {
 		w.TaskId, w.FreshId = newID(), true
 	}
@@ -203,6 +212,9 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	k.size = 2*taskOverhead + len(w.Payload) + len(w.Function) + len(w.TaskId) + len(w.Key)
 	if w.OnFinish != nil {
 		k.size += proto.Size(w.OnFinish) + entryOverhead
+	}
+	for _, id := range t.After.IDs {
+		k.size += len(id) + entryOverhead
 	}
 	for key, v := range w.Metadata {
 		k.size += len(key) + len(v) + entryOverhead

@@ -253,7 +253,7 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.StreamTask.key": "Task.needs has it", "reparto.v1.StreamTask.linger_ms": "Task.needs has it",
 	"reparto.v1.GetTaskRequest.view": "without views, a task has all fields", "reparto.v1.WaitTaskRequest.view": "as in GetTaskRequest",
 	"reparto.v1.GetTaskRequest.blobs": ability, "reparto.v1.WaitTaskRequest.blobs": ability, "reparto.v1.SubmitRequest.download_result": ability,
-	"reparto.v1.Register.blobs": ability, "reparto.v1.Register.max_blob_bytes": ability, "reparto.v1.Register.descriptors": ability,
+	"reparto.v1.Register.blobs": ability, "reparto.v1.Register.notes": ability, "reparto.v1.Register.max_blob_bytes": ability, "reparto.v1.Register.descriptors": ability,
 	"reparto.v1.Register.repeatable_functions": ability, "reparto.v1.Register.text": "the adapter enforces its limit too",
 	"reparto.v1.Register.max_payload_bytes": "the worker enforces it too",
 	"reparto.v1.TaskResult.result_ref":      "only sent if the balancer asks", "reparto.v1.TaskResult.result_metadata": "only for calls of services",

@@ -28,6 +28,8 @@ type Filter struct {
 	IDPrefix string
 	// From and Before limit when the task was enqueued: at or after From, before Before.
 	From, Before time.Time
+	// Waiting selects the tasks that wait for dependencies.
+	Waiting bool
 	// Metadata are pairs that the task has among others. This is the slowest condition.
 	Metadata map[string]string
 }
@@ -38,7 +40,7 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 		return nil, &Error{Code: codes.InvalidArgument, Reason: string(reason.State), Message: fmt.Sprintf("there is no state %q; give one of the constants, such as %q", f.State, Failed)}
 	}
 	to := &pb.TaskFilter{
-		State: state, Function: f.Function, Owner: f.Owner, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata,
+		State: state, Function: f.Function, Owner: f.Owner, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)

@@ -18,7 +18,7 @@ type State string
 
 // The states. The last four are final.
 const (
-	Scheduled State = "SCHEDULED" // it waits for its RunAt or for its backoff
+	Scheduled State = "SCHEDULED" // it waits for its RunAt, its dependencies or its backoff
 	Queued    State = "QUEUED"    // it waits for a worker
 	Running   State = "RUNNING"
 	Succeeded State = "SUCCEEDED"
@@ -42,6 +42,13 @@ type TaskInfo struct {
 	// ID of that task, once this one has its outcome.
 	OnFinish   Callback `json:"on_finish,omitzero"`
 	CallbackID string   `json:"callback_task_id,omitempty"`
+	// After is that of the DurableTask, and AfterCount the number of its IDs. Get returns all of
+	// them, other calls the first 16. Waiting is set while the task waits for some of them, and
+	// Cause if it was cancelled with DEPENDENCY_FAILED.
+	After      After    `json:"after,omitzero"`
+	AfterCount int      `json:"after_count,omitempty"`
+	Waiting    *Waiting `json:"waiting,omitempty"`
+	Cause      *Cause   `json:"cause,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -124,6 +131,11 @@ type Explanation struct {
 	// LastHeard is the time since the worker's last message; 0 if it is not connected.
 	LastHeard time.Duration `json:"last_heard_ago"`
 	Attempt   int           `json:"attempt"`
+	// Waiting and Cause are as in TaskInfo.
+	Waiting *Waiting `json:"waiting,omitempty"`
+	Cause   *Cause   `json:"cause,omitempty"`
+	// WorkersWithoutInputs is how many workers of the function are too old for the task's inputs.
+	WorkersWithoutInputs int `json:"workers_without_inputs,omitempty"`
 	// ScheduleID is the schedule that enqueued the task, and ScheduledTime the time of its tick
 	// or trigger. They are also set if the task has an outcome.
 	ScheduleID    string    `json:"schedule_id"`
@@ -197,6 +209,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		Payload: t.GetPayload(), Result: t.GetResult(), ContentWithheld: t.GetContentWithheld(), Err: errOf(t),
 		PayloadBlob: blobOf(t.GetPayloadBlob()), ResultBlob: blobOf(t.GetResultBlob()),
 		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(),
+		After: afterOf(t.GetAfter()), AfterCount: int(t.GetAfterCount()), Waiting: waitingOf(t.GetWaiting()), Cause: causeOf(t.GetCause()),
 	}
 	for _, a := range t.GetAttempts() {
 		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}
@@ -214,6 +227,7 @@ func explanationOf(x *pb.ExplainTaskResponse) Explanation {
 		StuckSlots: int(x.GetStuckSlots()),
 		FreeSlots:  int(x.GetFreeSlots()), Paused: x.GetPaused(), Position: x.GetPosition(), RunAt: convert.Time(x.GetRunAt()),
 		WorkerID: x.GetWorkerId(), Running: x.GetRunningFor().AsDuration(), LastHeard: x.GetLastHeardAgo().AsDuration(),
+		Waiting: waitingOf(x.GetWaiting()), Cause: causeOf(x.GetCause()), WorkersWithoutInputs: int(x.GetWorkersWithoutInputs()),
 		Attempt: int(x.GetAttempt()), Limited: x.GetLimited(), ScheduleID: x.GetScheduleId(), ScheduledTime: convert.Time(x.GetScheduledTime()),
 	}
 }

@@ -23,7 +23,9 @@ func needs(request any) (s feature.Set) {
 	case *pb.ListTasksRequest:
 		// The request has these two conditions beside the filter too, where every balancer reads them.
 		beside := &pb.TaskFilter{State: r.GetState(), Function: r.GetFunction()}
-		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside))
+		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside)) | filterNeeds(r.GetFilter())
+	case interface{ GetFilter() *pb.TaskFilter }:
+		return filterNeeds(r.GetFilter())
 	case *pb.SetFunctionLimitsRequest:
 		l := r.GetLimits()
 		return feature.ClusterLimits.If(l.GetScope() == pb.Scope_SCOPE_CLUSTER || l.GetKeyOrder() == pb.KeyOrder_KEY_ORDER_STRICT || l.GetKeyDebounce().AsDuration() != 0) |
@@ -37,8 +39,11 @@ func needs(request any) (s feature.Set) {
 }
 
 func durableNeeds(t *pb.EnqueueTask) feature.Set {
-	return feature.Keys.If(t.GetKey() != "") | feature.Callbacks.If(t.GetOnFinish() != nil) | feature.Blobs.If(t.GetPayloadRef() != "")
+	return feature.Keys.If(t.GetKey() != "") | feature.Callbacks.If(t.GetOnFinish() != nil) | feature.Blobs.If(t.GetPayloadRef() != "") |
+		feature.After.If(t.GetAfter() != nil)
 }
+
+func filterNeeds(f *pb.TaskFilter) feature.Set { return feature.After.If(f.GetWaiting()) }
 
 func (t *Task) needs() feature.Set {
 	return feature.Keys.If(t.Key != "") | feature.Linger.If(t.Linger != 0)

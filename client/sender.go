@@ -193,6 +193,8 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		case e == nil:
 			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			stored = append(stored, k)
+		case e.GetMetadata()["dependency_reason"] == string(reason.Draining) && err != nil:
+			rest = append(rest, k)
 		case e.GetReason() == string(reason.Draining):
 			err = fromFrame(e, k.wire.TaskId)
 			rest = append(rest, k)

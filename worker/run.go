@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"reparto/internal/blob/transfer"
+	"reparto/internal/wire/dial"
+	"reparto/worker/internal/grpcmethod"
 )
 
 // connectTimeout limits how long skipBackoff waits for a connection attempt.
@@ -28,7 +30,7 @@ type runner struct {
 	address string
 	// functions are the names of the functions that the worker offers.
 	functions []string
-	methods   methodInfo
+	methods   grpcmethod.Info
 	// maxMessage is the balancer's limit for a message in the last session, in bytes.
 	maxMessage int
 	redial     redial
@@ -46,13 +48,15 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 	o.Log = o.Log.With("worker_id", o.ID)
 	// base continues after ctx ends, so that the worker can finish its tasks; giveUp ends
 	// it. Handlers get only the values of ctx and are cancelled separately.
-	values := context.WithoutCancel(ctx)
+	shared := &dial.Shared{Conn: conn, Tracers: o.TracerProvider}
+	defer shared.Close()
+	values := shared.In(context.WithoutCancel(ctx))
 	base, giveUp := context.WithCancelCause(values)
 	r := &runner{
 		conn: conn, opt: o, log: o.Log,
 		functions: o.functions(h), maxMessage: defaultMaxMessage, redial: newRedial(), runID: rand.Text(),
 	}
-	r.methods = describeMethods(r.functions, o.Log)
+	r.methods = grpcmethod.Describe(r.functions, o.Log)
 	r.pool = newPool(values, maps.Clone(h), &o, func(err error) {
 		if !r.inSession.Load() { // during a session, the session closes the stream first
 			giveUp(err)

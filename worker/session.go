@@ -160,12 +160,12 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 	}
 	r.log.Info("connected", "address", r.address)
 	slots := r.pool.capacity
-	descriptors := r.methods.descriptors
+	descriptors := r.methods.Descriptors
 	if len(descriptors) > r.maxMessage/4 {
 		r.log.Warn("the balancer's limit for messages is too low for the descriptors; its reflection omits the services", "bytes", len(descriptors))
 		descriptors = nil
 	}
-	claims, running, omitted := r.pool.claims(max(r.maxMessage-registerBytes, r.maxMessage/2) - len(descriptors) - len(r.methods.repeatable)*maxNameLen)
+	claims, running, omitted := r.pool.claims(max(r.maxMessage-registerBytes, r.maxMessage/2) - len(descriptors) - len(r.methods.Repeatable)*maxNameLen)
 	if omitted > 0 {
 		r.log.Warn("too many tasks still run to list them all; those left out count as lost", "left_out", omitted)
 	}
@@ -176,8 +176,8 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 	r.registrations++
 	err := s.stream.Send(&pb.WorkRequest{Register: &pb.Register{
 		WorkerId: r.opt.ID, RunId: r.runID, Attempt: r.registrations, Functions: r.functions, Slots: int32(slots),
-		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.repeatable,
-		MaxPayloadBytes: int64(r.opt.MaxPayload), Text: r.opt.Text, Blobs: !r.opt.Text, MaxBlobBytes: r.opt.maxBlob(),
+		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.Repeatable,
+		MaxPayloadBytes: int64(r.opt.MaxPayload), Text: r.opt.Text, Blobs: !r.opt.Text, Notes: !r.opt.Text, MaxBlobBytes: r.opt.maxBlob(),
 	}})
 	if err != nil && err != io.EOF { // for EOF, Recv returns the reason
 		return nil, err

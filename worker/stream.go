@@ -63,10 +63,14 @@ type blobs struct {
 // result, if these may be in the blob store.
 func (p *pool) handlerOf(t *pb.AssignTask) Handler {
 	h := p.handlers[t.Function]
-	if h != nil && t.PayloadDownload == nil && !t.UploadResult {
+	if h != nil && t.PayloadDownload == nil && !t.UploadResult && len(t.Inputs) == 0 {
 		return h // without an allocation
 	}
-	return p.blobs.handler(t, h)
+	streams := h == nil
+	if h = p.blobs.handler(t, h); h != nil && len(t.Inputs) > 0 {
+		return p.blobs.withInputs(h, t.Inputs, streams)
+	}
+	return h
 }
 
 func (b *blobs) handler(t *pb.AssignTask, h Handler) Handler {

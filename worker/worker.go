@@ -40,6 +40,9 @@ type Task struct {
 	Payload []byte
 	// Metadata is the client's metadata; nil if there is none.
 	Metadata map[string]string
+	// Inputs are the outcomes of the tasks that this one has waited for, in the order of its
+	// client.After; nil if there are none, or with After.Pipe.
+	Inputs []Input
 }
 
 // Handler runs one task and returns its result or an error, which fails the task. If it

@@ -25,7 +25,7 @@ type Task struct {
 }
 
 func (t *Task) wire() *pb.EnqueueTask {
-	durable := convert.Durable[client.Backoff, client.Callback]{
+	durable := convert.Durable[client.Backoff, client.Callback, client.After]{
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority, MaxAttempts: t.MaxAttempts,
 		Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL, Retention: t.Retention, OnFinish: t.OnFinish,
 	}

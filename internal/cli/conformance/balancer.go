@@ -32,6 +32,8 @@ type balancer struct {
 	checks   int         // of the health
 	// hasWatches may be set before listen. Without it, WatchTasks is an unknown method.
 	hasWatches bool
+	// features may be set before listen. Without them, AdminService is an unknown service.
+	features []string
 
 	workers     []*stream[pb.WorkRequest, pb.WorkResponse]
 	clients     []*stream[pb.SubmitStreamRequest, pb.SubmitStreamResponse]
@@ -57,6 +59,9 @@ func (x *scene) listen() {
 	pb.RegisterWorkerServiceServer(server, services{x: x})
 	pb.RegisterTaskServiceServer(server, services{x: x})
 	pb.RegisterPayloadServiceServer(server, services{x: x})
+	if x.balancer.features != nil {
+		pb.RegisterAdminServiceServer(server, announcer{features: x.balancer.features})
+	}
 	healthpb.RegisterHealthServer(server, health{x: x})
 	x.running.Go(func() { _ = server.Serve(listener{l, x}) }) // it ends by Stop
 	x.cleanup(server.Stop)

@@ -101,6 +101,9 @@ func ParseExec(spec string) (name, command string, err error) {
 // REPARTO_ATTEMPT repeat two of them, for commands of version 0.1.0; our programs ignore them
 // while they do.
 //
+// If the task has inputs, REPARTO_TASK_INPUTS is a directory with a file for each; see
+// writeInputs. Otherwise that variable is empty.
+//
 // Exit status 0 means success, 75 a failure with a request for another attempt, and any
 // other a final failure. The failure's message is the last line of standard error, its
 // reason EXIT_STATUS. If the command can't be started (the shell exits with 126, not
@@ -144,8 +147,17 @@ func (o ExecOptions) run(ctx context.Context, command string, t worker.Task, pay
 	stdout := &resultWriter{to: result, limit: o.MaxOutput, stop: cancel}
 	stderr := &lineLogger{ctx: ctx, room: o.MaxLog, log: o.Log.With("task_id", t.ID, "function", t.Function, "attempt", t.Attempt)}
 
+	inputs := ""
+	if len(t.Inputs) > 0 {
+		var err error
+		if inputs, err = writeInputs(ctx, t.Inputs); err != nil {
+			return err
+		}
+		defer func() { _ = os.RemoveAll(inputs) }() // what can't be removed is left to the system
+	}
+
 	started := time.Now()
-	status, err := o.execute(ctx, command, o.environment(t), payload, stdout, stderr)
+	status, err := o.execute(ctx, command, append(o.environment(t), inputsVariable+"="+inputs), payload, stdout, stderr)
 	if e, ok := errors.AsType[*startError](err); ok {
 		return notStarted(ctx, e.err)
 	}

@@ -100,7 +100,7 @@ func TestSubmit_EveryField_ReachesTheDispatcher(t *testing.T) {
 func TestEnqueue_EveryField_IsStoredAndReported(t *testing.T) {
 	b, c := start(t)
 	var sent client.DurableTask
-	testkit.Fill(t, &sent, "Delay", "ExpireAt") // they exclude RunAt and TTL
+	testkit.Fill(t, &sent, "Delay", "ExpireAt", "After") // they exclude RunAt, TTL and a payload
 	sent.Priority, sent.Backoff.Jitter, sent.RunAt = 2, 0.5, time.Now().Add(time.Hour)
 	_, err := c.Enqueue(t.Context(), sent)
 	check(t, err)
@@ -109,7 +109,7 @@ func TestEnqueue_EveryField_IsStoredAndReported(t *testing.T) {
 	check(t, err)
 	report(t, "in the dispatcher", testkit.Dropped(stored, sent, map[string]string{
 		"RunAt": "Durable.RunAt", "Backoff": "Durable.Backoff", "TTL": "Durable.TTL", "Retention": "Durable.Retention",
-		"OnFinish": "Durable.OnFinish", "Delay": "", "ExpireAt": "",
+		"OnFinish": "Durable.OnFinish", "After": "", "Delay": "", "ExpireAt": "",
 	}))
 
 	info, err := c.Get(t.Context(), sent.ID, client.WithPayload())

@@ -39,9 +39,9 @@ func (t *Task) Submit() *pb.SubmitRequest {
 	}
 }
 
-// Durable is to client.DurableTask what Task is to client.Task. B is client.Backoff and C is
-// client.Callback, which this package can't import.
-type Durable[B ~backoff, C ~callback] struct {
+// Durable is to client.DurableTask what Task is to client.Task. B is client.Backoff, C is
+// client.Callback and A is client.After, which this package can't import.
+type Durable[B ~backoff, C ~callback, A ~after] struct {
 	Function       string
 	Payload        []byte
 	ID             string
@@ -57,6 +57,7 @@ type Durable[B ~backoff, C ~callback] struct {
 	TTL            time.Duration
 	Retention      time.Duration
 	OnFinish       C
+	After          A
 }
 
 type (
@@ -66,6 +67,12 @@ type (
 		Maximum    time.Duration `json:"maximum"`
 		Jitter     float64       `json:"jitter"`
 	}
+	after = struct {
+		IDs         []string `json:"task_ids"`
+		Always      bool     `json:"always"`
+		Pipe        bool     `json:"pipe"`
+		OmitResults bool     `json:"omit_results"`
+	}
 	callback = struct {
 		Function string            `json:"function"`
 		Metadata map[string]string `json:"metadata"`
@@ -73,13 +80,16 @@ type (
 )
 
 // Enqueue fills a message, which must be empty.
-func (t *Durable[B, C]) Enqueue(to *pb.EnqueueTask) {
+func (t *Durable[B, C, A]) Enqueue(to *pb.EnqueueTask) {
 	to.Function, to.Payload, to.TaskId, to.Metadata = t.Function, t.Payload, t.ID, t.Metadata
 	to.RunAt, to.Delay, to.ExpireTime, to.TimeToLive = Timestamp(t.RunAt), Duration(t.Delay), Timestamp(t.ExpireAt), Duration(t.TTL)
 	to.MaxAttempts, to.Priority, to.Key = Int32(t.MaxAttempts), Int32(t.Priority), t.Key
 	to.AttemptTimeout, to.Retention = Duration(t.AttemptTimeout), Duration(t.Retention)
 	if b := backoff(t.Backoff); b != (backoff{}) {
 		to.Backoff = &pb.Backoff{Initial: Duration(b.Initial), Multiplier: b.Multiplier, Maximum: Duration(b.Maximum), Jitter: b.Jitter}
+	}
+	if a := after(t.After); len(a.IDs) > 0 || a.Always || a.Pipe || a.OmitResults {
+		to.After = &pb.After{TaskIds: a.IDs, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}
 	}
 	if c := callback(t.OnFinish); c.Function != "" || len(c.Metadata) > 0 {
 		to.OnFinish = &pb.Callback{Function: c.Function, Metadata: c.Metadata}

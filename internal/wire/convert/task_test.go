@@ -13,7 +13,7 @@ import (
 
 func TestTask_EveryFieldSet_FillsTheMessages(t *testing.T) {
 	var task convert.Task
-	var durable convert.Durable[client.Backoff, client.Callback]
+	var durable convert.Durable[client.Backoff, client.Callback, client.After]
 	testkit.Fill(t, &task)
 	testkit.Fill(t, &durable)
 	stream, enqueue := &pb.StreamTask{}, &pb.EnqueueTask{}

@@ -20,6 +20,7 @@ const (
 	ClusterLimits
 	KeyPatterns
 	ClusterViews
+	After
 
 	end
 )
@@ -51,6 +52,7 @@ var features = []Feature{
 	{"cluster-limits", "a scope, an order or a debounce in the limits of a function"},
 	{"key-patterns", "a limit for a key or a pattern"},
 	{"cluster-views", "the workers, keys or text peers of a whole cluster"},
+	{"after", "waiting for other tasks (after)"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import io
 import weakref
-from contextlib import nullcontext
+from collections.abc import Iterable
+from contextlib import AbstractContextManager, nullcontext
 from threading import get_ident
-from typing import TYPE_CHECKING, Any, ContextManager, Iterable, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _codecs, _graphs, _keywords, _options, _status
 from ._codecs import Codec
@@ -289,5 +290,5 @@ class _Calls:
         weakref.finalize(self, self._connection.abandon).atexit = False
         return self._connection
 
-    def _span(self, verb: str, function: str, options: TaskOptions) -> ContextManager[None]:
+    def _span(self, verb: str, function: str, options: TaskOptions) -> AbstractContextManager[None]:
         return self._tracing.send(verb, function, options) if self._tracing else nullcontext()

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from typing import AsyncIterator
+from collections.abc import AsyncIterator
 
 from .v1 import task_pb2 as pb
 

@@ -3,6 +3,7 @@ package godriver
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"reparto/client"
 	"reparto/internal/cli/conformance/script"
@@ -30,6 +31,13 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		out.TaskID, err = d.client.Enqueue(ctx, client.DurableTask{
 			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs),
 		})
+	case "chain":
+		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)
+		tasks[0].Payload, tasks[op.Steps-1].ID = []byte(op.Payload), op.ID
+		out.TaskID, err = d.client.Chain(ctx, tasks...)
+	case "map_join":
+		each, join := client.DurableTask{Function: op.Function}, client.DurableTask{Function: op.Function, ID: op.ID}
+		out.TaskID, err = d.client.MapJoin(ctx, each, slices.Repeat([][]byte{[]byte(op.Payload)}, op.Steps), join)
 	case "wait":
 		out, err = d.client.Wait(ctx, op.ID)
 	}

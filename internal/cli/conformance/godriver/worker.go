@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -66,6 +67,8 @@ func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, 
 		return bytes.Repeat([]byte("x"), a.N), nil
 	case "echo_metadata":
 		return json.Marshal(t.Metadata)
+	case "echo_inputs":
+		return echoInputs(t.Inputs), nil
 	case "fail":
 		return nil, worker.Fail(a.Reason, errors.New(a.Message))
 	case "retry":
@@ -93,4 +96,14 @@ func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, 
 		return nil, fmt.Errorf("unknown action %q", a.Do)
 	}
 	return []byte(a.Value), nil
+}
+
+func echoInputs(inputs []worker.Input) []byte {
+	parts := make([]string, len(inputs))
+	for i, in := range inputs {
+		if parts[i] = in.ID + "=" + string(in.Result); in.Failure != nil {
+			parts[i] += in.Failure.Reason
+		}
+	}
+	return []byte(strings.Join(parts, ","))
 }

@@ -33,7 +33,7 @@ type Worker struct {
 	StallTimeoutMs int64    `json:"stall_timeout_ms,omitempty"`
 }
 
-// Call has the fields of submit, enqueue, wait and cancel.
+// Call has the fields of submit, enqueue, chain, map_join, wait and cancel.
 type Call struct {
 	Number      int               `json:"call,omitempty"`
 	Function    string            `json:"function,omitempty"`
@@ -44,6 +44,7 @@ type Call struct {
 	Priority    int               `json:"priority,omitempty"`
 	MaxAttempts int               `json:"max_attempts,omitempty"`
 	Idempotent  bool              `json:"idempotent,omitempty"`
+	Steps       int               `json:"steps,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.

@@ -1,0 +1,25 @@
+package client
+
+import (
+	"context"
+	"io"
+
+	"reparto/internal/wire/dial"
+)
+
+// FromContext returns a Client for the handler of a worker, given the handler's context or one
+// that is derived from it. It returns nil for any other context.
+//
+// The Client uses the worker's connection and credentials, so the worker's principal needs the
+// right to submit, and owns the tasks. All handlers of a worker.Run share it, and Run closes it.
+//
+// A handler must not wait for the tasks that it enqueues: once such handlers fill the slots, those
+// tasks never run. Enqueue a task that comes After them; see MapJoin and worker.Task.ChildID.
+func FromContext(ctx context.Context) *Client {
+	shared := dial.SharedIn(ctx)
+	if shared == nil {
+		return nil
+	}
+	c, _ := shared.Client(func() io.Closer { return New(shared.Conn, WithTracerProvider(shared.Tracers)) }).(*Client)
+	return c
+}

@@ -1,0 +1,66 @@
+package grpcmethod
+
+import (
+	"log/slog"
+	"path"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	"reparto/internal/wire/method"
+)
+
+// Limits of the contract.
+const (
+	maxDescriptorBytes = 1 << 20
+	maxDescriptorFiles = 1024
+)
+
+// Info is the part of a registration that describes gRPC methods.
+type Info struct {
+	Descriptors []byte
+	Repeatable  []string
+}
+
+// Describe looks up functions among the methods that generated code has registered
+// with protobuf. The names are enough, so handlers can be merged and wrapped freely.
+func Describe(functions []string, log *slog.Logger) (info Info) {
+	set, seen := &descriptorpb.FileDescriptorSet{}, map[string]bool{}
+	for _, f := range functions {
+		service, ok := method.Service(f)
+		if !ok {
+			continue
+		}
+		found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + path.Base(f)))
+		m, ok := found.(protoreflect.MethodDescriptor)
+		if !ok {
+			continue
+		}
+		if o, _ := m.Options().(*descriptorpb.MethodOptions); o.GetIdempotencyLevel() != descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN {
+			info.Repeatable = append(info.Repeatable, f)
+		}
+		addFile(set, m.ParentFile(), seen)
+	}
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(set) // the balancer keeps equal sets once
+	if err != nil || len(encoded) > maxDescriptorBytes || len(set.File) > maxDescriptorFiles {
+		log.Warn("the descriptors are too large or invalid; the balancer's reflection omits the services", "bytes", len(encoded), "files", len(set.File), "error", err)
+		return info
+	}
+	info.Descriptors = encoded
+	return info
+}
+
+// addFile adds a file to a set, after all that it imports.
+func addFile(set *descriptorpb.FileDescriptorSet, f protoreflect.FileDescriptor, seen map[string]bool) {
+	if seen[f.Path()] || f.IsPlaceholder() {
+		return
+	}
+	seen[f.Path()] = true
+	for i := range f.Imports().Len() {
+		addFile(set, f.Imports().Get(i).FileDescriptor, seen)
+	}
+	set.File = append(set.File, protodesc.ToFileDescriptorProto(f))
+}

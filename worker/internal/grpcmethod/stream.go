@@ -1,0 +1,59 @@
+// Package grpcmethod has what a worker needs to run gRPC methods as tasks, beside their handlers.
+package grpcmethod
+
+import (
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"reparto/internal/wire/method"
+)
+
+// Stream collects the headers and trailers of a call. It is its grpc.ServerTransportStream.
+type Stream struct {
+	method string
+
+	mu              sync.Mutex
+	header, trailer metadata.MD
+	headerSent      bool
+}
+
+// NewStream returns the stream of a call to a method.
+func NewStream(method string) *Stream { return &Stream{method: method} }
+
+// Method returns the method's full name.
+func (s *Stream) Method() string { return s.method }
+
+// SetHeader adds headers.
+func (s *Stream) SetHeader(md metadata.MD) error { return s.addHeader(md, false) }
+
+// SendHeader only closes the headers: they are sent with the response.
+func (s *Stream) SendHeader(md metadata.MD) error { return s.addHeader(md, true) }
+
+func (s *Stream) addHeader(md metadata.MD, last bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.headerSent {
+		return status.Error(codes.Internal, "the headers have already been sent")
+	}
+	s.header, s.headerSent = metadata.Join(s.header, md), last
+	return nil
+}
+
+// SetTrailer adds trailers.
+func (s *Stream) SetTrailer(md metadata.MD) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.trailer = metadata.Join(s.trailer, md)
+	return nil
+}
+
+// End returns the metadata of the result; nil if there is none.
+func (s *Stream) End() map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.headerSent = true
+	return method.Encode(method.Encode(nil, method.Header, s.header), method.Trailer, s.trailer)
+}

@@ -145,7 +145,7 @@ func (s *State) tasksAhead(t *task.Task, q *fairQueue, k *keyQueue) (ofKey, all 
 	for i, line := range k.each {
 		replaced := q.limits.OnLimit == task.KeepLatest && (t.Durable != nil || durableQueues>>i&1 == 0)
 		if i%priorities <= priority-task.Urgent && !replaced {
-			ofKey += line.len
+			ofKey += line.len + k.coldBehind(i)
 		}
 	}
 	share := min(s.opt.SubmitShare, 100)

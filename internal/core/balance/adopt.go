@@ -17,9 +17,12 @@ type Adoption struct {
 	// IDs, which may have nothing to do with that of the queue.
 	marks map[queuePlace][]mark
 	added int
-	// completed holds the IDs of the tasks whose outcome was stored since the beginning.
-	// Pages that were read before still have them as unfinished.
-	completed map[string]struct{}
+	// gone holds the IDs of the tasks that have left memory during the present page and the one
+	// before. A page that was read meanwhile may still have them as unfinished and warm.
+	gone [2]map[string]struct{}
+	// Unfit counts the tasks that were left out because memory is full. They must be added again
+	// later.
+	Unfit int
 }
 
 // mark is a task in a queue, with its rank and number when it was put there.
@@ -39,8 +42,23 @@ type queuePlace struct {
 // claimUntil for their workers. Call it before the first page is read, and End after the
 // last.
 func (s *State) Adopt(claimUntil time.Time) *Adoption {
-	s.adoption = &Adoption{s: s, claimUntil: claimUntil, marks: map[queuePlace][]mark{}, completed: map[string]struct{}{}}
+	s.adoption = &Adoption{s: s, claimUntil: claimUntil, marks: map[queuePlace][]mark{}, gone: [2]map[string]struct{}{{}, {}}}
 	return s.adoption
+}
+
+// EndPage reports that a page is added, and that the read of any but the next one has yet to begin.
+// It keeps the memory of the Adoption from growing with the journal.
+func (a *Adoption) EndPage() {
+	a.gone[0], a.gone[1] = a.gone[1], a.gone[0]
+	if clear(a.gone[0]); len(a.marks) > a.s.window() {
+		clear(a.marks)
+	}
+}
+
+func (a *Adoption) isGone(id string) bool {
+	_, now := a.gone[0][id]
+	_, before := a.gone[1][id]
+	return now || before
 }
 
 // End ends the Adoption.
@@ -50,15 +68,15 @@ func (a *Adoption) End() {
 	}
 }
 
-// Add restores a page of records; see Restore. It skips tasks that are here or were
-// completed here meanwhile. It returns how many it has added, and how many it left out
+// Add restores a page of records; see Restore. It skips tasks that are here or have
+// left meanwhile. It returns how many it has added, and how many it left out
 // because a submitted task has the same ID: these must be added again later.
 func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 	s := a.s
 	s.deferAssigning()
 	for i := range page {
 		r := &page[i]
-		if _, completed := a.completed[r.ID]; completed {
+		if a.isGone(r.ID) {
 			continue
 		}
 		s.ForgetKept(r.ID)
@@ -70,8 +88,12 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 			}
 			continue
 		}
+		if s.Warm() >= s.opt.MaxWarmTasks && r.State != task.Running { // a worker may claim that
+			a.Unfit++
+			continue
+		}
 		e := s.tasks.get(s.Restore(now, r, a.claimUntil))
-		if e.state == task.Queued {
+		if s.offer(e); e.state == task.Queued && !e.parked() {
 			a.sort(e)
 			s.assignWaiting(now, e.fn)
 		}
@@ -106,7 +128,7 @@ func (a *Adoption) sort(e *entry) {
 	left := i // marks[left:i] have left the queue
 	for ; left > 0 && near == nil; left-- {
 		near = a.s.tasks.get(marks[left-1].ref)
-		if near != nil && (near.state != task.Queued || near.queueIndex() != at.index) {
+		if near != nil && !near.sharesQueue(e) {
 			near = nil
 		}
 	}

@@ -90,7 +90,9 @@ func (s *State) enqueue(e *entry) {
 		return
 	}
 	s.becomeQueued(e)
-	e.fn.queue.pushBack(e)
+	if len(s.cold.overflows) == 0 || !s.parkIfBehind(e) {
+		e.fn.queue.pushBack(e)
+	}
 }
 
 // becomeQueued makes e QUEUED. The caller must then add it to the queue.
@@ -119,6 +121,9 @@ func (s *State) leaveState(e *entry) {
 	case task.Queued:
 		e.fn.queue.remove(e)
 		s.counts.addQueued(e, -1)
+		if e.d != nil && len(e.fn.shelves) > 0 {
+			s.leftQueue(e)
+		}
 	case task.Scheduled:
 		s.counts.scheduled--
 		e.fn.waiting--
@@ -290,7 +295,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
 	if e.d != nil && e.d.absent {
-		w.Absent = true
+		w.Absent, w.Size = true, e.size
 	}
 	if ses.remote() {
 		w.Origin = ses.originOf(e)

@@ -50,6 +50,7 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 	e := s.tasks.get(s.Restore(now, &r, now))
 	s.countSubmitted(now, e.fn)
 	s.makeAbsent(e)
+	s.offer(e)
 	s.assignWaiting(now, e.fn)
 	return true
 }

@@ -60,6 +60,20 @@ func (s *State) Check() error {
 			running[e.fn]++
 		}
 	}
+	for sh := range s.eachShelf {
+		durables, tasks[sh.fn] = durables+sh.tasks, tasks[sh.fn]+sh.tasks
+		if o := sh.name.Owner; o != "" && sh.tasks > 0 {
+			held[o] = ownerUsage{o, held[o].tasks + sh.tasks, held[o].bytes + sh.bytes}
+		}
+		if sh.holder != nil {
+			c.Queued += sh.tasks
+		} else {
+			c.Scheduled, waiting[sh.fn] = c.Scheduled+sh.tasks, waiting[sh.fn]+sh.tasks
+		}
+	}
+	if err := s.checkCold(); err != nil {
+		return err
+	}
 	if durables != s.counts.durables || unsettled != s.counts.unsettled || resident != s.counts.resident {
 		return fmt.Errorf("%d durable tasks, %d unsettled, %d bytes are counted; the tables hold %d, %d, %d",
 			s.counts.durables, s.counts.unsettled, s.counts.resident, durables, unsettled, resident)
@@ -152,7 +166,7 @@ func (s *State) checkEntry(index uint32, e *entry) error {
 	switch {
 	case e.ref.Index != index || e.indexed && s.tasks.byID[e.task.ID] != e:
 		return fmt.Errorf("the tables disagree on where it is")
-	case !e.foreign() && (e.task.OwnID || e.d != nil || len(e.past()) > 0) && s.tasks.byID[e.task.ID] == nil:
+	case !e.foreign() && !e.gaveUpID() && (e.task.OwnID || e.d != nil || len(e.past()) > 0) && s.tasks.byID[e.task.ID] == nil:
 		return fmt.Errorf("nobody would find it by its id")
 	case queued != btoi(e.state == task.Queued):
 		return fmt.Errorf("it stands %d times in its queue", queued)

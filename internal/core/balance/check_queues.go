@@ -56,14 +56,16 @@ func (f *function) checkKey(k *keyQueue, ofOwner, all *backlog) error {
 			break
 		}
 		if err := q.check(func(e *entry) bool {
-			return e.state == task.Queued && e.fn == f && e.queueIndex() == i && e.key == k && e.task.Owner == k.owner.name && e.task.Key == k.name
+			return (e.state == task.Queued || e.standsForShelf()) && e.fn == f && e.queueIndex() == i && e.key == k &&
+				e.task.Owner == k.owner.name && (e.task.Key == k.name || k.name == overflowKey)
 		}); err != nil {
 			return err
 		}
 		for e := q.head; e != nil; e = e.next {
-			own.add(e, 1)
-			ofOwner.add(e, 1)
-			all.add(e, 1)
+			for _, sum := range [...]*backlog{&own, ofOwner, all} {
+				sum.add(e, 1)
+				sum.addCold(e)
+			}
 		}
 		if (q.head != nil) != (k.occupied>>i&1 == 1) {
 			return fmt.Errorf("queue %d is marked wrongly as occupied", i)

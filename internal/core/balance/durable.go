@@ -34,6 +34,11 @@ type durable struct {
 	refused bool
 	// hides says that an Adoption has skipped a stored task because of this one.
 	hides bool
+	// offered says that the task was restored, and may become cold wherever it is in its queue.
+	offered bool
+	// cold is its index entry in the last write. wasCold says that the store may have one.
+	wasCold bool
+	cold    *task.Cold
 }
 
 // attemptRange is the attempts from a number on; none if that is 0.
@@ -68,6 +73,7 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		c.Callback = s.callbackOf(r)
 		changes = append(changes, c)
 	}
+	s.markCold(changes[len(changes)-len(s.changes.writing):])
 	return changes
 }
 
@@ -103,7 +109,7 @@ func (s *State) Written(now time.Time) {
 			continue // refused: the store still has the earlier state
 		}
 		isNew := e.d.stored == task.None
-		e.d.stored = r.State
+		e.d.stored, e.d.wasCold = r.State, e.d.cold != nil
 		if r.State.Terminal() {
 			s.completeStored(now, e)
 		} else if isNew {
@@ -111,6 +117,7 @@ func (s *State) Written(now time.Time) {
 			s.supersede(now, e)
 		}
 	}
+	s.evictWritten(now)
 }
 
 // Refusal says what happened to a task after the store refused a change of it.
@@ -234,9 +241,7 @@ func (e *entry) matches(r *task.Record) bool {
 // client that repeats it, but for no longer than the store keeps its record.
 func (s *State) completeStored(now time.Time, e *entry) {
 	s.leaveLine(now, e)
-	if s.adoption != nil {
-		s.adoption.completed[e.task.ID] = struct{}{}
-	}
+	s.leftMemory(e.task.ID)
 	s.counts.unsettled--
 	s.counts.durables--
 	if s.counts.resident -= e.residentBytes(); e.task.OwnID && !e.task.FreshID {
@@ -286,6 +291,8 @@ func (s *State) Unwritten(now time.Time) (forget []string) {
 			s.changes.touch(e)
 		}
 	}
+	s.cold.unsure = true
+	s.cold.voidRead()
 	return forget
 }
 

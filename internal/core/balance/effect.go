@@ -57,8 +57,9 @@ type Work struct {
 	// AttemptMargin is how long before Deadline this attempt times out. 0: it may run
 	// until Deadline.
 	AttemptMargin time.Duration
-	// Absent says that payload and metadata are only in the store.
+	// Absent says that payload and metadata are only in the store. Size is then that of the payload.
 	Absent bool
+	Size   int32
 	// Origin is set if the session is remote.
 	Origin *Origin
 }

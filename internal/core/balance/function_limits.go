@@ -92,7 +92,9 @@ func (s *State) FunctionLimits(name string) task.FunctionLimits {
 func (s *fairQueue) closed() bool { return s.limits != nil && s.gate.closed(&s.limits.whole) }
 
 // keyClosed reports whether a key is at a limit of its own.
-func (s *fairQueue) keyClosed(k *keyQueue) bool { return s.limits != nil && k.closed(k.rule) }
+func (s *fairQueue) keyClosed(k *keyQueue) bool {
+	return s.limits != nil && k.closed(k.rule) || k.name == overflowKey
+}
 
 // holdsBack reports whether a limit keeps a new task from running now.
 func (s *fairQueue) holdsBack(t *task.Task) bool {

@@ -177,7 +177,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 		for p := e.prev; p != nil && x.Position < maxPosition; p = p.prev {
 			x.Position++
 		}
-		x.Position = min(e.fn.queue.position(e.key, x.Position), maxPosition)
+		x.Position = min(e.fn.queue.position(e.key, x.Position+e.coldAhead()), maxPosition)
 		x.FunctionUse, x.KeyUse = e.fn.queue.uses(now, e.key)
 	}
 	if e.current != nil {

@@ -53,7 +53,7 @@ func (s *State) Keys(now time.Time, function, prefix string, limit int) (infos [
 	}
 	var top []*keyQueue
 	for k := range f.queue.keys {
-		if k.idle() || !strings.HasPrefix(k.name, prefix) {
+		if k.idle() || k.name == overflowKey || !strings.HasPrefix(k.name, prefix) {
 			continue
 		}
 		if total++; len(top) < limit || limit > 0 && busier(k, top[limit-1]) < 0 {
@@ -88,7 +88,7 @@ func (s *fairQueue) limited() (n int) {
 		return s.len
 	}
 	for _, k := range s.waiting {
-		if k.classes == 0 {
+		if k.classes == 0 && k.name != overflowKey {
 			n += k.len
 		}
 	}

@@ -42,6 +42,12 @@ type Options struct {
 	// against the limits above, since their payloads need not be in memory. Default
 	// 2,000,000.
 	MaxDurableTasks int
+	// MaxWarmTasks is how many of them may be in memory. The others are cold; see shelf.go.
+	// Default 2,000,000.
+	MaxWarmTasks int
+	// Window is how many durable tasks may wait before any becomes cold. At most a quarter of
+	// MaxWarmTasks counts. Default 100,000.
+	Window int
 	// MaxResident is how many bytes of payloads of durable tasks are held in memory.
 	// Payloads beyond that are read from the store when their tasks are assigned.
 	// Default 32 MiB.
@@ -88,6 +94,8 @@ func DefaultOptions() Options {
 		FitWait:                5 * time.Second,
 		HandoverAfter:          5 * time.Millisecond,
 		MaxDurableTasks:        2_000_000,
+		MaxWarmTasks:           2_000_000,
+		Window:                 100_000,
 		MaxResident:            32 << 20,
 		MaxMeasured:            100,
 		SubmitShare:            50,
@@ -111,6 +119,8 @@ func (o Options) withDefaults() Options {
 	o.FitWait = cmp.Or(o.FitWait, d.FitWait)
 	o.HandoverAfter = cmp.Or(o.HandoverAfter, d.HandoverAfter)
 	o.MaxDurableTasks = cmp.Or(o.MaxDurableTasks, d.MaxDurableTasks)
+	o.MaxWarmTasks = cmp.Or(o.MaxWarmTasks, d.MaxWarmTasks)
+	o.Window = cmp.Or(o.Window, d.Window)
 	o.MaxResident = cmp.Or(o.MaxResident, d.MaxResident)
 	o.MaxMeasured = cmp.Or(o.MaxMeasured, d.MaxMeasured)
 	o.SubmitShare = cmp.Or(o.SubmitShare, d.SubmitShare)

@@ -213,7 +213,9 @@ func (s *State) setBigTimers(f *function) {
 	for _, k := range f.queue.waiting {
 		for i, q := range k.each {
 			for e := q.head; e != nil && bigQueues>>i&1 == 1; e = e.next {
-				s.setTimer(e)
+				if !e.placeholder() {
+					s.setTimer(e)
+				}
 			}
 		}
 	}

@@ -177,7 +177,11 @@ func (s *State) next(f *function, of queueSet, limit int) *entry {
 			return e
 		}
 	}
-	return f.queue.head(of, limit)
+	e := f.queue.head(of, limit)
+	if e != nil && e.placeholder() {
+		return s.nextBesideCold(e, of, limit)
+	}
+	return e
 }
 
 // creditPerTask is one task in the unit of State.submitCredit.

@@ -13,7 +13,7 @@ import (
 // its worker to reclaim it. No task is assigned before a worker joins.
 func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref {
 	e, changed := s.tasks.add(), len(s.changes.changed)
-	e.task, e.bytes = r.Task, r.Task.Bytes()
+	e.task, e.bytes = r.Task, max(r.Task.Bytes(), s.cold.loadingBytes)
 	e.size = max(sizeOf(&r.Task), int32(min(r.PayloadBytes, math.MaxInt32)))
 	if e.task.Priority == 0 {
 		e.task.Priority = task.DefaultPriority

@@ -31,6 +31,9 @@ func NewRoom(size RoomSize) *Room {
 // Needs returns the size of the Room that is needed before n tasks are added. It is zero if
 // they fit into the present one.
 func (s *State) Needs(n int) (size RoomSize) {
+	if s.cold.enabled { // the others become cold
+		n = min(n, s.window())
+	}
 	has := max(len(s.tasks.timers.heap), len(s.tasks.entries))
 	if n <= 0 || has+n <= min(cap(s.tasks.timers.heap), cap(s.tasks.entries)) {
 		return size

@@ -76,6 +76,7 @@ type State struct {
 	sessions    sessionTable
 	assignments assignmentTable
 	changes     durableChanges
+	cold        coldTasks
 	adoption    *Adoption // the present one, or nil
 
 	functions        map[string]*function
@@ -122,6 +123,7 @@ type function struct {
 
 	lines   *lineTable // nil without a key order or a debounce
 	retries pendingRetries
+	shelves map[task.Shelf]*shelf // its cold tasks, which the counts above include
 
 	submitted, finished rate
 	totals              Totals
@@ -158,7 +160,7 @@ func (s *State) function(name string) *function {
 // dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
 // so that names use memory only while they are needed.
 func (s *State) dropIfUnused(f *function) {
-	if f.sessions == 0 && f.tasks == 0 && !f.paused && f.queue.limits == nil && s.functions[f.name] == f {
+	if f.sessions == 0 && f.tasks+len(f.shelves) == 0 && !f.paused && f.queue.limits == nil && s.functions[f.name] == f {
 		delete(s.functions, f.name)
 		if f.measure != &s.measures.others {
 			f.measure.Totals = f.measure.Totals.plus(f.totals, 1)
@@ -181,6 +183,9 @@ func (s *State) NextDeadline() (time.Time, bool) {
 	}
 	if x := &s.sessions.expected; len(x.tasks) > 0 && (wake.IsZero() || x.until.Before(wake)) {
 		wake = x.until
+	}
+	if at := s.coldDeadline(); !at.IsZero() && (wake.IsZero() || at.Before(wake)) {
+		wake = at
 	}
 	return wake, !wake.IsZero()
 }
@@ -216,6 +221,7 @@ func (s *State) Tick(now time.Time) {
 	clear(s.sessions.trialsEnded)
 	s.sessions.trialsEnded = s.sessions.trialsEnded[:0]
 	s.tasks.expireKept(now)
+	s.tickCold(now)
 	s.sessions.disconnected.expire(now)
 }
 

@@ -152,7 +152,7 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		if s.counts.durables >= s.opt.MaxDurableTasks {
 			return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
 		}
-		return nil
+		return s.checkWarmLimit()
 	}
 	if s.counts.bytes+bytes > s.opt.MaxBytes {
 		return s.queueFull("bytes in all tasks that wait or run", "", s.opt.MaxBytes)

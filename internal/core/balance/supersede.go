@@ -14,6 +14,9 @@ func (f *function) keepsLatest() bool {
 // disk replaces durable ones, so that a crash can't lose both. A callback replaces none, because
 // each reports another outcome.
 func (e *entry) replaces(old *entry) bool {
+	if e.placeholder() || old.placeholder() {
+		return false
+	}
 	if old.seq >= e.seq || old.accepted.After(e.accepted) { // adopted tasks have another balancer's numbers
 		return false
 	}
@@ -55,7 +58,7 @@ func (s *State) cancelOlder(now time.Time, e *entry) {
 // assignDue is assignWaiting for a task that is queued after its delay or its backoff. A newer
 // task that waits replaces it; otherwise the older one could run last.
 func (s *State) assignDue(now time.Time, e *entry) {
-	if e.fn.keepsLatest() {
+	if e.fn.keepsLatest() && !e.parked() {
 		for _, q := range e.key.each {
 			for _, newer := range [...]*entry{q.head, q.tail, e.next} { // the head may be e, and the tail a callback
 				if newer != nil && newer.replaces(e) {

@@ -28,14 +28,19 @@ type Change struct {
 	// change can be repeated, and it needs no room for new tasks. In a Write, no other change of
 	// the two tasks may follow.
 	Callback *Record
+	// Cold is the index entry of Record; nil: it has none from now on. WasCold must be set if the
+	// store may have one.
+	Cold    *Cold
+	WasCold bool
 
 	// Forget is the ID of a task to delete; see also Was. It is no error if the task
-	// does not exist.
+	// does not exist. For a cold task, see Forgets.
 	Forget string
 	// Unfinished restricts Forget to a task that this balancer holds and that has no
 	// final state. It removes what a failed Write of a new task may have left, without
 	// deleting a finished task of the same ID or one of another balancer.
 	Unfinished bool
+	Seq        uint64 // with Unfinished: that of the new task
 
 	// Setting replaces the setting of the same kind and name; if Unset, it deletes it.
 	Setting *Setting
@@ -64,6 +69,11 @@ func (c *Change) Key() string {
 func (c *Change) Check() error {
 	if c.Callback != nil {
 		if err := c.checkCallback(); err != nil {
+			return err
+		}
+	}
+	if c.Cold != nil {
+		if err := c.checkCold(); err != nil {
 			return err
 		}
 	}

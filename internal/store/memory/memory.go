@@ -32,6 +32,7 @@ type content struct {
 	mu       sync.RWMutex // guards what follows
 	tasks    map[string]*task.Record
 	ids      []string // ids of tasks, ascending
+	cold     map[string]task.Cold
 	settings map[settingKey]task.Setting
 	journals map[uint32]*journal
 	stores   []*Store // all that share the content
@@ -45,7 +46,7 @@ type settingKey struct {
 
 // New returns an empty store. It need not be closed.
 func New() *Store {
-	c := &content{tasks: map[string]*task.Record{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
+	c := &content{tasks: map[string]*task.Record{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
 	return c.open()
 }
 
@@ -90,6 +91,10 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			if old == nil || c.Was.Terminal() && old.State != c.Was || c.Unfinished && (old.State.Terminal() || !s.holds(old)) {
 				continue
 			}
+			if _, cold := s.cold[c.Forget]; cold && !c.Forgets(old.Seq) {
+				continue
+			}
+			delete(s.cold, c.Forget)
 			delete(s.tasks, c.Forget)
 			removed = true
 		case c.Record != nil:
@@ -153,6 +158,9 @@ func (s *Store) remember(c *task.Change) {
 		s.ids = append(s.ids, r.ID)
 	}
 	s.tasks[r.ID] = r
+	if delete(s.cold, r.ID); c.Cold != nil {
+		s.cold[r.ID] = *c.Cold
+	}
 }
 
 // set replaces or deletes a setting. The caller holds s.mu.

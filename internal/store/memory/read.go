@@ -17,7 +17,7 @@ import (
 // Write has to wait.
 const maxLooks = 10_000
 
-// Load returns a page of the unfinished tasks in the order of their ids. Payloads and
+// Load returns a page of the warm tasks in the order of their ids. Payloads and
 // metadata are left out, but PayloadBytes is set.
 func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
 	if ctx.Err() != nil {
@@ -31,16 +31,13 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 	}
 	for _, id := range s.ids[i:] {
 		r := s.tasks[id]
-		if r.State.Terminal() || !s.holds(r) || p.Journal != 0 && p.Journal != r.Journal.ID {
+		if _, cold := s.cold[id]; cold || r.State.Terminal() || !s.holds(r) || p.Journal != 0 && p.Journal != r.Journal.ID {
 			continue
 		}
 		if len(page) >= max(p.Limit, 1) {
 			return page, page[len(page)-1].ID, nil
 		}
-		c := r.Clone()
-		c.PayloadBytes = len(r.Payload)
-		c.Payload, c.Metadata = nil, nil
-		page = append(page, *c)
+		page = append(page, loaded(r))
 	}
 	return page, "", nil
 }

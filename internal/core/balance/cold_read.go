@@ -1,0 +1,362 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+const (
+	minPage, maxPage = 2, 4096 // tasks of one range
+	// One read has at most so many shelves, and ends with the shelf that exceeds so many tasks.
+	maxReadShelves, maxReadTasks = 512, 4096
+	// noRoomPause is how long tasks that are due stay in the store if memory is full.
+	noRoomPause = 100 * time.Millisecond
+)
+
+// coldRead is a read that is under way. Writes go on meanwhile.
+type coldRead struct {
+	query   task.ColdQuery
+	shelves []*shelf // those of query
+	// gone holds the tasks that have left memory since it began. It may have their earlier records.
+	gone map[string]struct{}
+	void bool // its result must not be used
+
+	last    *entry // the task that was queued last: the next one probably belongs beside it
+	emptied []*shelf
+	pause   bool // see Loaded
+}
+
+// wakeIndex is the cursor in the index of all cold tasks by time.
+type wakeIndex struct {
+	cursor
+	due       bool // it is wanted, or being read
+	page      int
+	notBefore time.Time
+}
+
+// add notes an evicted task; first says that there is no other.
+func (w *wakeIndex) add(p task.Place, first bool) {
+	if w.added, w.from = minPlace(w.added, p), minPlace(w.from, p); first {
+		w.from = p
+	}
+}
+
+// early returns how long before their time tasks are read now.
+func (s *State) early() time.Duration {
+	if s.pressure() < s.sixteenths(8) {
+		return lookahead
+	}
+	return 0
+}
+
+// coldDeadline returns when Tick must ask for the cold tasks whose time has come; zero: never.
+func (s *State) coldDeadline() time.Time {
+	if w := &s.cold.byWake; s.cold.tasks > 0 && !w.due {
+		return later(time.Unix(0, w.from.At).Add(-s.wall.ahead()-s.early()/2), w.notBefore)
+	}
+	return time.Time{}
+}
+
+func (s *State) tickCold(now time.Time) {
+	s.cold.now = now
+	switch at := s.coldDeadline(); {
+	case at.IsZero() || at.After(now):
+	case s.Warm() >= s.sixteenths(18): // more than is accepted, so that new tasks can't starve these
+		s.cold.byWake.notBefore = now.Add(noRoomPause)
+	default:
+		s.cold.byWake.due = true
+	}
+}
+
+func (c *coldTasks) want(sh *shelf) {
+	if !sh.wanted {
+		sh.wanted = true
+		c.wanted = append(c.wanted, sh)
+	}
+}
+
+func (c *coldTasks) voidRead() {
+	if c.read != nil {
+		c.read.void = true
+	}
+}
+
+// pageOf returns how many tasks are read from a shelf at once. All shelves share half of the window,
+// unless memory is short.
+func (s *State) pageOf(sh *shelf) int {
+	share := 0
+	if w := s.window(); s.pressure() <= 2*w {
+		share = w / 2 / s.cold.shelves
+	}
+	return min(max(share, sh.page, minPage), maxPage)
+}
+
+// leftQueue asks for more tasks if the queue that a durable task has left is running low.
+func (s *State) leftQueue(e *entry) {
+	if sh := e.fn.shelves[e.queueShelf()]; sh != nil && !sh.wanted {
+		if sh.ahead--; sh.ahead <= s.pageOf(sh)/2 {
+			s.refill(sh)
+		}
+	}
+	if len(s.cold.overflows) > 0 {
+		if sh := e.overflow(); sh != nil {
+			s.refillOverflow(sh)
+		}
+	}
+}
+
+// refill counts up to a page of the tasks before the placeholder, and asks for more if they are few.
+func (s *State) refill(sh *shelf) {
+	page := s.pageOf(sh)
+	sh.ahead = 0
+	for e := sh.holder.prev; e != nil && sh.ahead < page; e = e.prev {
+		sh.ahead++
+	}
+	if sh.ahead <= page/2 {
+		s.cold.want(sh)
+	}
+}
+
+// nextBesideCold is the rest of next if the turn has come to a placeholder.
+func (s *State) nextBesideCold(holder *entry, of queueSet, limit int) *entry {
+	s.cold.want(holder.fn.shelves[holder.queueShelf()])
+	return holder.fn.queue.head(of&^durableQueues, limit)
+}
+
+// WantsCold reports whether ColdQuery has something to ask for.
+func (s *State) WantsCold() bool {
+	c := &s.cold
+	return (len(c.wanted) > 0 || c.byWake.due) && c.read == nil && !c.unsure
+}
+
+// ColdQuery returns what must be read from the store, with the cold tasks among ids. It returns nil
+// if that is nothing, or if the last write has failed. Otherwise call Loaded or NotLoaded before
+// the next call.
+func (s *State) ColdQuery(ids []string) *task.ColdQuery {
+	c := &s.cold
+	if c.unsure {
+		return nil
+	}
+	rd := &coldRead{query: task.ColdQuery{IDs: ids}, gone: map[string]struct{}{}}
+	for tasks := 0; len(c.wanted) > 0 && len(rd.shelves) < maxReadShelves && tasks < maxReadTasks; {
+		sh := c.wanted[0]
+		c.wanted[0], c.wanted = nil, c.wanted[1:]
+		overflow := sh.name.Key == overflowKey
+		if sh.closed() || overflow && !s.hasRoomForOverflow(sh, s.pressure()+tasks) {
+			sh.wanted = false
+			continue
+		}
+		page := s.pageOf(sh)
+		if overflow {
+			page = s.overflowPage()
+		}
+		sh.added, tasks = afterAll, tasks+page
+		rd.shelves = append(rd.shelves, sh)
+		// The last task of a full range only shows where the next one begins.
+		rd.query.Shelves = append(rd.query.Shelves, task.ShelfRange{Shelf: sh.name, ColdRange: task.ColdRange{From: sh.from, Limit: page + 1}})
+	}
+	if w := &c.byWake; w.due {
+		w.added, rd.query.ByWake = afterAll, task.ColdRange{From: w.from, Limit: max(w.page, minPage) + 1}
+	}
+	if len(rd.shelves)+rd.query.ByWake.Limit+len(ids) == 0 {
+		return nil
+	}
+	c.read = rd
+	return &rd.query
+}
+
+// NotLoaded reports that the read has failed. The next ColdQuery asks again.
+func (s *State) NotLoaded() {
+	s.cold.wanted = append(s.cold.wanted, s.cold.read.shelves...)
+	s.cold.read = nil
+}
+
+// Loading is the result of Loaded.
+type Loading struct {
+	// Pause says that the next read should wait for the next write, which makes room for it.
+	Pause bool
+	// Absent holds those of the IDs that are neither in memory nor cold. Ask again for any other
+	// that Find does not find.
+	Absent map[string]bool
+}
+
+// Loaded adds the tasks that the store has returned for the last ColdQuery. The records must have
+// wall-clock times, as for Restore.
+func (s *State) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
+	rd := s.cold.read
+	if rd.void {
+		s.NotLoaded()
+		return l
+	}
+	s.cold.now = now
+	s.deferAssigning()
+	for i, sh := range rd.shelves {
+		s.loadShelf(now, sh, p.Shelves[i], rd.query.Shelves[i].Limit)
+	}
+	if rd.query.ByWake.Limit > 0 {
+		s.loadByWake(now, p.ByWake)
+	}
+	for i := range p.ByID {
+		if e, _ := s.load(now, &p.ByID[i]); e != nil {
+			s.cold.lingering = append(s.cold.lingering, e.ref)
+		}
+	}
+	for _, sh := range rd.emptied {
+		if sh.tasks == 0 && !sh.closed() {
+			s.closeShelf(now, sh)
+		}
+	}
+	s.cold.read = nil
+	s.assignDeferred(now)
+	l.Pause, l.Absent = rd.pause, map[string]bool{}
+	for _, id := range rd.query.IDs {
+		if _, gone := rd.gone[id]; !gone && !s.tasks.byID[id].isUnsettled() {
+			l.Absent[id] = true
+		}
+	}
+	return l
+}
+
+// loadShelf adds a page of a shelf, and moves the placeholder behind it.
+func (s *State) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limit int) {
+	rd, from := s.cold.read, afterAll
+	if sh.wanted = false; sh.closed() {
+		return
+	}
+	s.adaptPage(sh)
+	for i := range page {
+		if i == limit-1 {
+			from = page[i].OnShelf()
+		} else if _, passed := s.load(now, &page[i]); !passed {
+			from = page[i].OnShelf()
+			break
+		}
+	}
+	if from = minPlace(from, sh.added); from == afterAll || sh.tasks == 0 {
+		s.closeShelf(now, sh)
+		return
+	}
+	s.moveHolder(sh, from, rd.last)
+	if sh.name.Key == overflowKey {
+		s.unpark(now, sh, from)
+		s.refillOverflow(sh)
+		rd.pause = true
+		return
+	}
+	s.followBig(sh)
+	s.refill(sh)
+	s.assignWaiting(now, sh.fn)
+}
+
+// adaptPage gives a shelf more than its share while workers take its tasks faster than they are read.
+func (s *State) adaptPage(sh *shelf) {
+	switch ranDry := sh.holder.prev == nil && sh.from.At > 0; {
+	case s.pressure() >= s.sixteenths(14):
+		sh.page = 0
+	case ranDry:
+		sh.page = min(4*s.pageOf(sh), s.window()/2/len(s.cold.read.shelves))
+	default:
+		sh.page -= sh.page / 8
+	}
+}
+
+// followBig puts the placeholder behind the big tasks of its key if these are more than a page.
+// Otherwise a worker that does not accept them would have all of them read.
+func (s *State) followBig(sh *shelf) {
+	h := sh.holder
+	k, bigOnes := h.key, h.key.at(h.task.Priority-task.Urgent+3*priorities)
+	big := bigOnes != nil && bigOnes.len-btoi(h.big) > s.pageOf(sh)
+	if big != h.big {
+		k.remove(h)
+		h.big, h.size = big, int32(btoi(big)*(sh.fn.ring.limit+1))
+		k.insert(h, k.at(h.queueIndex()).tail)
+		sh.fn.queue.refresh(k)
+	}
+}
+
+// loadByWake adds those tasks of a page whose time has come, or nearly.
+func (s *State) loadByWake(now time.Time, page []task.ColdRecord) {
+	rd, w := s.cold.read, &s.cold.byWake
+	until, from, used := nanos(now.Add(s.wall.ahead()+s.early())), afterAll, 0
+	for ; used < len(page); used++ {
+		r := &page[used]
+		if used == rd.query.ByWake.Limit-1 || r.Cold.Wake > until {
+			break
+		}
+		e, passed := s.load(now, r)
+		if !passed {
+			break
+		}
+		if e != nil && e.wake().Sub(now) > lookahead { // the caller has extended its deadline
+			s.offer(e)
+		}
+	}
+	if used < len(page) {
+		from = page[used].ByWake()
+	}
+	w.due, w.from, w.page = false, minPlace(from, w.added), min(4*used, s.window()/4, maxPage)
+	if rd.pause = rd.pause || used > 0; w.from == afterAll && s.cold.tasks > 0 { // the store has lost writes
+		for sh := range s.eachShelf {
+			s.closeShelf(now, sh)
+		}
+	}
+}
+
+// load adds a cold task unless it is in memory, or was during the read. passed is false if it must
+// be read again: a new task with its ID is being written, perhaps one that a client has repeated.
+func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) {
+	rd := s.cold.read
+	if _, gone := rd.gone[r.ID]; gone {
+		return nil, true
+	}
+	s.ForgetKept(r.ID)
+	switch other := s.tasks.byID[r.ID]; {
+	case other == nil:
+	case other.d != nil:
+		rd.pause = rd.pause || other.d.stored == task.None
+		return nil, other.d.stored != task.None
+	default: // a submitted task gives up its ID: its client could otherwise stop the queue
+		delete(s.tasks.byID, r.ID)
+		other.indexed, other.task.OwnID, other.task.FreshID = false, false, true
+	}
+	if r.State == task.Queued && !r.Cold.Shelf.Delayed() {
+		r.Due = time.Unix(0, r.Cold.At).Add(s.wall.ahead())
+	}
+	s.cold.loadingBytes = max(r.Cold.Bytes, 1)
+	e = s.tasks.get(s.Restore(now, &r.Record, now))
+	s.cold.loadingBytes = 0
+	e.d.cold, e.d.wasCold = new(r.Cold), true
+	sh := e.fn.shelves[r.Cold.Shelf]
+	if sh != nil && sh.tasks > 0 {
+		s.uncountCold(sh, r.Cold.Bytes)
+	}
+	if e.state == task.Queued {
+		s.placeLoaded(now, e, sh)
+	}
+	return e, true
+}
+
+func (s *State) uncountCold(sh *shelf, bytes int) {
+	if bytes = min(bytes, sh.bytes); sh.tasks == 1 {
+		bytes = sh.bytes
+		s.cold.read.emptied = append(s.cold.read.emptied, sh)
+	}
+	s.countCold(sh, -1, -bytes)
+}
+
+// placeLoaded moves a task from the end of its queue to its place. sh is its shelf, or nil.
+func (s *State) placeLoaded(now time.Time, e *entry, sh *shelf) {
+	if sh != nil && sh.name.Key == overflowKey {
+		e.fn.queue.remove(e)
+		sh.park(e)
+		return
+	}
+	rd := s.cold.read
+	if sh != nil && (rd.last == nil || !rd.last.sharesQueue(e)) {
+		rd.last = sh.holder
+	}
+	e.resort(rd.last)
+	rd.last = e
+	s.assignDue(now, e)
+}

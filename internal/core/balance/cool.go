@@ -1,0 +1,252 @@
+package balance
+
+import (
+	"math"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// A task gets its index entry with a write that it needs anyway, and leaves memory when that has
+// succeeded. It keeps the entry when it is read again, until its next change.
+
+const (
+	// lookahead is how long before their time tasks are read.
+	lookahead = 2 * time.Second
+	// maxKeyShelves bounds what a start or an adoption must read, whatever memory the balancer
+	// had that wrote the journal.
+	maxKeyShelves = 16384
+	// shelfWeight is the memory of a shelf, in tasks.
+	shelfWeight = 2
+)
+
+// window returns how many waiting tasks are in memory before any becomes cold.
+func (s *State) window() int { return max(min(s.opt.Window, s.opt.MaxWarmTasks/4), 1) }
+
+// sixteenths returns a part of MaxWarmTasks.
+func (s *State) sixteenths(n int) int { return int(float64(s.opt.MaxWarmTasks) * float64(n) / 16) }
+
+// pressure returns the memory of the waiting durable tasks, in tasks.
+func (s *State) pressure() int {
+	return s.counts.waitingDurables() - s.cold.tasks + shelfWeight*s.cold.shelves
+}
+
+// longestWarm returns how long a queue may be before its end becomes cold.
+func (s *State) longestWarm(pressure int) int {
+	switch w := s.window(); {
+	case pressure <= w:
+		return math.MaxInt
+	case pressure <= 2*w:
+		return max(w/32, 1)
+	default:
+		return min(max(w/32, 1), 4)
+	}
+}
+
+// mayGoCold reports whether the record of a waiting task has all that the State knows of it.
+func (e *entry) mayGoCold() bool {
+	if e.state != task.Queued && e.state != task.Scheduled || e.d.refused || e.d.hides || e.needsMemory() {
+		return false
+	}
+	past := e.past()
+	mayBeClaimed := len(past) > 0 && past[len(past)-1].lost && past[len(past)-1].attempt == int(e.attempt)
+	return e.awaitedAttempt == 0 && !e.keepsPlace && !e.suspect() && len(e.late()) == 0 && !mayBeClaimed
+}
+
+// needsMemory reports whether other tasks depend on e in a way that the index does not show.
+func (e *entry) needsMemory() bool {
+	mayBeReplaced := e.fn.retries != nil && e.state == task.Scheduled && e.attempt > 0
+	return e.fn.lined() || mayBeReplaced
+}
+
+// wake returns when a waiting task needs attention, whatever the workers do.
+func (e *entry) wake() time.Time {
+	if e.state == task.Scheduled && e.due.Before(e.task.Deadline) {
+		return e.due
+	}
+	return e.task.Deadline
+}
+
+// shelfFor returns where e belongs, or false if it should stay warm.
+func (s *State) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
+	if !s.cold.enabled || pressure <= s.window() && len(e.fn.shelves) == 0 || !e.mayGoCold() {
+		return name, false
+	}
+	if !e.d.offered && e.wake().Sub(s.cold.now) <= lookahead {
+		return name, false
+	}
+	if e.state == task.Scheduled {
+		name = task.Shelf{Function: e.fn.name, Owner: e.task.Owner}
+		return name, pressure > s.window() && s.hasRoomForShelf(e.fn, name)
+	}
+	if name = e.queueShelf(); e.parked() {
+		name.Key = overflowKey
+		return name, true
+	}
+	long := e.key.at(e.queueIndex()).len > s.longestWarm(pressure) && !e.fn.keepsLatest()
+	if sh := e.fn.shelves[name]; sh != nil {
+		// Under keep-latest, the newest task must be in memory to replace those that are read.
+		return name, !e.before(sh.holder) && !e.fn.keepsLatest() || long && e.d.offered
+	}
+	if long && s.hasRoomForShelf(e.fn, name) {
+		return name, true
+	}
+	name.Key = overflowKey
+	return name, s.overflows(e, pressure) && s.hasRoomForShelf(e.fn, name)
+}
+
+// hasRoomForShelf reports whether a shelf exists or may be created. Keys get half of the room.
+func (s *State) hasRoomForShelf(f *function, name task.Shelf) bool {
+	c, most := &s.cold, min(max(s.sixteenths(2), 1), maxKeyShelves)
+	if _, planned := c.planned[name]; planned || f.shelves[name] != nil {
+		return true
+	}
+	return c.shelves+len(c.planned) < 2*most && (!ofKey(name) || c.keyShelves+len(c.planned) < most)
+}
+
+// offer makes a restored task cold with the next write if there is no room for it.
+func (s *State) offer(e *entry) {
+	e.d.offered = true
+	if _, cold := s.shelfFor(e, s.pressure()-len(s.changes.changed)); cold {
+		s.changes.touch(e)
+	} else {
+		e.d.offered = false
+	}
+}
+
+// Offer makes a task that Restore has added cold with the next write, if there is no room for it.
+func (s *State) Offer(ref Ref) { s.offer(s.tasks.get(ref)) }
+
+// markCold gives index entries to the changes of the present write whose tasks should leave memory.
+func (s *State) markCold(changes []task.Change) {
+	c := &s.cold
+	if clear(c.planned); !c.enabled {
+		return
+	}
+	pressure := s.pressure() // without those that are yet to be decided
+	for _, e := range s.changes.writing {
+		pressure -= btoi(e.state == task.Queued || e.state == task.Scheduled)
+	}
+	for i, e := range s.changes.writing {
+		changes[i].WasCold = e.d.wasCold
+		name, cold := s.shelfFor(e, pressure+1)
+		if e.d.cold, e.d.offered = nil, false; !cold {
+			pressure += btoi(e.state == task.Queued || e.state == task.Scheduled)
+			continue
+		}
+		e.d.cold = &task.Cold{Shelf: name, Wake: max(nanos(e.wake().Add(s.wall.ahead())), 0), Bytes: e.bytes}
+		if !name.Delayed() {
+			e.d.cold.At = s.placeOf(e).At
+		}
+		changes[i].Cold, e.d.wasCold, c.marked = e.d.cold, true, true
+		if name.Key == overflowKey {
+			s.openOverflow(e, name)
+		} else if e.fn.shelves[name] == nil {
+			if c.planned == nil {
+				c.planned = map[task.Shelf]struct{}{}
+			}
+			c.planned[name] = struct{}{}
+		}
+	}
+}
+
+// evictWritten removes the tasks from memory that the present write has made cold.
+func (s *State) evictWritten(now time.Time) {
+	c := &s.cold
+	c.now, c.unsure = now, false
+	if clear(c.planned); c.marked {
+		c.marked = false
+		s.deferAssigning()
+		for i, e := range s.changes.writing {
+			if e.matches(&s.changes.records[i]) {
+				s.evictIfIdle(now, e)
+			}
+		}
+		s.closeEmptyOverflows(now)
+		s.assignDeferred(now)
+	}
+	if len(c.lingering)+len(c.lingered)+len(c.overflows) > 0 && now.Sub(c.sweptAt) >= time.Second {
+		s.sweepCold(now)
+	}
+}
+
+// sweepCold evicts the tasks that calls have needed, and looks for room for overflows.
+func (s *State) sweepCold(now time.Time) {
+	c := &s.cold
+	refs := c.lingered
+	c.sweptAt, c.lingered, c.lingering = now, c.lingering, nil
+	s.deferAssigning()
+	for _, ref := range refs {
+		if e := s.tasks.get(ref); e != nil && e.d.cold != nil && s.farOff(now, e) {
+			s.evictIfIdle(now, e)
+		}
+	}
+	s.assignDeferred(now)
+	for _, sh := range c.overflows {
+		s.refillOverflow(sh)
+	}
+}
+
+// farOff reports whether a task with an index entry would not have been read yet.
+func (s *State) farOff(now time.Time, e *entry) bool {
+	if e.state.Terminal() || e.wake().Sub(now) <= lookahead {
+		return false
+	}
+	sh := e.fn.shelves[e.d.cold.Shelf]
+	return sh != nil && (sh.holder == nil || !e.before(sh.holder))
+}
+
+// evictIfIdle removes a task from memory if the store has it as it is, with an index entry.
+func (s *State) evictIfIdle(now time.Time, e *entry) {
+	switch {
+	case e.d.cold == nil || e.d.changed || !e.mayGoCold() || (e.d.cold.Shelf.Key == overflowKey) != e.parked():
+	case e.waiter.Receiver != nil:
+		s.cold.lingering = append(s.cold.lingering, e.ref)
+	default:
+		s.evict(now, e)
+	}
+}
+
+func (s *State) evict(now time.Time, e *entry) {
+	cold, f, id := e.d.cold, e.fn, e.task.ID
+	place := task.Place{At: cold.At, Seq: e.seq, ID: id}
+	sh := s.openShelf(f, cold.Shelf, place, e)
+	s.countCold(sh, 1, cold.Bytes)
+	sh.lastSeq, sh.added = max(sh.lastSeq, e.seq), minPlace(sh.added, place)
+	if sh.holder != nil && place.Compare(sh.from) < 0 {
+		s.moveHolder(sh, place, e)
+	}
+	s.cold.byWake.add(task.Place{At: cold.Wake, Seq: e.seq, ID: id}, s.cold.tasks == 1)
+	if e.state == task.Queued { // not leaveState, which could ask for the task at once
+		f.queue.remove(e)
+		s.counts.addQueued(e, -1)
+		s.assignBehind(now, e)
+	} else {
+		s.leaveState(e)
+	}
+	s.tasks.timers.remove(e)
+	s.owners.remove(e)
+	f.tasks--
+	s.counts.durables--
+	s.counts.resident -= e.residentBytes()
+	s.leftMemory(id)
+	s.tasks.free(e)
+}
+
+// leftMemory notes that pages which are under way may have an outdated record of a task.
+func (s *State) leftMemory(id string) {
+	if s.adoption != nil {
+		s.adoption.gone[0][id] = struct{}{}
+	}
+	if s.cold.read != nil {
+		s.cold.read.gone[id] = struct{}{}
+	}
+}
+
+// checkWarmLimit returns an error if memory is full of tasks that can't become cold.
+func (s *State) checkWarmLimit() error {
+	if s.cold.enabled && s.Warm() >= s.opt.MaxWarmTasks {
+		return s.queueFull("durable tasks in memory", "", s.opt.MaxWarmTasks)
+	}
+	return nil
+}

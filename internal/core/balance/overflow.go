@@ -1,0 +1,122 @@
+package balance
+
+import (
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Each key in use costs memory, even if its tasks are cold. When there is none left, further tasks
+// of an owner share one shelf for each priority, the overflow. They leave it in order of arrival,
+// as memory becomes free, and only then take part in the turns of their keys.
+//
+// The overflow is the queue of a key that never has a turn. While it exists, all later tasks of
+// the owner are parked there, so that none overtakes an earlier one of its key.
+
+// overflowKey is the name of that key. No task can have it.
+const overflowKey = "\x00"
+
+// parked reports whether e waits behind an overflow.
+func (e *entry) parked() bool { return e.state == task.Queued && e.key.name == overflowKey }
+
+func (e *entry) overflow() *shelf {
+	name := e.queueShelf()
+	name.Key = overflowKey
+	return e.fn.shelves[name]
+}
+
+// overflows reports whether a queued task should leave the queue of its key for the overflow. That
+// costs fairness, so it does not happen if all tasks that may be accepted fit into memory.
+func (s *State) overflows(e *entry, pressure int) bool {
+	cameFromThere := e.d.cold != nil && e.d.cold.Shelf.Key == overflowKey
+	return pressure >= s.sixteenths(12) && e.task.Key != "" && !cameFromThere &&
+		(e.d.offered || max(s.opt.MaxDurableTasks, s.counts.durables) > s.opt.MaxWarmTasks)
+}
+
+// openOverflow parks a task that the present write puts into an overflow.
+func (s *State) openOverflow(e *entry, name task.Shelf) {
+	if !e.parked() {
+		sh := s.openShelf(e.fn, name, s.placeOf(e), nil)
+		e.fn.queue.remove(e)
+		sh.park(e)
+	}
+}
+
+// parkIfBehind puts a task that becomes QUEUED behind its overflow, and reports whether there is one.
+func (s *State) parkIfBehind(e *entry) bool {
+	if e.d == nil || e.task.Key == "" || s.cold.loadingBytes > 0 || e.needsMemory() {
+		return false
+	}
+	sh := e.overflow()
+	if sh == nil || e.before(sh.holder) {
+		return false
+	}
+	sh.park(e)
+	return true
+}
+
+// park adds a task that is in no queue.
+func (sh *shelf) park(e *entry) {
+	k := sh.holder.key
+	was := k.occupied
+	k.pushBack(e)
+	sh.fn.queue.added(k, e, was)
+}
+
+// unpark moves the parked tasks before a place to the queues of their keys.
+func (s *State) unpark(now time.Time, sh *shelf, before task.Place) {
+	var ready []*entry
+	for i, q := range sh.holder.key.each {
+		for e := q.head; e != nil && i%priorities == sh.name.Priority-task.Urgent; e = e.next {
+			if !e.placeholder() && s.placeOf(e).Compare(before) < 0 {
+				ready = append(ready, e)
+			}
+		}
+	}
+	slices.SortFunc(ready, func(a, b *entry) int { return s.placeOf(a).Compare(s.placeOf(b)) })
+	for _, e := range ready {
+		if !e.parked() {
+			continue // a newer task has replaced it
+		}
+		sh.fn.queue.remove(e)
+		sh.fn.queue.pushBack(e)
+		e.resort(nil)
+		if name, cold := s.shelfFor(e, s.pressure()); cold && name.Key != overflowKey {
+			s.changes.touch(e)
+		}
+		s.assignDue(now, e)
+	}
+}
+
+func (s *State) closeOverflow(now time.Time, sh *shelf) {
+	s.cold.overflows = slices.DeleteFunc(s.cold.overflows, func(o *shelf) bool { return o == sh })
+	s.unpark(now, sh, afterAll)
+}
+
+// closeEmptyOverflows closes those that were opened for tasks which have not become cold after all.
+func (s *State) closeEmptyOverflows(now time.Time) {
+	for _, sh := range slices.Backward(s.cold.overflows) {
+		if sh.tasks == 0 {
+			s.closeShelf(now, sh)
+		}
+	}
+}
+
+// overflowPage returns how many tasks are read from an overflow at once.
+func (s *State) overflowPage() int {
+	return min(max(s.window()/16/max(len(s.cold.overflows), 1), minPage), maxPage)
+}
+
+// hasRoomForOverflow reports whether a page of an overflow may be read. An owner with few keys in
+// memory gets some of the reserve, so that another one's backlog does not stop it.
+func (s *State) hasRoomForOverflow(sh *shelf, pressure int) bool {
+	k, page := sh.holder.key, s.overflowPage()
+	return pressure+page <= s.sixteenths(11) || len(k.owner.byKey) <= page && pressure < s.sixteenths(14) || k.owner.len == k.len
+}
+
+func (s *State) refillOverflow(sh *shelf) {
+	if sh.tasks > 0 && s.hasRoomForOverflow(sh, s.pressure()) {
+		s.cold.want(sh)
+	}
+}

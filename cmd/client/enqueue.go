@@ -27,12 +27,17 @@ of the id. --file FILE and --payload @FILE are as for submit.
 
 A task with the --id and the content of an existing one is the same task:
 enqueue prints its id, and its state on standard error, and does not run it
-again. With --retry-ended it runs again if it ended without success.`
+again. With --retry-ended it runs again if it ended without success.
+
+With --after, a task waits for others and needs no PAYLOAD. If one of them does
+not succeed, it is cancelled; 'client retry ID' then repeats only what failed.`
 
 const enqueueExamples = `  client enqueue sum 1,2,3,4,5
   client wait $(client enqueue sum 1,2,3)
   seq 1 100000 | client enqueue sum - > ids
-  client enqueue --delay 1h --priority 5 --max-attempts 10 report monthly`
+  client enqueue --delay 1h --priority 5 --max-attempts 10 report monthly
+  client enqueue --id book --after page-1,page-2 merge
+  client enqueue --after book --pipe publish`
 
 // enqueueFlags are the command's flags.
 type enqueueFlags struct {
@@ -50,7 +55,7 @@ func newEnqueue() *cobra.Command {
 	c := &cobra.Command{
 		Use: "enqueue [flags] FUNCTION PAYLOAD...", Short: "Store tasks that must not be lost, and print their ids", Long: enqueueLong, Example: enqueueExamples,
 		RunE: func(c *cobra.Command, args []string) error {
-			function, payloads, err := f.payloadFlags.split(args)
+			function, payloads, err := f.payloadFlags.split(f.withPayload(args, &f.payloadFlags))
 			if err != nil {
 				return cli.Exit(cli.Usage, err)
 			}
@@ -301,7 +306,11 @@ func (f *enqueueFlags) existed(ctx context.Context, r *client.Enqueued, number i
 	case "": // an older balancer
 		say("with the same content")
 	case client.Scheduled:
-		say(fmt.Sprintf("it is SCHEDULED for %s", moment(r.RunAt)))
+		if f.after.given() && r.RunAt.IsZero() {
+			say("it is SCHEDULED, and waits for other tasks")
+		} else {
+			say(fmt.Sprintf("it is SCHEDULED for %s", moment(r.RunAt)))
+		}
 	case client.Failed, client.Cancelled, client.Expired:
 		if ended = true; !f.retryEnded {
 			say(fmt.Sprintf("it is %s and does not run again; --retry-ended runs it again", r.State))

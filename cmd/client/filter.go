@@ -18,11 +18,12 @@ type filterFlags struct {
 	state                                   cli.Choice
 	function, owner, worker, reason, prefix string
 	newer, older                            time.Duration
+	waiting                                 bool
 	metadata                                cli.Pairs
 }
 
 // filterNames are the names of the flags.
-var filterNames = []string{"state", "function", "owner", "worker", "reason", "id-prefix", "newer-than", "older-than", "metadata"}
+var filterNames = []string{"state", "function", "owner", "worker", "reason", "id-prefix", "newer-than", "older-than", "waiting", "metadata"}
 
 // addTo adds the flags to a command, with state limited to some states.
 func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
@@ -39,6 +40,8 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
+	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks")
+	cli.NoVariable(s, "waiting")
 	s.Var(&f.metadata, "metadata", "only tasks with this metadata; may be given several times")
 	cli.NoVariable(s, "metadata")                                                     // REPARTO_METADATA is for new tasks
 	_ = cmd.RegisterFlagCompletionFunc("function", complete(balancer, functionNames)) // the flags exist
@@ -48,7 +51,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 func (f *filterFlags) filter() client.Filter {
 	to := client.Filter{
 		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
-		IDPrefix: f.prefix, Metadata: f.metadata,
+		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting,
 	}
 	if f.newer > 0 {
 		to.From = time.Now().Add(-f.newer)

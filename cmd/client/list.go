@@ -93,7 +93,7 @@ func (c *caller) taskRow(t client.TaskInfo) []string {
 		message = c.short(t.Err.Error(), 60)
 	}
 	return []string{
-		clean(t.ID), clean(t.Function), string(t.State), strconv.Itoa(t.Priority),
+		clean(t.ID), clean(t.Function), stateOf(t.State, t.Waiting), strconv.Itoa(t.Priority),
 		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), age(t.Enqueued), age(t.Finished), message,
 	}
 }

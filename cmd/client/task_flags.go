@@ -17,6 +17,7 @@ import (
 type taskFlags struct {
 	task            client.DurableTask
 	runAt, expireAt string
+	after           afterFlags
 }
 
 // addShared adds the flags that all kinds of tasks have.
@@ -56,6 +57,7 @@ func (f *taskFlags) addDurable(s *pflag.FlagSet) {
 	s.StringVar(&f.runAt, "run-at", "", "not before this `TIME`, such as 2027-01-31T18:00:00Z")
 	s.DurationVar(&f.task.Delay, "delay", 0, "not before this time has passed")
 	s.StringVar(&f.expireAt, "expire-at", "", "when the task has expired, instead of --ttl, as a `TIME`")
+	f.after.add(s, &f.task.After)
 }
 
 func (f *taskFlags) addID(s *pflag.FlagSet) {
@@ -82,11 +84,22 @@ func (f *taskFlags) template(function string) schedules.Task {
 // complete makes f.task the task of addDurable.
 func (f *taskFlags) complete(function string) (err error) {
 	f.task.Function = function
+	if err := f.after.complete(&f.task.After); err != nil {
+		return err
+	}
 	if f.task.RunAt, err = parseTime("--run-at", f.runAt); err != nil {
 		return err
 	}
 	f.task.ExpireAt, err = parseTime("--expire-at", f.expireAt)
 	return err
+}
+
+// withPayload adds an empty payload to the arguments of a task that waits for others, if it has none.
+func (f *taskFlags) withPayload(args []string, flags *payloadFlags) []string {
+	if f.after.given() && len(args) == 1 && len(flags.given) == 0 {
+		return append(args, "")
+	}
+	return args
 }
 
 // noteDates shows the full time that a date stands for: the user may have meant local midnight.

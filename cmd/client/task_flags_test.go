@@ -25,6 +25,7 @@ func allTaskFlags(t *testing.T, add func(*taskFlags, *pflag.FlagSet)) *taskFlags
 
 func TestTaskFlags_AllGiven_SetEveryField(t *testing.T) {
 	durable := allTaskFlags(t, (*taskFlags).addDurable)
+	durable.after.files = nil
 	if err := durable.complete("f"); err != nil {
 		t.Fatal(err)
 	}

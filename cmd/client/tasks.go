@@ -74,7 +74,7 @@ func newExplain() *cobra.Command {
 		if c.asJSON() {
 			return c.json(x)
 		}
-		c.printf("%s\n", wrap(fmt.Sprintf("%s %s: %s", clean(x.ID), x.State, clean(x.Text)), c.width, 0))
+		c.printf("%s\n", wrap(fmt.Sprintf("%s %s: %s", clean(x.ID), stateOf(x.State, x.Waiting), clean(x.Text)), c.width, 0))
 		return nil
 	})
 }
@@ -99,7 +99,7 @@ func (c *caller) show(t client.TaskInfo) error {
 	all := [][2]string{
 		{"id", clean(t.ID)},
 		{"function", clean(t.Function)},
-		{"state", string(t.State)},
+		{"state", stateOf(t.State, t.Waiting)},
 		{"priority", strconv.Itoa(t.Priority)},
 		{"enqueued", at(t.Enqueued)},
 	}
@@ -117,6 +117,7 @@ func (c *caller) show(t client.TaskInfo) error {
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
 		add("metadata", c.short(k+"="+t.Metadata[k], 100), true)
 	}
+	all = append(all, c.graphFields(t)...)
 	add("on finish", clean(t.OnFinish.Function), t.OnFinish.Function != "")
 	add("callback", clean(t.CallbackID), t.CallbackID != "")
 	add("payload", c.data(t.Payload, t.PayloadBlob, t.ContentWithheld), true)

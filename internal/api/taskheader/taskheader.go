@@ -82,6 +82,8 @@ var table = []Header{
 	{"Backoff-Jitter", Durable, func(t *Task, v string) error { return setFloat(&t.backoff().Jitter, v) }},
 	{"TTL", Durable, func(t *Task, v string) error { return SetDuration(&t.TimeToLive, v) }},
 	{"Expire-At", Durable, func(t *Task, v string) error { return SetTime(&t.ExpireTime, v) }},
+	{"After", Durable, setAfter},
+	{"After-Options", Durable, setAfterOptions},
 	{"Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.Retention, v) }},
 }
 

@@ -22,11 +22,15 @@ type taskData struct {
 	State                  stateData
 	Failure                *named // a reason and a message
 	Changes, Cancel, Retry bool
-	Facts                  []fact
-	Attempts               []attemptRow
-	Withheld               bool
-	Contents               []content
-	Commands               []string
+	Cause                  *causeData
+	Graph                  *graphData
+	// Open changes when a dependency of a small graph ends, so that the browser draws it again.
+	Open     int32
+	Facts    []fact
+	Attempts []attemptRow
+	Withheld bool
+	Contents []content
+	Commands []string
 }
 
 type fact struct {
@@ -47,7 +51,7 @@ func (p *page) task() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &taskData{ID: x.TaskId, State: p.state(x.State), Explanation: clean(x.Explanation)}
+	d := &taskData{ID: x.TaskId, State: p.stateOf(x.State, x.Waiting), Explanation: clean(x.Explanation), Open: min(x.Waiting.GetOpen(), redrawnTasks)}
 	if p.update { // the browser loads the page again when the state has changed
 		return d, nil
 	}
@@ -58,7 +62,7 @@ func (p *page) task() (any, error) {
 	t := resp.Task
 	final := t.State >= pb.TaskState_TASK_STATE_SUCCEEDED
 	p.Title, p.Live = p.T["Task"]+" "+t.TaskId, !final
-	if d.State = p.state(t.State); final { // the page shows the rest
+	if d.State = p.stateOf(t.State, t.Waiting); final { // the page shows the rest
 		d.Explanation = ""
 	}
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
@@ -70,6 +74,11 @@ func (p *page) task() (any, error) {
 		d.Contents = append(d.Contents, p.content("payload", t.Payload, t.PayloadBlob, t))
 		if t.State == pb.TaskState_TASK_STATE_SUCCEEDED {
 			d.Contents = append(d.Contents, p.content("result", t.Result, t.ResultBlob, t))
+		}
+	}
+	if d.Cause = p.cause(t.Cause); t.After != nil {
+		if d.Graph, err = p.graph(t); err != nil {
+			return nil, err
 		}
 	}
 	d.Commands = p.commands(t)

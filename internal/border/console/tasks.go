@@ -51,7 +51,7 @@ func (p *page) listTasks() (any, error) {
 		}
 		for _, t := range resp.Tasks {
 			d.Tasks = append(d.Tasks, taskRow{
-				ID: t.TaskId, Function: t.Function, State: p.state(t.State), Enqueued: moment(t.EnqueueTime),
+				ID: t.TaskId, Function: t.Function, State: p.stateOf(t.State, t.Waiting), Enqueued: moment(t.EnqueueTime),
 				Reason: short(t.Failure.GetReason(), 128), Message: short(t.Failure.GetMessage(), 200),
 			})
 		}

@@ -54,6 +54,17 @@ var words = map[string]text{
 	"Behind":            {"Behind the first", "Tras la primera"},
 	"LimitsPerBalancer": {"Each of the %d balancers applies these limits to its own tasks. With the scope cluster, they hold for all together.", "Cada uno de los %d balanceadores aplica estos límites a sus propias tareas. Con el ámbito cluster, valen para todos juntos."},
 
+	// Graphs.
+	"Graph":          {"What it waits for", "A qué espera"},
+	"FirstCause":     {"First cause", "Causa inicial"},
+	"WAITING":        {"waiting", "en espera"},
+	"GONE":           {"deleted", "eliminada"},
+	"UNREAD":         {"not read", "sin leer"},
+	"SoManyTasks":    {"%s tasks", "%s tareas"},
+	"GraphOmits":     {"%s more tasks of other functions are not drawn.", "No se dibujan %s tareas más, de otras funciones."},
+	"GraphUnread":    {"%s tasks were not read, nor those that they wait for.", "No se han leído %s tareas, ni aquellas a las que esperan."},
+	"ReadWholeGraph": {"Read the whole graph", "Leer todo el grafo"},
+
 	// Signing in.
 	"SignIn":          {"Sign in", "Iniciar sesión"},
 	"SignInHow":       {"Paste the token that you use for the balancer.", "Pega el token que usas para el balanceador."},

@@ -23,6 +23,7 @@ func taskWithAllHeaders(t *testing.T, use taskheader.Use) *taskheader.Task {
 	}
 	if use == taskheader.Durable {
 		r.Header.Del("Reparto-Timeout") // another name for the TTL
+		r.Header.Set("Reparto-After-Options", "pipe, always, omit-results")
 		r.Header.Set("Reparto-On-Finish", "g")
 		r.Header.Set("Reparto-On-Finish-Meta-A", "1")
 	}

@@ -23,6 +23,8 @@ paths:
         - {name: Reparto-Timeout, in: header, schema: {type: string}, description: "The time limit of the task, such as 1m30s or 90."}
         - {name: Reparto-Priority, in: header, schema: {type: integer, minimum: 1, maximum: 5}, description: 1 is urgent.}
         - {name: Reparto-On-Finish, in: header, schema: {type: string}, description: "The function of a task that is enqueued with the outcome; headers Reparto-On-Finish-Meta-NAME are its metadata. Needs Prefer."}
+        - {name: Reparto-After, in: header, schema: {type: string}, description: "The IDs of the tasks that must finish first, between commas. Needs Prefer."}
+        - {name: Reparto-After-Options, in: header, schema: {type: string}, description: "pipe, always or omit-results, between commas. Needs Prefer."}
         - {name: Reparto-Key, in: header, schema: {type: string, maxLength: 128}, description: "The tenant, user or account that the task is for."}
         - {name: Reparto-Max-Attempts, in: header, schema: {type: integer, minimum: 1, maximum: 100}, description: "How many attempts may fail and ask for another."}
         - {name: Reparto-Attempt-Timeout, in: header, schema: {type: string}, description: "How long one attempt may take."}
@@ -55,6 +57,7 @@ paths:
         - {name: worker_id, in: query, schema: {type: string}, description: "The worker of the last attempt."}
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
+        - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks."}
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
         - {name: enqueued_before, in: query, schema: {type: string, format: date-time}, description: "Enqueued before this time."}
         - {name: metadata, in: query, schema: {type: array, items: {type: string}}, description: "KEY=VALUE among the metadata."}

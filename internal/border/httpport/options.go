@@ -66,6 +66,9 @@ func taskOf(r *http.Request, durable bool) (*taskheader.Task, error) {
 			continue
 		}
 		given, err := option[taskheader.Task]{h.Name, h.Set}.apply(t, values)
+		if !given && h.Name == "After" { // as none, it would let the task run early
+			err = errors.New("is empty; give the IDs of the tasks to wait for, or leave it out")
+		}
 		if given && !durable && h.Use&taskheader.Submitted == 0 {
 			err = errors.New(needsDurable)
 		}
@@ -95,6 +98,7 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"worker_id", func(l *pb.ListTasksRequest, v string) error { l.Filter.WorkerId = v; return nil }},
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
+	{"waiting", func(l *pb.ListTasksRequest, v string) (err error) { l.Filter.Waiting, err = parse.Bool(v); return err }},
 	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.EnqueuedFrom, withPlus(v))
 	}},

@@ -29,6 +29,7 @@ type TaskBackend interface {
 	Submitter
 	DurableTasks
 	Methods
+	Orders
 }
 
 // AdminBackend is the part of a Backend that Admin uses.

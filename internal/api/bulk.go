@@ -71,8 +71,16 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
+	var ordered int64
 	retryable := func(r *task.Record) bool {
-		return r.State.Terminal() && r.State != task.Succeeded && (all || mayCause(who, &r.Task) == nil)
+		if !r.State.Terminal() || r.State == task.Succeeded || !all && mayCause(who, &r.Task) != nil {
+			return false
+		}
+		lined, _ := s.backend.Lined(r.Function)
+		if lined { // they would run in the order of the listing
+			ordered++
+		}
+		return !lined
 	}
 	b, err := s.changeAll(ctx, req, retryable, func(ctx context.Context, listed *task.Record) (bool, error) {
 		_, err := s.backend.RetryTask(ctx, listed.ID)
@@ -81,7 +89,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RetryTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	return &pb.RetryTasksResponse{Ordered: ordered, Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
 func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {

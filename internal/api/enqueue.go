@@ -77,6 +77,9 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 	if len(uploads) > 0 {
 		batch, places = s.blobs.acceptAll(ctx, batch, places, uploads)
 	}
+	if s.markOrdered(req.GetTasks(), all); len(batch) < n {
+		batch, places = s.refuseLater(ctx, req.GetTasks(), all, batch, places)
+	}
 	if len(batch) == 0 {
 		return resp, nil
 	}

@@ -222,6 +222,8 @@ type limited struct {
 
 func (b limited) Limits() dispatch.Limits { return b.l }
 
+func (limited) Lined(string) (lined, strict bool) { return false, false }
+
 func TestEnqueue_CallerGone_IsCancelled(t *testing.T) {
 	s := api.New(limited{apitest.NewShelf(), dispatch.Limits{
 		MaxPayload: 1, DefaultMaxAttempts: 1, DefaultTTL: 1, MaxTTL: time.Hour, DefaultRetention: 1, MaxRetention: 1}}, api.Options{MaxEnqueueBytes: 1})

@@ -154,6 +154,9 @@ func Refuse(err error) error {
 		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrUnindexed.Error()+
 			`: list by id, or wait until it is built; in PostgreSQL, "client store migrate" builds it`)
 	}
+	if earlier, ok := errors.AsType[*dispatch.EarlierRefusedError](err); ok {
+		return earlierRefused(earlier)
+	}
 	if store, ok := errors.AsType[*dispatch.StoreError](err); ok {
 		return &refusal{
 			code: codes.Unavailable, reason: string(reason.StoreUnavailable), message: store.Error(), retryAfter: retryHint,

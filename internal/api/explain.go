@@ -45,7 +45,9 @@ func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
 	to.Workers, to.Slots, to.FreeSlots, to.Paused = int32(x.Workers), int32(x.Slots), int32(x.FreeSlots), x.Paused
 	to.Position, to.WorkerId, to.Attempt = int64(x.Position), x.WorkerID, int32(x.Attempt)
 	to.Limited, to.StuckSlots = limited(x), int32(x.StuckSlots)
-	if r.State == task.Scheduled || x.Awaited {
+	if x.Line.Ahead > 0 {
+		to.BehindTaskId, to.Position = x.Line.ID, int64(x.Line.Ahead)
+	} else if r.State == task.Scheduled || x.Awaited {
 		to.RunAt = moment(r.Due)
 	}
 	if r.State == task.Running && !x.Awaited {
@@ -83,6 +85,8 @@ func explain(x *dispatch.Explanation) string {
 		say("It runs at worker %s, attempt %d, for %s; the worker is not connected.", x.WorkerID, x.Attempt, about(x.Running))
 	case r.State == task.Running:
 		say("It runs at worker %s, attempt %d, for %s; the worker was last heard %s ago.", x.WorkerID, x.Attempt, about(x.Running), about(x.LastHeard))
+	case x.Line.Ahead > 0:
+		say("%s", explainLine(x))
 	case r.State == task.Scheduled && len(r.Attempts) == 0:
 		say("It is delayed until %s.", clock(r.Due))
 	case r.State == task.Scheduled:
@@ -91,6 +95,9 @@ func explain(x *dispatch.Explanation) string {
 		say("It waits for a limit: %s; %s.", explainLimits(x), before(x.Position))
 	default:
 		say("It waits for a worker; %s.", before(x.Position))
+	}
+	if x.Line.Debounced {
+		say("Until it starts, a newer task of its key replaces it.")
 	}
 	if x.Suspect && r.State != task.Running {
 		say("It was on a worker that was lost, so it goes to one that runs no other such task.")

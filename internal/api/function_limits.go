@@ -52,7 +52,7 @@ func (s *Admin) ownKeys(req *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
 	keys, total := s.backend.Keys(req.GetFunction(), req.GetKeyPrefix(), limit)
 	resp := &pb.ListKeysResponse{Total: int64(total)}
 	for _, k := range keys {
-		to := &pb.Key{Key: k.Key, Owner: k.Owner, Queued: int64(k.Queued), Running: int64(k.Running), Weight: int32(k.Weight), Limited: k.Limited()}
+		to := &pb.Key{Key: k.Key, Owner: k.Owner, Queued: int64(k.Queued), Running: int64(k.Running), Weight: int32(k.Weight), Behind: int64(k.Behind), Limited: k.Limited()}
 		if k.Queued > 0 {
 			to.OldestAge = durationpb.New(k.OldestAge)
 		}

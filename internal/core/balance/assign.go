@@ -157,6 +157,7 @@ func (s *State) assignWaiting(now time.Time, f *function) {
 				return
 			}
 			if e, ses = s.matchRemote(now, f); e == nil {
+				s.bidding.tasksWait(f)
 				return
 			}
 		}
@@ -218,11 +219,11 @@ func (s *State) assignTo(now time.Time, ses *Session) {
 				oldest = head
 			}
 		}
+		if oldest != nil && s.overdue(now, oldest) || len(s.bidding.bidders) > 0 && s.reserve(now, ses, oldest) {
+			continue
+		}
 		if oldest == nil {
 			return
-		}
-		if s.overdue(now, oldest) {
-			continue
 		}
 		s.assign(now, oldest, ses)
 		s.assignBehind(now, oldest)
@@ -262,7 +263,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	if e.foreign() {
 		s.countForeign(e)
 	} else {
-		s.updateSubmitCredit(e)
+		s.updateSubmitCredit(e.d != nil)
 		if e.attempt > 1 {
 			e.fn.totals.Retried++
 			s.measures.all.Retried++

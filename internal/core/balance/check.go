@@ -127,6 +127,9 @@ func (s *State) Check() error {
 			return fmt.Errorf("task %s awaits a worker, but does not fail fast, or came after workers were expected", e.task.ID)
 		}
 	}
+	if err := s.checkReservations(); err != nil {
+		return err
+	}
 	if err := s.checkOffers(); err != nil {
 		return err
 	}

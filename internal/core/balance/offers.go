@@ -14,6 +14,10 @@ type Offer struct {
 	Free       int      // 0 if all slots are taken
 	MaxPayload int      // the largest payload that they accept, in bytes; 0: any
 	Repeatable []string // as in Registration, in ascending order
+	// Key identifies the offer in SetBids.
+	Key string
+	// Reserved counts the slots beside Free that only a task of that balancer may take.
+	Reserved map[Bidder]int
 }
 
 // offers groups the workers of this balancer, so that changes are noticed which other
@@ -34,6 +38,7 @@ type offerGroup struct {
 	available  int // sessions with a free slot
 	// Set by Offers: the sessions that are not draining, and their free slots.
 	active, free int
+	offeredAs    string // likewise: its Offer.Key
 }
 
 func offerKey(functions, repeatable []string, maxPayload int) string {
@@ -114,12 +119,14 @@ func (s *State) Offers() []Offer {
 			repeatable = slices.DeleteFunc(slices.Clone(repeatable), func(name string) bool { return s.functions[name].paused })
 			key = offerKey(functions, repeatable, g.maxPayload)
 		}
+		g.offeredAs = key
 		if i, same := places[key]; same { // they differ in paused functions only
 			all[i].Free += g.free
 			continue
 		}
 		places[key] = len(all)
-		all = append(all, Offer{functions, g.free, g.maxPayload, repeatable})
+		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.maxPayload, Repeatable: repeatable, Key: key})
 	}
+	s.bidding.addReservations(all, places)
 	return all
 }

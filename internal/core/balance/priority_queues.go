@@ -201,15 +201,15 @@ func (s *State) submittedFirst() bool {
 	return s.submitCredit >= creditPerTask || s.opt.SubmitShare >= 100
 }
 
-// updateSubmitCredit updates the credit of submitted tasks when e is assigned: each
+// updateSubmitCredit updates the credit of submitted tasks when a task is assigned: each
 // durable task that goes before a waiting submitted one adds to it. Without that, a
 // backlog of durable tasks, which are older, would go before all submitted ones.
-func (s *State) updateSubmitCredit(e *entry) {
+func (s *State) updateSubmitCredit(durable bool) {
 	share := s.opt.SubmitShare
 	switch {
-	case e.d == nil:
+	case !durable:
 		s.submitCredit = max(0, s.submitCredit-creditPerTask)
-	case 0 < share && share < 100 && s.counts.queuedSubmitted > 0:
+	case 0 < share && share < 100 && (s.counts.queuedSubmitted > 0 || s.bidding.submitted):
 		each := creditPerTask * share / (100 - share)
 		s.submitCredit = min(s.submitCredit+each, creditPerTask+each) // the credit does not accumulate
 	}

@@ -60,6 +60,7 @@ type Session struct {
 	joined         time.Time
 	offers         []offer
 	held           []*assignment
+	reserved       int                    // slots for tasks of other balancers; see reservation
 	trial          *assignment            // the suspect on trial; nil if there is none
 	pendingResults []*assignment          // finished before the session joined; their results follow
 	adopted        map[uint64]*assignment // held under a token of an earlier session
@@ -79,7 +80,7 @@ type offer struct {
 
 // free returns the number of free slots. It is computed, so that no second count can
 // differ from held.
-func (ses *Session) free() int { return ses.Slots - len(ses.held) }
+func (ses *Session) free() int { return ses.Slots - len(ses.held) - ses.reserved }
 
 // Occupied returns how many slots the session's assignments occupy.
 func (ses *Session) Occupied() int { return len(ses.held) }

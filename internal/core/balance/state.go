@@ -17,7 +17,7 @@
 //
 // Other balancers take part as remote sessions, which get the tasks that no worker here
 // takes in time, and as owners of foreign tasks, which run here at once or not at all: see
-// handover.go and foreign.go.
+// handover.go, foreign.go and bids.go.
 //
 // Each call about one task or session costs at most O(log n) in tasks, keys and sessions,
 // plus a step for each function that the session offers. Only Join and new keys allocate
@@ -83,6 +83,7 @@ type State struct {
 	functionsInOrder ordered[*function] // for listings
 	measures         measures
 	handovers        handovers
+	bidding          bidding
 	gateTimers       gateTimers
 	pending          pendingFunctions
 	submitCredit     int // credit of submitted tasks, in hundredths of a task; see updateSubmitCredit
@@ -187,6 +188,7 @@ func (s *State) NextDeadline() (time.Time, bool) {
 	if at := s.coldDeadline(); !at.IsZero() && (wake.IsZero() || at.Before(wake)) {
 		wake = at
 	}
+	wake = s.bidding.nextExpiry(wake)
 	return wake, !wake.IsZero()
 }
 
@@ -212,6 +214,7 @@ func (s *State) Tick(now time.Time) {
 	s.wakeGates(now)
 	s.handOverDue(now)
 	s.assignDeferred(now)
+	s.expireReservations(now)
 	for _, ses := range s.sessions.trialsEnded {
 		if ses.trial != nil && !ses.trial.trial {
 			ses.setTrial(ses.otherSuspect())

@@ -12,7 +12,10 @@ import (
 // content, Submit returns the Ref of the existing task; if that one has finished,
 // Finish follows at once. A submitted task with FreshID never joins an existing one,
 // and its outcome is not kept.
-func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
+func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) { return s.submit(now, t, nil) }
+
+// submit gives the task to the session free, if that is not nil.
+func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) {
 	named := t.Foreign == 0 && (t.OwnID || t.Durable != nil)
 	if named {
 		if e := s.tasks.byID[t.ID]; e != nil && !s.tasks.dropIfExpired(now, e) {
@@ -28,7 +31,9 @@ func (s *State) Submit(now time.Time, t *task.Task) (Ref, error) {
 		return Ref{}, ErrNoWorker
 	}
 	bytes, size := t.Bytes(), sizeOf(t)
-	free := s.freeSession(f, t, size)
+	if free == nil {
+		free = s.freeSession(f, t, size)
+	}
 	if t.Foreign > 0 && free == nil {
 		return Ref{}, ErrNoFreeSlot
 	}

@@ -48,7 +48,7 @@ type Dispatcher struct {
 	methods  methodTable // has its own lock
 	follows  follows     // has its own lock
 
-	offersChanged chan struct{} // see OffersChanged
+	notices notices
 
 	// mu guards the fields below, except where their types say otherwise.
 	mu        sync.Mutex
@@ -90,7 +90,7 @@ func Open(o Options) (*Dispatcher, error) {
 		foreign:   foreignResults{ready: make(chan struct{}, 1)},
 		trails:    newTrails(o.Tracer),
 
-		offersChanged: make(chan struct{}, 1),
+		notices: newNotices(),
 	}
 	d.opt.Balance = d.state.Options()
 	d.replaceLimits(&d.limits.file, o.FileLimits)
@@ -155,12 +155,7 @@ func (d *Dispatcher) settle() {
 	if d.state.Changed() {
 		d.committer.join()
 	}
-	if d.state.OffersChanged() {
-		select {
-		case d.offersChanged <- struct{}{}:
-		default:
-		}
-	}
+	d.notices.post(d.state)
 	if d.phase.draining && d.state.Running() == 0 {
 		d.phase.becomeIdle()
 	}

@@ -68,7 +68,7 @@ func (d *Dispatcher) Offers() []Offer {
 
 // OffersChanged returns a channel that receives when the free slots of an entry of Offers
 // have left or reached 0, or when the entries have changed. It holds at most one value.
-func (d *Dispatcher) OffersChanged() <-chan struct{} { return d.offersChanged }
+func (d *Dispatcher) OffersChanged() <-chan struct{} { return d.notices.offers }
 
 // Progress returns what workers have reported about tasks that were submitted with these
 // tickets, with the worker's ID; zero for a task that no worker has.

@@ -96,6 +96,9 @@ type Session interface {
 	// Lost reports that the other balancer has lost the workers of these assignments. It is
 	// treated like the loss of a worker here. Neither Return nor Lost is acknowledged.
 	Lost(losses []Loss)
+	// Bids describes the tasks that such a session would get, and Free returns its free slots.
+	Bids() []Bid
+	Free() int
 
 	// Next blocks until there is something to send, and fills f with it, reusing f's
 	// slices. If the session has ended, it returns the reason. Each call confirms that

@@ -33,8 +33,10 @@ type Submission struct {
 	// free slot for it now. Metrics do not count such a rejection. A Foreign task is always
 	// treated like that.
 	OnlyIfFree bool
-	Ticket     Ticket
-	Err        error
+	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
+	Bidder Bidder
+	Ticket Ticket
+	Err    error
 }
 
 // ErrNoFreeSlot rejects a task with OnlyIfFree.
@@ -79,12 +81,18 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 	for i := range batch {
 		b := &batch[i]
 		b.Task.Deadline = d.deadline(b.Task.Deadline)
-		if b.OnlyIfFree && !d.state.Fits(&b.Task) {
+		if b.OnlyIfFree && b.Bidder == 0 && !d.state.Fits(&b.Task) {
 			b.Err = ErrNoFreeSlot
 			continue
 		}
 		before := d.state.Accepted()
-		ref, err := d.state.Submit(now, &b.Task)
+		var ref balance.Ref
+		var err error
+		if b.Bidder == 0 {
+			ref, err = d.state.Submit(now, &b.Task)
+		} else {
+			ref, err = d.state.SubmitReserved(now, &b.Task, b.Bidder)
+		}
 		if err != nil {
 			b.Err = err
 			continue

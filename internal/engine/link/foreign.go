@@ -63,7 +63,7 @@ func (o *owner) run(m *linkpb.Assign) {
 		return
 	}
 	l, now := o.l, time.Now()
-	o.active = true
+	o.active, o.announced = true, max(o.announced-len(m.Tasks), 0)
 	share := o.share(l.offer(m.Offer, m.Tasks[0].Function))
 	batch := l.batch[:0]
 	for _, t := range m.Tasks {
@@ -80,7 +80,7 @@ func (o *owner) run(m *linkpb.Assign) {
 		l.numbers++
 		f.number = l.numbers
 		*l.running.Add(f.number) = f
-		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Task: task.Task{
+		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Task: task.Task{
 			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
@@ -207,10 +207,17 @@ func (o *owner) answer(progress ...*linkpb.Progress) {
 		n := o.fill(m)
 		if last = n == len(o.ended); last {
 			o.l.refreshOffers()
-			o.active = false
+			o.active, o.announced = false, 0
+			for id, reserved := range o.l.offers.reserved {
+				if reserved[o.bidder] > 0 {
+					o.share(o.l.offer(id, ""))
+				}
+			}
 			for _, s := range o.shares {
 				o.active = o.active || s.running > 0
-				m.Slots = append(m.Slots, &linkpb.Slots{Offer: s.offer.Id, Free: s.offer.Free, Running: s.running})
+				reserved := int32(o.l.offers.reserved[s.offer.Id][o.bidder])
+				o.announced += int(reserved)
+				m.Slots = append(m.Slots, &linkpb.Slots{Offer: s.offer.Id, Free: s.offer.Free + reserved, Running: s.running, Reserved: reserved})
 			}
 		}
 		sent := o.l.send(o.address, &linkpb.Message{Results: m})

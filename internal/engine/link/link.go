@@ -30,6 +30,9 @@ type Backend interface {
 	Attach(r dispatch.Registration) (dispatch.Session, error)
 	Offers() []dispatch.Offer
 	OffersChanged() <-chan struct{}
+	SetBids(b dispatch.Bidder, bids []dispatch.Bid, released map[string]int)
+	DropBids(b dispatch.Bidder)
+	BidsChanged() <-chan struct{}
 	Limits() dispatch.Limits
 	Info() dispatch.Info
 }
@@ -60,11 +63,13 @@ type Link struct {
 	peers         map[string]*peer // by address
 	journals      []task.Journal
 	conversations uint64
+	bids          bidTimes
 	// As a peer:
 	owners  map[string]*owner // by address
 	epochs  map[uint32]uint32 // the highest that was seen of each journal
 	running table.Of[*foreign]
-	numbers uint64 // the last one in running
+	numbers uint64          // the last one in running
+	bidders dispatch.Bidder // the last one
 }
 
 // buffers are the slices that a Link reuses to avoid allocations.
@@ -80,6 +85,7 @@ func New(b Backend, t Transport, o Options) *Link {
 	o = o.withDefaults()
 	return &Link{
 		backend: b, transport: t, opt: o, log: o.Log, outcomes: outcomes{ready: make(chan struct{}, 1)}, reportSoon: make(chan struct{}, 1),
+		offers: offers{keys: map[uint32]string{}, reserved: map[uint32]map[dispatch.Bidder]int{}}, bids: bidTimes{soon: make(chan struct{}, 1)},
 		peers: map[string]*peer{}, owners: map[string]*owner{}, epochs: map[uint32]uint32{},
 	}
 }
@@ -124,6 +130,8 @@ func (l *Link) work(ctx context.Context) {
 	defer tick.Stop()
 	report := time.NewTimer(0)
 	defer report.Stop()
+	bid := time.NewTimer(0)
+	defer bid.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -136,6 +144,12 @@ func (l *Link) work(ctx context.Context) {
 			l.scheduleReport(report)
 		case <-report.C:
 			l.reportChange()
+		case <-l.backend.BidsChanged():
+			l.bidsChanged(bid)
+		case <-l.bids.soon:
+			l.bidsChanged(bid)
+		case <-bid.C:
+			l.bidAll()
 		case <-l.outcomes.ready:
 			l.finish()
 		}
@@ -159,6 +173,8 @@ func (l *Link) tick() {
 	l.report()
 	l.checkJournals()
 	for _, p := range l.peers {
+		p.bidding.stale = true // the peer drops them if a reservation expires
+		p.bid()
 		p.check(now)
 	}
 	for _, o := range l.owners {
@@ -177,6 +193,7 @@ func (l *Link) leave() {
 		p.leave("this balancer stops")
 	}
 	for _, o := range l.owners {
+		l.backend.DropBids(o.bidder)
 		o.forget(func(*foreign) bool { return true })
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	linkpb "reparto/gen/reparto/link/v1"
+	"reparto/internal/engine/dispatch"
 )
 
 // offers describes the free slots of this balancer's workers to others.
@@ -12,6 +13,9 @@ type offers struct {
 	known map[string]*linkpb.Offer // by functions and limit
 	now   []*linkpb.Offer          // those that exist now
 	last  uint32
+	// keys and reserved have the Key and the Reserved of those that exist, by ID.
+	keys     map[uint32]string
+	reserved map[uint32]map[dispatch.Bidder]int
 	// read is when they were last read from the backend, and cost how long that took.
 	read time.Time
 	cost time.Duration
@@ -50,6 +54,8 @@ func (l *Link) readOffers() {
 		f.Free = 0
 	}
 	o.now = o.now[:0]
+	clear(o.keys)
+	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
 		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable)
 		known := o.known[key]
@@ -66,9 +72,20 @@ func (l *Link) readOffers() {
 		}
 		known.Free = int32(f.Free)
 		o.now = append(o.now, known)
+		if o.keys[known.Id] = f.Key; f.Reserved != nil {
+			o.reserved[known.Id] = f.Reserved
+		}
 	}
 	o.read = time.Now()
 	o.cost = o.read.Sub(began)
+}
+
+// reservedFor returns how many slots are reserved for an owner.
+func (o *offers) reservedFor(b dispatch.Bidder) (n int) {
+	for _, reserved := range o.reserved {
+		n += reserved[b]
+	}
+	return n
 }
 
 // maxUnusedOffers is how many sets of functions are remembered that no worker offers.
@@ -81,7 +98,7 @@ func (l *Link) reportChange() {
 	defer l.mu.Unlock()
 	l.report()
 	for _, o := range l.owners {
-		if o.active {
+		if o.active || l.offers.reservedFor(o.bidder) > o.announced {
 			o.answer()
 		}
 	}
@@ -95,6 +112,6 @@ func (l *Link) report() {
 	}
 	l.readOffers()
 	l.send("", &linkpb.Message{Report: &linkpb.Report{
-		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs,
+		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs, TakesBids: true,
 	}})
 }

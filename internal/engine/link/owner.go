@@ -24,6 +24,9 @@ type owner struct {
 	ended  []*foreign          // what became of these must be sent
 	active bool                // it has had tasks since it last got the free slots
 
+	bidder    dispatch.Bidder
+	announced int // the reserved slots that it knows of
+
 	taken, returned int64
 }
 
@@ -37,7 +40,8 @@ type share struct {
 func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	o := l.owners[from]
 	if o == nil {
-		o = &owner{l: l, address: from, tasks: map[uint64]*foreign{}, shares: map[uint32]*share{}}
+		l.bidders++
+		o = &owner{l: l, bidder: l.bidders, address: from, tasks: map[uint64]*foreign{}, shares: map[uint32]*share{}}
 		l.owners[from] = o
 	}
 	if h.Conversation <= o.conversation {
@@ -46,6 +50,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	l.heard(from, time.Now())
 	l.adopt(o, h.Journals)
 	o.conversation, o.seen, o.sent, o.broken = h.Conversation, 0, 0, false
+	l.backend.DropBids(o.bidder)
 	l.readOffers()
 	maps.DeleteFunc(o.shares, func(_ uint32, s *share) bool { return s.running == 0 })
 	m := &linkpb.Running{Conversation: h.Conversation, Offers: slices.Clone(l.offers.now)}
@@ -109,6 +114,9 @@ func (l *Link) heardAssign(from string, m *linkpb.Assign) {
 	o.seen = m.Number
 	o.acknowledged(m.Acked)
 	o.run(m)
+	if m.Bids != nil {
+		o.heardBids(m.Bids)
+	}
 	for _, c := range m.Cancels {
 		if f := o.tasks[c.Token]; f != nil && f.number != 0 {
 			l.backend.Stop(f.ticket, c.Reason)
@@ -142,6 +150,7 @@ func (o *owner) check(now time.Time) {
 		o.reportProgress()
 	}
 	if gone && len(o.tasks) == 0 {
+		l.backend.DropBids(o.bidder)
 		delete(l.owners, o.address)
 	}
 }

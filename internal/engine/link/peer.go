@@ -22,6 +22,7 @@ type peer struct {
 	offers        []*linkpb.Offer // as last reported, like blobs
 	blobs         string
 	sessions      map[uint32]*remote
+	bidding       bidding
 
 	// The conversation is open once the peer has answered Hello. Otherwise closed is since
 	// when it has not been.
@@ -54,6 +55,7 @@ func (l *Link) heardReport(from string, r *linkpb.Report) {
 			p.leave("it has stopped")
 		}
 		if o != nil {
+			l.backend.DropBids(o.bidder)
 			o.forget(func(f *foreign) bool { return f.journal == 0 })
 		}
 		return
@@ -62,7 +64,7 @@ func (l *Link) heardReport(from string, r *linkpb.Report) {
 		p = l.addPeer(from, r.Name)
 		l.log.Info("found another balancer", "node", p.name, "address", from)
 	}
-	p.offers, p.draining, p.blobs = r.Offers, r.Draining, r.Blobs
+	p.offers, p.draining, p.blobs, p.bidding.accepted = r.Offers, r.Draining, r.Blobs, r.TakesBids
 	switch {
 	case p.open:
 		p.update()
@@ -98,7 +100,7 @@ func (p *peer) hello() {
 	p.close()
 	l.conversations++
 	p.conversation, p.sent, p.seen, p.received, p.ping = l.conversations, 0, 0, 0, 0
-	p.helloSent = time.Now()
+	p.helloSent, p.bidding.sent = time.Now(), nil
 	p.helloWait = min(max(2*p.helloWait, reportInterval/2), maxHelloWait)
 	h := &linkpb.Hello{Conversation: p.conversation, Name: l.opt.Name}
 	for _, j := range l.journals {
@@ -258,6 +260,7 @@ func (p *peer) attach(offer *linkpb.Offer, claims []dispatch.Claim) bool {
 	}
 	p.sessions[offer.Id] = r
 	l.writers.Go(r.write)
+	notify(l.bids.soon)
 	return true
 }
 

@@ -30,6 +30,8 @@ type remote struct {
 	returned []uint64
 	slots    *linkpb.Slots
 	touched  bool
+	reserved int  // of the free slots
+	refused  bool // the peer has returned tasks, so the session gets no slots
 }
 
 // idle reports whether the peer has none of the session's tasks.
@@ -84,6 +86,7 @@ func (r *remote) send(f *dispatch.Frame) {
 			if n := len(f.Assign); n > 0 {
 				r.assigned = p.sent
 				p.handedOver += int64(n)
+				p.renewBids()
 			}
 			return
 		}
@@ -144,9 +147,11 @@ func (l *Link) heardResults(from string, m *linkpb.Results) {
 	if p.ping != 0 && p.seen >= p.ping {
 		p.roundTrip, p.ping = now.Sub(p.pingSent), 0
 	}
-	for _, r := range p.sort(m) {
+	touched := p.sort(m)
+	for _, r := range touched {
 		r.apply()
 	}
+	p.heardReservations(touched)
 }
 
 // sort collects the parts of Results in the sessions that they belong to.
@@ -208,7 +213,7 @@ func (r *remote) apply() {
 		r.ses.Lost(r.lost)
 	}
 	if r.slots != nil {
-		r.running = int(r.slots.Running)
+		r.running, r.reserved, r.refused = int(r.slots.Running), int(r.slots.Reserved), len(r.returned) > 0
 	}
 	switch {
 	case len(r.returned) > 0:

@@ -32,6 +32,12 @@ func needs(request any) (s feature.Set) {
 			feature.KeyPatterns.If(len(l.GetKeyMaxRunningFor())+len(l.GetKeyRateFor()) > 0)
 	case *pb.ListFunctionsRequest:
 		return feature.ClusterCounts.If(r.GetCluster())
+	case *pb.ListWorkersRequest:
+		return feature.ClusterViews.If(r.GetCluster())
+	case *pb.ListKeysRequest:
+		return feature.ClusterViews.If(r.GetCluster())
+	case *pb.ListTextPeersRequest:
+		return feature.ClusterViews.If(r.GetCluster())
 	case *pb.GetServerInfoRequest:
 		return feature.ClusterCounts.If(r.GetCluster())
 	}

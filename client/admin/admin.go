@@ -6,6 +6,8 @@
 //	defer c.Close()
 //	for w, err := range admin.New(c).Workers(ctx, "") { … }
 //
+// Listings describe the balancer that answers; see ClusterView for all that share its store.
+//
 // All calls block until the balancer answers. While no balancer accepts a call, it is
 // retried for as long as the Client's connect timeout. The errors are *client.Error.
 package admin
@@ -20,10 +22,15 @@ import (
 )
 
 // Admin makes administrative calls. All methods may be called concurrently.
-type Admin struct{ client *client.Client }
+type Admin struct {
+	client *client.Client
+	// These are set in a View.
+	cluster bool
+	covered *coverageLog
+}
 
 // New returns an Admin that uses the connection of c. The caller still closes c.
-func New(c *client.Client) *Admin { return &Admin{c} }
+func New(c *client.Client) *Admin { return &Admin{client: c} }
 
 // Pause stops the balancer from assigning tasks of a function, and reports whether the
 // function was paused already. The balancer still accepts such tasks. Workers finish the
@@ -42,9 +49,10 @@ func (a *Admin) Resume(ctx context.Context, function string) (was bool, err erro
 	return resp.GetWasPaused(), err
 }
 
-// DrainWorker stops the balancer from assigning tasks to a worker. The worker finishes
-// the tasks that it holds and then disconnects; DrainWorker does not wait for that. If no
-// worker with this ID is connected, the error has reason WORKER_NOT_FOUND.
+// DrainWorker stops the balancer, and all that share its store, from assigning tasks to a
+// worker. The worker finishes the tasks that it holds and then disconnects; DrainWorker does
+// not wait for that. If no worker with this ID is connected, the error has reason
+// WORKER_NOT_FOUND. Use Drain to learn whether all balancers were reached.
 func (a *Admin) DrainWorker(ctx context.Context, workerID string) error {
 	return a.client.Invoke(ctx, pb.AdminService_DrainWorker_FullMethodName, &pb.DrainWorkerRequest{WorkerId: workerID}, &pb.DrainWorkerResponse{})
 }
@@ -64,7 +72,8 @@ func (a *Admin) Checkpoint(ctx context.Context) (directory string, err error) {
 // Server describes the balancer.
 func (a *Admin) Server(ctx context.Context) (Server, error) {
 	resp := &pb.GetServerInfoResponse{}
-	err := a.client.Invoke(ctx, pb.AdminService_GetServerInfo_FullMethodName, &pb.GetServerInfoRequest{}, resp)
+	err := a.client.Invoke(ctx, pb.AdminService_GetServerInfo_FullMethodName, &pb.GetServerInfoRequest{Cluster: a.cluster}, resp)
+	a.covered.add(resp.GetCoverage())
 	return serverOf(resp), err
 }
 
@@ -72,8 +81,9 @@ func (a *Admin) Server(ctx context.Context) (Server, error) {
 // is empty, ordered by ID. It requests one page at a time and ends at the first error.
 func (a *Admin) Workers(ctx context.Context, function string) iter.Seq2[Worker, error] {
 	return paging.All(func(token string) ([]*pb.Worker, string, error) {
-		req, resp := &pb.ListWorkersRequest{Function: function, PageSize: paging.Size, PageToken: token}, &pb.ListWorkersResponse{}
+		req, resp := &pb.ListWorkersRequest{Function: function, PageSize: paging.Size, PageToken: token, Cluster: a.cluster}, &pb.ListWorkersResponse{}
 		err := a.client.Invoke(ctx, pb.AdminService_ListWorkers_FullMethodName, req, resp)
+		a.covered.add(resp.GetCoverage())
 		return resp.GetWorkers(), resp.GetNextPageToken(), err
 	}, workerOf)
 }
@@ -82,8 +92,12 @@ func (a *Admin) Workers(ctx context.Context, function string) iter.Seq2[Worker, 
 // It requests one page at a time and ends at the first error.
 func (a *Admin) Functions(ctx context.Context) iter.Seq2[Function, error] {
 	return paging.All(func(token string) ([]*pb.Function, string, error) {
-		req, resp := &pb.ListFunctionsRequest{PageSize: paging.Size, PageToken: token}, &pb.ListFunctionsResponse{}
+		req, resp := &pb.ListFunctionsRequest{PageSize: paging.Size, PageToken: token, Cluster: a.cluster}, &pb.ListFunctionsResponse{}
 		err := a.client.Invoke(ctx, pb.AdminService_ListFunctions_FullMethodName, req, resp)
+		a.covered.add(resp.GetCoverage())
+		if resp.GetCoverage() == nil && len(resp.GetMissingNodes()) > 0 { // an older balancer
+			a.covered.add(&pb.Coverage{SilentNodes: resp.GetMissingNodes()})
+		}
 		return resp.GetFunctions(), resp.GetNextPageToken(), err
 	}, functionOf)
 }

@@ -35,6 +35,8 @@ type Worker struct {
 	// StuckSlots is how many Slots are occupied by handlers that have not returned a second
 	// after their cancellation.
 	StuckSlots int `json:"stuck_slots"`
+	// Node is the balancer that the worker is connected to; empty except in a ClusterView.
+	Node string `json:"node,omitempty"`
 }
 
 // Assignment is a task that a worker holds.
@@ -151,8 +153,8 @@ func workerOf(w *pb.Worker) Worker {
 	to := Worker{
 		ID: w.GetWorkerId(), SessionID: w.GetSessionId(), Address: w.GetAddress(), Functions: w.GetFunctions(),
 		Slots: int(w.GetSlots()), FreeSlots: int(w.GetFreeSlots()), Labels: w.GetLabels(), Build: w.GetBuild(), Draining: w.GetDraining(),
-		StuckSlots: int(w.GetStuckSlots()),
-		Connected:  w.GetConnectedFor().AsDuration(), LastHeard: w.GetLastHeardAgo().AsDuration(), Done: w.GetTasksDone(),
+		StuckSlots: int(w.GetStuckSlots()), Node: w.GetNode(),
+		Connected: w.GetConnectedFor().AsDuration(), LastHeard: w.GetLastHeardAgo().AsDuration(), Done: w.GetTasksDone(),
 		MaxPayload: w.GetMaxPayloadBytes(),
 	}
 	for _, r := range w.GetRunning() {

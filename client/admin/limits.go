@@ -169,10 +169,11 @@ type Key struct {
 
 // Keys returns the keys of a function that begin with prefix, which may be empty: the n keys
 // with the most queued and running tasks, in that order. n is 1 to 1000; 0: 100. total is how
-// many such keys are in use at the balancer that answers.
+// many such keys are in use.
 func (a *Admin) Keys(ctx context.Context, function string, n int, prefix string) (keys []Key, total int64, err error) {
-	req, resp := &pb.ListKeysRequest{Function: function, KeyPrefix: prefix, PageSize: convert.Int32(n)}, &pb.ListKeysResponse{}
+	req, resp := &pb.ListKeysRequest{Function: function, KeyPrefix: prefix, PageSize: convert.Int32(n), Cluster: a.cluster}, &pb.ListKeysResponse{}
 	err = a.client.Invoke(ctx, pb.AdminService_ListKeys_FullMethodName, req, resp)
+	a.covered.add(resp.GetCoverage())
 	for _, k := range resp.GetKeys() {
 		keys = append(keys, Key{
 			Key: k.GetKey(), Owner: k.GetOwner(), Queued: k.GetQueued(), Running: k.GetRunning(), Weight: int(k.GetWeight()),

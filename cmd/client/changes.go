@@ -13,8 +13,9 @@ import (
 const watchLong = `watch prints a line whenever an enqueued task changes: its id, its new state,
 and its result or failure. With IDs, it first prints their current states, and
 ends when all have their outcomes. Without IDs, it prints the changes of all
-tasks from now on, until Ctrl-C. If the connection breaks, watch goes on with
-the next one and misses no outcome, but may print a line twice.
+tasks from now on, at all balancers that share the store, until Ctrl-C. If the
+connection breaks, watch goes on with the next one and misses no outcome, but
+may print a line twice.
 
 With --output json each line has a "seq". To miss nothing between two runs of
 watch, give the last one to --after.

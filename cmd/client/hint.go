@@ -42,14 +42,22 @@ func (h *hints) noWorker(ctx context.Context, after time.Duration, function stri
 	if !sleep(ctx, after) {
 		return
 	}
-	for f, err := range h.admin.Functions(ctx) {
+	v := h.admin.BalancerView()
+	for f, err := range v.Functions(ctx) {
 		if err != nil || f.Name == function && f.Workers > 0 {
 			return
 		}
 	}
+	where, all := "", ""
+	if of := v.Coverage(); len(of.Unasked)+len(of.Linked) > 0 {
+		where = " at balancer " + clean(of.Node)
+		if len(of.Unasked) > 0 {
+			all = " --cluster"
+		}
+	}
 	if ctx.Err() == nil {
 		// An error on standard error can't be reported.
-		_, _ = fmt.Fprintf(h.stderr, "no worker offers the function %s yet, so its tasks wait: start a worker for it; '%s functions' lists those on offer\n", clean(function), h.program)
+		_, _ = fmt.Fprintf(h.stderr, "no worker offers the function %s%s yet, so its tasks wait: start a worker for it; '%s functions%s' lists those on offer\n", clean(function), where, h.program, all)
 	}
 }
 

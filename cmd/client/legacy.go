@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"reparto/client/admin"
 	"reparto/internal/border/textport/report"
 	"reparto/internal/cli"
 )
@@ -35,6 +36,7 @@ func newLegacy() *cobra.Command {
 	c.addFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&asJSON, "json", false, "the same as --output json")
 	c.addWatchFlags(cmd.Flags())
+	c.addClusterFlag(cmd.Flags(), "list the addresses at all balancers that share the store")
 	cmd.Flags().DurationVar(&gone, "gone", time.Hour, "also show addresses without a connection that were seen within this time")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if gone < 0 {
@@ -50,12 +52,14 @@ func newLegacy() *cobra.Command {
 
 func (c *caller) legacy(ctx context.Context, gone time.Duration) error {
 	var all []report.Peer
-	for p, err := range report.List(ctx, c.client) {
+	var covered report.Covered
+	for p, err := range report.ListIn(ctx, c.client, c.cluster, &covered) {
 		if err != nil {
 			return err
 		}
 		all = append(all, p)
 	}
+	defer c.noteScope(admin.CoverageOf(covered...))
 	shown := slices.Clone(all)
 	shown = slices.DeleteFunc(shown, func(p report.Peer) bool {
 		return p.Connections == 0 && p.LastSeen > gone

@@ -104,6 +104,7 @@ func (f *limitsFlags) run(ctx context.Context, function string) error {
 		if err := f.admin.SetFunctionLimits(ctx, function, limitsToSDK(&l)); err != nil {
 			return err
 		}
+		f.noteUnshared(ctx)
 	}
 	if f.asJSON() {
 		return f.json(struct {
@@ -178,8 +179,8 @@ func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
 	return to
 }
 
-const keysLong = `keys lists the keys of a function that are in use at this balancer, those with
-the most queued and running tasks first. The key - stands for tasks without one.
+const keysLong = `keys lists the keys of a function that are in use, those with the most queued
+and running tasks first. The key - stands for tasks without one.
 TOKEN is how long it takes until the key's rate allows another task, and OLDEST
 how long its oldest queued task has waited. With --key-order or --key-debounce,
 BEHIND counts the tasks that wait behind the first one of the key.`
@@ -192,6 +193,7 @@ func newKeys() *cobra.Command {
 	}
 	c.addFlags(cmd.Flags())
 	c.addWatchFlags(cmd.Flags())
+	c.addClusterFlag(cmd.Flags(), "add up the keys of all balancers that share the store")
 	prefix := cmd.Flags().String("key-prefix", "", "only keys that begin with this")
 	n := cmd.Flags().Int("top", 100, "how many keys to list, 1 to 1000")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -199,13 +201,15 @@ func newKeys() *cobra.Command {
 			return cli.Usagef("--top is %d; give 1 to 1000", *n)
 		}
 		return c.withView(cmd, func(ctx context.Context) error {
-			keys, total, err := c.admin.Keys(ctx, args[0], *n, *prefix)
+			v := c.scoped()
+			keys, total, err := v.Keys(ctx, args[0], *n, *prefix)
 			if err != nil {
 				return err
 			}
 			if int64(len(keys)) < total {
 				c.notef("These are the %d busiest of %d keys.", len(keys), total)
 			}
+			defer c.noteScope(v.Coverage())
 			return c.printKeys(keys)
 		})
 	}

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client/admin"
-	"reparto/internal/cli"
 )
 
 func newWorkers() *cobra.Command {
@@ -29,6 +30,7 @@ returned although their attempts have ended. --output json names their tasks.`,
 	cmd.Flags().StringVar(&function, "function", "", "only workers that offer this function")
 	_ = cmd.RegisterFlagCompletionFunc("function", complete(&c.balancer, functionNames)) // the flag exists
 	c.addWatchFlags(cmd.Flags())
+	c.addClusterFlag(cmd.Flags(), "list the workers of all balancers that share the store, once for each balancer")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return c.withView(cmd, func(ctx context.Context) error { return c.workers(ctx, function) })
 	}
@@ -37,25 +39,35 @@ returned although their attempts have ended. --output json names their tasks.`,
 
 func (c *caller) workers(ctx context.Context, function string) error {
 	var rows [][]string
-	for w, err := range c.admin.Workers(ctx, function) {
+	v := c.scoped()
+	for w, err := range v.Workers(ctx, function) {
 		if err == nil && c.asJSON() {
 			err = c.json(w)
 		}
 		if err != nil {
 			return err
 		}
-		rows = append(rows, []string{
+		cells := []string{
 			clean(w.ID), peerAddress(w.Address), workerState(w), fmt.Sprintf("%d/%d", w.FreeSlots, w.Slots),
 			strconv.FormatInt(w.Done, 10), span(w.Connected), span(w.LastHeard), c.short(strings.Join(w.Functions, ","), 60),
-		})
+		}
+		if c.cluster {
+			cells = slices.Insert(cells, 1, cmp.Or(clean(w.Node), "-"))
+		}
+		rows = append(rows, cells)
 	}
+	defer c.noteScope(v.Coverage())
 	if c.asJSON() {
 		return nil
 	}
-	return c.table([]column{
+	columns := []column{
 		{head: "WORKER", least: 15}, {head: "ADDRESS", least: 15, rank: 2}, {head: "STATE"}, {head: "FREE"}, {head: "DONE"},
 		{head: "CONNECTED", rank: 1}, {head: "HEARD"}, {head: "FUNCTIONS", least: 12, rank: 3},
-	}, rows)
+	}
+	if c.cluster {
+		columns = withBalancer(columns)
+	}
+	return c.table(columns, rows)
 }
 
 func newFunctions() *cobra.Command {
@@ -66,14 +78,15 @@ func newFunctions() *cobra.Command {
 	c.addFlags(cmd.Flags())
 	c.addWatchFlags(cmd.Flags())
 	cmd.AddCommand(newLimits(), newKeys())
-	cluster := cmd.Flags().Bool("cluster", false, "add up the numbers of all balancers that share the store")
-	cli.PreferVariable(cmd.Flags(), "cluster", "REPARTO_WHOLE_CLUSTER")
+	c.addClusterFlag(cmd.Flags(), "add up the numbers of all balancers that share the store")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return c.withView(cmd, func(ctx context.Context) error {
-			if *cluster {
-				return c.clusterFunctions(ctx)
+			v := c.scoped()
+			if err := c.printFunctions(v.Functions(ctx)); err != nil {
+				return err
 			}
-			return c.printFunctions(c.admin.Functions(ctx))
+			c.noteScope(v.Coverage())
+			return nil
 		})
 	}
 	return cmd
@@ -85,23 +98,6 @@ oldest queued task has waited, IN/s and OUT/s the tasks per second of the last
 minute.
 
 ` + latencyLong
-
-func (c *caller) clusterFunctions(ctx context.Context) error {
-	all, missing, err := c.admin.ClusterFunctions(ctx)
-	if err != nil {
-		return err
-	}
-	if len(missing) > 0 {
-		c.notef("The numbers of these balancers are missing, because they did not answer: %s.", clean(strings.Join(missing, ", ")))
-	}
-	return c.printFunctions(func(yield func(admin.Function, error) bool) {
-		for _, f := range all {
-			if !yield(f, nil) {
-				return
-			}
-		}
-	})
-}
 
 func (c *caller) printFunctions(list iter.Seq2[admin.Function, error]) error {
 	var rows []row
@@ -161,6 +157,9 @@ func newPause() *cobra.Command {
 		if err == nil && c.asJSON() {
 			return "", c.json(paused{was})
 		}
+		if err == nil {
+			c.noteUnshared(ctx)
+		}
 		if was {
 			return "was paused already", err
 		}
@@ -174,6 +173,9 @@ func newResume() *cobra.Command {
 		if err == nil && c.asJSON() {
 			return "", c.json(paused{was})
 		}
+		if err == nil {
+			c.noteUnshared(ctx)
+		}
 		if !was {
 			return "was not paused", err
 		}
@@ -181,12 +183,17 @@ func newResume() *cobra.Command {
 	})
 }
 
+const drainLong = `drain lets a worker finish its tasks, and then disconnects it, at all balancers
+that share the store. If one of them does not answer or is too old, drain names
+it and exits with 1: the worker may go on working for that balancer.`
+
 func newDrain() *cobra.Command {
-	return forNames("drain [flags] WORKER", "Let a worker finish its tasks, and then disconnect it", "", workerIDs, func(c *caller, ctx context.Context, id string) (string, error) {
-		err := c.admin.DrainWorker(ctx, id)
+	return forNames("drain [flags] WORKER", "Let a worker finish its tasks, and then disconnect it", drainLong, workerIDs, func(c *caller, ctx context.Context, id string) (string, error) {
+		reached, err := c.drain(ctx, id)
 		if err == nil && c.asJSON() {
 			return "", c.json(struct{}{})
 		}
+		c.noteLinked(reached)
 		return "disconnects when its tasks are finished", err
 	})
 }

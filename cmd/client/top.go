@@ -21,6 +21,8 @@ type picture struct {
 	server    admin.Server
 	functions []admin.Function
 	workers   []admin.Worker
+	cluster   bool
+	coverage  admin.Coverage
 }
 
 // mostShown is the most functions, and the most workers, to request.
@@ -28,15 +30,17 @@ const mostShown = 10_000
 
 // look requests the state of the balancer.
 func (c *caller) look(ctx context.Context) (*picture, error) {
-	server, err := c.admin.Server(ctx)
+	v := c.scoped()
+	server, err := v.Server(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := &picture{at: time.Now(), server: server}
-	if p.functions, err = first(c.admin.Functions(ctx), mostShown); err != nil {
+	p := &picture{at: time.Now(), server: server, cluster: c.cluster}
+	if p.functions, err = first(v.Functions(ctx), mostShown); err != nil {
 		return nil, err
 	}
-	p.workers, err = first(c.admin.Workers(ctx, ""), mostShown)
+	p.workers, err = first(v.Workers(ctx, ""), mostShown)
+	p.coverage = v.Coverage()
 	return p, err
 }
 
@@ -61,8 +65,9 @@ const topKeys = `  tab       the other table          p  pause or resume the sel
   s, r      sort column, direction   ?  this help
   /         filter by name           q  quit`
 
-const topLong = `top is a live view of a balancer: its functions with their queues and rates, and
-its workers with their slots. A wider terminal shows more columns. Keys:
+const topLong = `top is a live view of a balancer, or with --cluster of all that share its store:
+functions with their queues and rates, and workers with their slots. A wider
+terminal shows more columns. Keys:
 
 ` + topKeys + `
 
@@ -80,6 +85,7 @@ func newTop() *cobra.Command {
 	cmd.Flags().DurationVar(&c.interval, "interval", time.Second, "the time between two views, at least 100ms")
 	cmd.Flags().BoolVar(&once, "once", false, "print one view and exit")
 	c.addWideFlag(cmd.Flags())
+	c.addClusterFlag(cmd.Flags(), "show all balancers that share the store")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c.watch = !once && !c.asJSON()
 		return c.with(cmd, func(ctx context.Context) error {
@@ -105,13 +111,18 @@ func (c *caller) live(ctx context.Context, in io.Reader) error {
 	// Don't retry a failed request: the next one follows soon.
 	c.use(client.WithConnectTimeout(time.Millisecond))
 	t := newTopModel(c.balancer.Target, c.interval)
+	patience := 5 * time.Second
+	if c.cluster {
+		t.sides[1].setColumns(withBalancer(workerColumns))
+		patience *= 4 // each call may wait for a balancer that hangs
+	}
 	t.look = func() (*picture, error) {
-		soon, cancel := context.WithTimeout(ctx, max(5*time.Second, c.interval))
+		soon, cancel := context.WithTimeout(ctx, max(patience, c.interval))
 		defer cancel()
 		return c.look(soon)
 	}
 	t.act = func(a action) (string, error) {
-		soon, cancel := context.WithTimeout(ctx, 5*time.Second)
+		soon, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		return c.act(soon, a)
 	}
@@ -131,12 +142,13 @@ func (c *caller) act(ctx context.Context, a action) (string, error) {
 	case "resume":
 		_, err = c.admin.Resume(ctx, a.name)
 	case "drain":
-		err = c.admin.DrainWorker(ctx, a.name)
+		_, err = c.drain(ctx, a.name)
 	}
 	return fmt.Sprintf("asked to %s %s", a.verb, clean(a.name)), err
 }
 
 func (c *caller) printView(p, before *picture) error {
+	defer c.noteScope(p.coverage)
 	if c.asJSON() {
 		err := c.json(p.server)
 		for _, f := range p.functions {
@@ -155,7 +167,11 @@ func (c *caller) printView(p, before *picture) error {
 		return err
 	}
 	c.printf("\n")
-	if err := c.table(workerColumns, texts(workerRows(p, before))); err != nil {
+	columns := workerColumns
+	if p.cluster {
+		columns = withBalancer(columns)
+	}
+	if err := c.table(columns, texts(workerRows(p, before))); err != nil {
 		return err
 	}
 	if len(p.functions) == mostShown || len(p.workers) == mostShown {

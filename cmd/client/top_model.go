@@ -139,14 +139,14 @@ func (t *topModel) arrange() {
 	heights[1] = max(room-heights[0], 3)
 	for i := range t.sides {
 		s := &t.sides[i]
-		selected, was := "", s.table.Cursor()
+		selected, was := row{}, s.table.Cursor()
 		if was >= 0 && was < len(s.rows) {
-			selected = s.rows[was].name
+			selected = s.rows[was]
 		}
 		s.rows = slices.DeleteFunc(all[i], func(r row) bool { return !strings.Contains(r.name, s.filter) })
 		slices.SortFunc(s.rows, order(s.columns[s.sort], s.sort, s.reverse))
 		s.show(t.width, heights[i])
-		at := slices.IndexFunc(s.rows, func(r row) bool { return r.name == selected })
+		at := slices.IndexFunc(s.rows, func(r row) bool { return r.name == selected.name && r.node == selected.node })
 		if at < 0 {
 			at = max(was, 0)
 		}
@@ -282,4 +282,9 @@ func (t *topModel) ask(of int) {
 		a.verb = map[bool]string{false: "pause", true: "resume"}[s.rows[c].paused]
 	}
 	t.asking = &a
+}
+
+// setColumns replaces the columns of a table that has no rows yet.
+func (s *side) setColumns(columns []column) {
+	s.columns, s.natural = columns, make([]int, len(columns))
 }

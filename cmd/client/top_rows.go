@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ type row struct {
 	name   string // the original name, for actions; not safe to print
 	paused bool
 	cells  []cell
+	node   string // of a worker, with --cluster
 }
 
 // cell has the text to show, and the value to sort by if the column is numeric.
@@ -72,7 +74,7 @@ func functionRow(f admin.Function) row {
 	} else if f.Limited > 0 {
 		state = "limited"
 	}
-	return row{f.Name, f.Paused, []cell{
+	return row{name: f.Name, paused: f.Paused, cells: []cell{
 		word(clean(f.Name)), word(state), number(f.Queued), number(f.Running), number(f.Scheduled), {oldest(f.OldestAge), f.OldestAge.Seconds()},
 		perSecond(f.SubmittedRate), perSecond(f.FinishedRate), number(f.Failed),
 		number(int64(f.Workers)), number(int64(f.FreeSlots)), latency(f.DispatchLatency), latency(f.RunTime),
@@ -92,10 +94,14 @@ func workerRows(p, before *picture) (rows []row) {
 		if was, known := done[w.SessionID]; known {
 			rate = perSecond(float64(w.Done-was) / max(p.at.Sub(before.at).Seconds(), 0.001))
 		}
-		rows = append(rows, row{name: w.ID, cells: []cell{
+		r := row{name: w.ID, node: w.Node, cells: []cell{
 			word(clean(w.ID)), word(peerAddress(w.Address)), word(workerState(w)), slotsOf(w), rate, number(w.Done),
 			{span(w.LastHeard), w.LastHeard.Seconds()},
-		}})
+		}}
+		if p.cluster {
+			r.cells = slices.Insert(r.cells, 1, word(cmp.Or(clean(w.Node), "-")))
+		}
+		rows = append(rows, r)
 	}
 	return rows
 }
@@ -141,7 +147,7 @@ func order(c column, i int, reverse bool) func(a, b row) int {
 		if reverse {
 			by = -by
 		}
-		return cmp.Or(by, cmp.Compare(a.name, b.name))
+		return cmp.Or(by, cmp.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
 	}
 }
 
@@ -171,8 +177,12 @@ func headlines(p *picture) [2]string {
 	if e := i.StoreError; e != "" {
 		about += " FAILS: " + short(e, 80)
 	}
-	return [2]string{about, fmt.Sprintf("%d queued, %d running, %d scheduled, %s of %s; %s, %d/%d slots used",
-		i.Queued, i.Running, i.Scheduled, size(i.Bytes), size(i.Limits.MaxBytes), count(int(i.Workers), "worker", "workers"), used, slots)}
+	memory := fmt.Sprintf("%s of %s", size(i.Bytes), size(i.Limits.MaxBytes))
+	if of := p.coverage.Nodes; len(of) > 1 { // the limit is that of one
+		memory = size(i.Bytes) + " at " + nameList(of)
+	}
+	return [2]string{about, fmt.Sprintf("%d queued, %d running, %d scheduled, %s; %s, %d/%d slots used",
+		i.Queued, i.Running, i.Scheduled, memory, count(int(i.Workers), "worker", "workers"), used, slots)}
 }
 
 // size formats a number of bytes.

@@ -54,6 +54,9 @@ func (t *topModel) text() string {
 func (t *topModel) header() string {
 	lines := headlines(t.now)
 	text := bold.Render(clean(t.target)) + "  " + lines[0] + "\n" + lines[1] + "\n"
+	for _, note := range scopeNotes(t.now.coverage) {
+		text += note + "\n"
+	}
 	return ansi.Wrap(text+fmt.Sprintf("finished/s %s %.1f", sparkline(t.finished), t.finished[len(t.finished)-1]), t.width, "")
 }
 

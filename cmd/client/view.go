@@ -20,6 +20,7 @@ const minInterval = 100 * time.Millisecond
 // view has the flags of commands that print tables.
 type view struct {
 	wide     bool
+	cluster  bool
 	watch    bool
 	interval time.Duration
 	width    int // of the terminal; 0: no limit

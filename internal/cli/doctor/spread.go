@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -46,7 +47,7 @@ func (e *examination) spread(ctx context.Context) {
 		return
 	}
 	calls, connections := map[string]int{}, map[string]int{}
-	broken := 0
+	broken, shared := 0, true
 	var last error
 	note := func(ids map[string]int, conn *grpc.ClientConn) {
 		resp, err := e.serverInfo(ctx, conn)
@@ -55,6 +56,7 @@ func (e *examination) spread(ctx context.Context) {
 			return
 		}
 		ids[resp.GetServerId()]++
+		shared = shared && strings.HasPrefix(resp.GetStore(), "postgres")
 	}
 	for range spreadAttempts {
 		note(calls, e.conn)
@@ -73,6 +75,8 @@ func (e *examination) spread(ctx context.Context) {
 	}
 	f := Finding{Check: "spread", Status: OK, Values: map[string]any{"balancers_of_connections": len(connections), "balancers_of_calls": len(calls)}}
 	switch {
+	case len(calls) > 1 && shared:
+		f.Said = fmt.Sprintf("calls of one connection reach %d balancers, which keep their tasks in PostgreSQL", len(calls))
 	case len(calls) > 1:
 		f.Status = Warn
 		f.Said = fmt.Sprintf("calls of one connection reach %d balancers: each knows only what was enqueued with it, so that wait, get and cancel may find nothing", len(calls))

@@ -84,9 +84,18 @@ func Requests(from Adapter, peers []Peer) iter.Seq[*pb.ReportTextPeersRequest] {
 // balancer knows the peers reported since its start, and removes a peer after seven
 // days without activity by default. The loop ends after the first error.
 func List(ctx context.Context, c *client.Client) iter.Seq2[Peer, error] {
+	return ListIn(ctx, c, false, new(Covered))
+}
+
+// Covered has the coverage of each page of a listing.
+type Covered = []*pb.Coverage
+
+// ListIn is like List, and with cluster for all balancers that share the store. It adds to covered.
+func ListIn(ctx context.Context, c *client.Client, cluster bool, covered *Covered) iter.Seq2[Peer, error] {
 	return paging.All(func(token string) ([]*pb.TextPeer, string, error) {
 		resp := &pb.ListTextPeersResponse{}
-		err := c.Invoke(ctx, pb.AdminService_ListTextPeers_FullMethodName, &pb.ListTextPeersRequest{PageSize: paging.Size, PageToken: token}, resp)
+		err := c.Invoke(ctx, pb.AdminService_ListTextPeers_FullMethodName, &pb.ListTextPeersRequest{PageSize: paging.Size, PageToken: token, Cluster: cluster}, resp)
+		*covered = append(*covered, resp.GetCoverage())
 		return resp.GetTextPeers(), resp.GetNextPageToken(), err
 	}, peerOf)
 }

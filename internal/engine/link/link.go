@@ -51,13 +51,13 @@ type Link struct {
 
 	// mu guards what follows. The backend is called under it; so Done, which the backend
 	// calls, must not take it.
-	mu       sync.Mutex
-	up       time.Time // since when others can be heard; zero: there is no connection
-	ticked   time.Time
-	stopped  bool
-	reported time.Time
-	offers   offers
-	ignored  int64 // messages that were not understood
+	mu      sync.Mutex
+	up      time.Time // since when others can be heard; zero: there is no connection
+	ticked  time.Time
+	stopped bool
+	reports reports
+	offers  offers
+	ignored int64 // messages that were not understood
 	buffers
 	// As an owner of tasks:
 	peers         map[string]*peer // by address
@@ -159,7 +159,7 @@ func (l *Link) work(ctx context.Context) {
 func (l *Link) scheduleReport(timer *time.Timer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	timer.Reset(reportPause - time.Since(l.reported))
+	timer.Reset(reportPause - time.Since(l.reports.sent))
 }
 
 func (l *Link) tick() {
@@ -170,7 +170,7 @@ func (l *Link) tick() {
 		l.up = now // this process stood still, and has yet to read what the others sent
 	}
 	l.ticked = now
-	l.report()
+	l.reportIfDue(now)
 	l.checkJournals()
 	for _, p := range l.peers {
 		p.bidding.stale = true // the peer drops them if a reservation expires

@@ -65,7 +65,7 @@ func (l *Link) connected() {
 	if l.up.IsZero() {
 		l.log.Info("connected to the other balancers")
 	}
-	l.up = time.Now()
+	l.up, l.reports.pause = time.Now(), 0
 	l.report()
 	for _, p := range l.peers {
 		p.hello()

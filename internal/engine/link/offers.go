@@ -106,12 +106,18 @@ func (l *Link) reportChange() {
 
 // report sends the free slots to all balancers. The caller holds l.mu.
 func (l *Link) report() {
-	l.reported = time.Now()
+	l.sendReport("")
+	l.reports.record(time.Now(), l.offers.now, l.longestPause())
+}
+
+// sendReport sends the free slots to one balancer, or to all if the address is empty.
+func (l *Link) sendReport(to string) {
 	if l.up.IsZero() {
 		return
 	}
 	l.readOffers()
-	l.send("", &linkpb.Message{Report: &linkpb.Report{
-		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs, TakesBids: true,
+	l.send(to, &linkpb.Message{Report: &linkpb.Report{
+		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs,
+		QuietMs: uint32(l.longestPause().Milliseconds()), TakesBids: true,
 	}})
 }

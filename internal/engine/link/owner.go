@@ -48,6 +48,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 		return // repeated, or delayed
 	}
 	l.heard(from, time.Now())
+	l.introduce(from)
 	l.adopt(o, h.Journals)
 	o.conversation, o.seen, o.sent, o.broken = h.Conversation, 0, 0, false
 	l.backend.DropBids(o.bidder)
@@ -140,7 +141,11 @@ func (o *owner) share(offer *linkpb.Offer) *share {
 // check runs every reportInterval.
 func (o *owner) check(now time.Time) {
 	l := o.l
-	gone := now.Sub(o.heard) >= l.opt.Grace && (l.up.IsZero() || now.Sub(l.up) >= l.opt.Silence)
+	grace := l.opt.Grace
+	if len(o.tasks) == 0 {
+		grace += l.peers[o.address].allowance()
+	}
+	gone := now.Sub(o.heard) >= grace && (l.up.IsZero() || now.Sub(l.up) >= l.opt.Silence)
 	switch {
 	case gone && now.Sub(o.heard) >= keepDurable:
 		o.forget(func(*foreign) bool { return true })

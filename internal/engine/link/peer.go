@@ -18,6 +18,8 @@ type peer struct {
 	l             *Link
 	address, name string
 	heard         time.Time
+	quiet         time.Duration // the longest pause between its reports; 0: it is an older balancer
+	idleAt        time.Time     // when it was last seen without tasks of this balancer
 	draining      bool
 	offers        []*linkpb.Offer // as last reported, like blobs
 	blobs         string
@@ -61,9 +63,11 @@ func (l *Link) heardReport(from string, r *linkpb.Report) {
 		return
 	}
 	if p == nil {
+		l.introduce(from)
 		p = l.addPeer(from, r.Name)
 		l.log.Info("found another balancer", "node", p.name, "address", from)
 	}
+	p.quiet = min(time.Duration(r.QuietMs)*time.Millisecond, maxQuiet)
 	p.offers, p.draining, p.blobs, p.bidding.accepted = r.Offers, r.Draining, r.Blobs, r.TakesBids
 	switch {
 	case p.open:
@@ -141,19 +145,19 @@ func (p *peer) check(now time.Time) {
 		}
 	}
 	switch {
-	case l.silent(now, p.heard):
+	case l.silent(now, p.expected(now)):
 		l.log.Warn("another balancer is silent; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.heard))
 		delete(l.peers, p.address)
 		p.leave("it is silent")
 	case !p.open && now.Sub(p.closed) >= l.opt.Grace && len(p.sessions) > 0:
 		l.log.Warn("another balancer can't be reached; the tasks that it ran are assigned again", "node", p.name, "for", now.Sub(p.closed))
 		p.leave("it can't be reached")
-	case p.open && (!p.idle() || now.Sub(p.pingSent) >= pingInterval):
+	case p.open && (!p.idle() || now.Sub(p.pingSent) >= pingInterval*max(1, p.quiet/reportInterval)):
 		p.measure(now)
 	case p.self() && p.open: // idle
 		delete(l.peers, p.address)
 		p.leave("all adopted tasks have ended")
-	case p.self() && now.Sub(p.helloSent) >= p.helloWait:
+	case !p.open && (p.self() || p.allowance() > 0 && !l.up.IsZero()) && now.Sub(p.helloSent) >= p.helloWait: // else its reports cause that
 		p.hello()
 	}
 }

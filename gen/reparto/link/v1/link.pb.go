@@ -8,7 +8,7 @@
 // them; clients and workers never do.
 //
 // REPORT. Each balancer sends a Report to all others every second, and soon after its
-// free slots have changed.
+// free slots have changed. While it is idle, it sends them less often; see `quiet_ms`.
 //
 // CONVERSATION. A balancer that has heard of another one, the peer, sends it a Hello,
 // which opens a conversation. The peer answers with Running: the tasks that it still has
@@ -167,6 +167,9 @@ type Report struct {
 	Blobs string `protobuf:"bytes,5,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	// The balancer reserves slots for Bids. An older one ignores them.
 	TakesBids bool `protobuf:"varint,6,opt,name=takes_bids,json=takesBids,proto3" json:"takes_bids,omitempty"`
+	// The longest time until the next Report, while no tasks are handed over. 0: an older
+	// balancer, which sends one every second and expects the same of all others.
+	QuietMs uint32 `protobuf:"varint,7,opt,name=quiet_ms,json=quietMs,proto3" json:"quiet_ms,omitempty"`
 	// Changes when the balancer's Descriptions do. 0: it has none.
 	Descriptions  uint64 `protobuf:"varint,20,opt,name=descriptions,proto3" json:"descriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -243,6 +246,13 @@ func (x *Report) GetTakesBids() bool {
 		return x.TakesBids
 	}
 	return false
+}
+
+func (x *Report) GetQuietMs() uint32 {
+	if x != nil {
+		return x.QuietMs
+	}
+	return 0
 }
 
 func (x *Report) GetDescriptions() uint64 {
@@ -2031,7 +2041,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aresults\x18\x06 \x01(\v2\x18.reparto.link.v1.ResultsR\aresults\x12/\n" +
 	"\x06resume\x18\a \x01(\v2\x17.reparto.link.v1.ResumeR\x06resume\x125\n" +
 	"\bdescribe\x18\x14 \x01(\v2\x19.reparto.link.v1.DescribeR\bdescribe\x12A\n" +
-	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xdb\x01\n" +
+	"\fdescriptions\x18\x15 \x01(\v2\x1d.reparto.link.v1.DescriptionsR\fdescriptions\"\xf6\x01\n" +
 	"\x06Report\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06offers\x18\x02 \x03(\v2\x16.reparto.link.v1.OfferR\x06offers\x12\x1a\n" +
@@ -2039,7 +2049,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x14\n" +
 	"\x05blobs\x18\x05 \x01(\tR\x05blobs\x12\x1d\n" +
 	"\n" +
-	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\"\n" +
+	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
+	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\"\n" +
 	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xd1\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +

@@ -11,7 +11,7 @@ import (
 
 // newConsole returns the console, which makes its calls within this process.
 func (s *Server) newConsole() *console.Console {
-	return console.New(console.Options{
+	o := console.Options{
 		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots,
 		Connect: func(r *http.Request, token string) grpc.ClientConnInterface {
 			caller := httpport.CallerOf(r)
@@ -20,7 +20,11 @@ func (s *Server) newConsole() *console.Console {
 			}
 			return s.http.As(caller)
 		},
-	})
+	}
+	if s.cluster != nil {
+		o.Others, o.Sessions = s.cluster, s.dispatch
+	}
+	return console.New(o)
 }
 
 // maxCharted is how many functions have charts. Each takes 9 KB.
@@ -35,7 +39,7 @@ func (s *Server) sample() console.Sample {
 		t := f.Totals
 		sample.Functions[i] = console.Reading{
 			Function: f.Name, Submitted: t.Submitted, Finished: t.Succeeded + t.Failed + t.Cancelled + t.Expired, Failed: t.Failed,
-			Queued: f.Queued, Running: f.Running, Wait: f.Dispatch.P99, Run: f.Run.P99,
+			Queued: f.Queued, Running: f.Running, Workers: f.Workers, Wait: f.Dispatch.P99, Run: f.Run.P99,
 		}
 		all.Wait, all.Run = max(all.Wait, f.Dispatch.P99), max(all.Run, f.Run.P99)
 	}

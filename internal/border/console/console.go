@@ -7,7 +7,7 @@
 //
 // A Console makes all its calls as the signed-in caller, so it shows and does nothing that
 // this caller could not do by gRPC. Only the charts and the number of slots come directly from
-// the balancer, on pages whose calls need the right to observe.
+// the balancers, on pages whose calls need the right to observe.
 //
 // The pages are HTML from templates; forms and links work
 // without a script. The script only updates numbers on open pages.
@@ -23,6 +23,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"reparto/internal/border/console/session"
 	"reparto/internal/core/parse"
 )
 
@@ -43,6 +44,10 @@ type Options struct {
 	// Slots returns the number of all slots and of the free ones. It is called concurrently.
 	// Default: the overview shows no number.
 	Slots func() (all, free int)
+	// Others are the balancers that share the store, for their charts and slots. Default: none.
+	Others Others
+	// Sessions is their store, so that a sign-in is valid at all of them. Default: it is valid here.
+	Sessions session.Store
 	// Interval is the time between two updates of an open page. Default: 1 s.
 	Interval time.Duration
 	// Log receives a line for each change that a user makes or tries. Default: none.
@@ -55,7 +60,8 @@ type Console struct {
 	routes    *http.ServeMux
 	origins   http.CrossOriginProtection
 	templates *template.Template
-	sessions  sessions
+	sessions  *session.Sessions
+	attempts  attempts
 	shared    sharedUpdates
 	history   history
 	assets    map[string]asset
@@ -76,7 +82,10 @@ func New(o Options) *Console {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	c := &Console{o: o, routes: http.NewServeMux(), assets: readAssets(), closed: make(chan struct{})}
-	c.sessions.byID, c.sessions.attempts = map[string]*session{}, map[string]int{}
+	c.sessions, c.attempts.byAddress = session.New(o.Sessions), map[string]int{}
+	if o.Others != nil {
+		o.Others.Serve(recentTopic, c.answerRecent)
+	}
 	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }, "segment": parse.Segment}
 	c.templates = template.Must(template.New("").Funcs(functions).Option("missingkey=error").ParseFS(templates, "templates/*.html"))
 	c.addRoutes()

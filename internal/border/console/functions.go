@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -63,14 +64,24 @@ type problem struct {
 // busiest is how many functions the overview shows.
 const busiest = 10
 
+// maxProblems is how many problems it shows.
+const maxProblems = 20
+
 func (p *page) overview() (any, error) {
-	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000})
+	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
+	p.covers(resp.Coverage)
+	totals, recents := p.info, p.recents("", resp.Coverage)
+	if len(resp.Coverage.GetNodes()) > 1 {
+		if totals, err = p.admin.GetServerInfo(p.r.Context(), &pb.GetServerInfoRequest{Cluster: true}); err != nil {
+			return nil, err
+		}
+	}
 	d := &overviewData{
-		Server: p.info, Queued: p.number(p.info.Queued), Running: p.number(p.info.Running), Scheduled: p.number(p.info.Scheduled),
-		Workers: p.number(p.info.Workers), Uptime: p.span(p.info.Uptime),
+		Server: p.info, Queued: p.number(totals.Queued), Running: p.number(totals.Running), Scheduled: p.number(totals.Scheduled),
+		Workers: p.number(totals.Workers), Uptime: p.span(p.info.Uptime),
 	}
 	add := func(key, text, path string) {
 		d.Problems = append(d.Problems, problem{p.Cell("problem "+key, text), path})
@@ -88,23 +99,29 @@ func (p *page) overview() (any, error) {
 	if p.info.Draining {
 		add("draining", p.T["IsDraining"], "")
 	}
+	linked := slices.ContainsFunc(nodes.Nodes, func(n *pb.Node) bool { return n.Link != nil })
 	var in, out float64
 	var oldest time.Duration
 	for _, f := range resp.Functions {
 		in, out, oldest = in+f.SubmittedPerSecond, out+f.FinishedPerSecond, max(oldest, f.OldestAge.AsDuration())
-		switch {
-		case f.Queued == 0 || len(d.Problems) == 20:
+		switch at := unservedAt(recents, f.Name); {
+		case f.Queued == 0 || len(d.Problems) == maxProblems:
 		case f.Paused:
 			add(f.Name, fmt.Sprintf(p.T["PausedWaiting"], f.Name, p.number(f.Queued)), functionPath(f.Name))
 		case f.Workers == 0:
 			add(f.Name, fmt.Sprintf(p.T["NoWorker"], f.Name, p.number(f.Queued)), functionPath(f.Name))
+		case len(at) > 0 && len(recents) > 1 && !linked:
+			add(f.Name, fmt.Sprintf(p.T["NoWorkerAt"], f.Name, strings.Join(at, ", ")), functionPath(f.Name))
 		}
 	}
 	d.In, d.Out, d.Oldest = p.decimal(in), p.decimal(out), p.duration(oldest)
-	points := p.c.history.points("")
+	points := sumOfPoints(recents)
 	d.Charts, d.Failed, d.Slots = p.charts(points, p.T["SlowestP99"]), p.decimal(failuresPerSecond(points)), "–"
 	if p.c.o.Slots != nil {
-		all, free := p.c.o.Slots()
+		all, free := 0, 0
+		for _, r := range recents {
+			all, free = all+r.Slots, free+r.FreeSlots
+		}
 		d.Slots = p.number(int64(free)) + " / " + p.number(int64(all))
 	}
 	slices.SortStableFunc(resp.Functions, func(a, b *pb.Function) int {
@@ -115,10 +132,11 @@ func (p *page) overview() (any, error) {
 }
 
 func (p *page) functions() (any, error) {
-	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, PageToken: p.r.FormValue("page")})
+	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, PageToken: p.r.FormValue("page"), Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
+	p.covers(resp.Coverage)
 	return struct {
 		Functions []functionRow
 		Next      string
@@ -147,17 +165,18 @@ type functionData struct {
 
 func (p *page) function() (any, error) {
 	name := p.r.FormValue("name")
-	f, err := p.findFunction(name)
+	f, covered, err := p.findFunction(name)
 	if err != nil {
 		return nil, err
 	}
+	p.covers(covered)
 	if !p.update {
 		p.Title = f.Name
 	}
 	query := url.Values{"function": {f.Name}}.Encode()
 	return &functionData{
 		Name: f.Name, Paused: f.Paused, Tasks: "/console/tasks?" + query, Failures: "/console/failures?" + query, Try: "/console/try?" + query,
-		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(p.c.history.points(f.Name), p.T["TimesP99"]),
+		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(sumOfPoints(p.recents(f.Name, covered)), p.T["TimesP99"]),
 		Numbers: []named{
 			{p.T["Queued"], p.number(f.Queued)}, {p.T["Running"], p.number(f.Running)}, {p.T["Scheduled"], p.number(f.Scheduled)},
 			{p.T["OldestWait"], p.span(f.OldestAge)}, {p.T["Workers"], p.number(int64(f.Workers))}, {p.T["FreeSlots"], p.number(int64(f.FreeSlots))},
@@ -171,22 +190,33 @@ func (p *page) function() (any, error) {
 }
 
 // findFunction returns a function from the listing.
-func (p *page) findFunction(name string) (*pb.Function, error) {
-	for req := (&pb.ListFunctionsRequest{PageSize: 1000}); ; {
+func (p *page) findFunction(name string) (*pb.Function, *pb.Coverage, error) {
+	for req := (&pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()}); ; {
 		resp, err := p.admin.ListFunctions(p.r.Context(), req)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, f := range resp.Functions {
 			if f.Name == name {
-				return f, nil
+				return f, resp.Coverage, nil
 			}
 		}
-		if resp.NextPageToken == "" {
-			return nil, status.Errorf(codes.NotFound, "function %s has neither a worker nor a task", short(name, 128))
+		if req.PageToken = resp.NextPageToken; req.PageToken == "" {
+			return nil, nil, status.Errorf(codes.NotFound, "function %s has neither a worker nor a task%s", short(name, 128), searched(resp.Coverage))
 		}
-		req = &pb.ListFunctionsRequest{PageSize: 1000, PageToken: resp.NextPageToken}
 	}
+}
+
+// searched ends a sentence about something that was not found with the balancers that were searched.
+func searched(c *pb.Coverage) string {
+	if c == nil {
+		return ""
+	}
+	text := " at " + strings.Join(c.Nodes, ", ")
+	if others := slices.Concat(c.SilentNodes, c.OutdatedNodes, c.UnaskedNodes, c.LinkedNodes); len(others) > 0 {
+		text += "; not searched: " + strings.Join(others, ", ")
+	}
+	return text
 }
 
 func (p *page) pause() (next string, err error) {

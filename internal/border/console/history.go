@@ -32,6 +32,8 @@ type Reading struct {
 	Submitted, Finished, Failed int64
 	// Present numbers of tasks.
 	Queued, Running int
+	// Workers is how many offer the function; 0 in Sample.All.
+	Workers int
 	// Recent 99th percentiles of the time to the assignment, and from then to the result.
 	Wait, Run time.Duration
 }

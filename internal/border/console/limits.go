@@ -54,10 +54,11 @@ func (p *page) limits() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := p.admin.ListKeys(p.r.Context(), &pb.ListKeysRequest{Function: name})
+	keys, err := p.admin.ListKeys(p.r.Context(), &pb.ListKeysRequest{Function: name, Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
+	p.covers(keys.Coverage)
 	p.Title += ": " + name
 	d := &limitsData{
 		Name: name, Function: functionPath(name), InFile: resp.InFile, ReadOnly: resp.InFile || !p.May.Administer,

@@ -31,10 +31,11 @@ func (p *page) head(keys ...string) []string {
 
 // moving lists the programs that still speak the text protocol.
 func (p *page) moving() (any, error) {
-	resp, err := p.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageToken: p.r.FormValue("page")})
+	resp, err := p.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageToken: p.r.FormValue("page"), Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
+	p.covers(resp.Coverage)
 	t := tableData{Empty: p.T["NoTextPeers"], Head: p.head("Address", "Role", "Port", "Connections", "Tasks", "FirstSeen", "LastSeen")}
 	for _, peer := range resp.TextPeers {
 		role := p.T["Client"]
@@ -58,6 +59,7 @@ func (p *page) settings() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.coversOwn()
 	principals := tableData{Title: p.T["Principals"], Empty: p.T["Everyone"], Head: p.head("Name", "MaySubmit", "MayWork", "OtherRights")}
 	for _, who := range resp.Principals {
 		principals.Rows = append(principals.Rows, []any{who.Name, strings.Join(who.Submit, ", "), strings.Join(who.Work, ", "), p.otherRights(who)})

@@ -33,6 +33,7 @@ type page struct {
 	// Path is the address of the page, with its query.
 	Path   string
 	Notice string
+	Scope  *scope // nil: the balancer works alone, or the page shows what all share
 	Pages  []link
 	Live   bool
 	Caller *pb.Principal // nil if callers are not identified
@@ -60,7 +61,7 @@ type rights struct{ Administer, Observe, Submit bool }
 
 // open returns the page for a request, without its data.
 func (c *Console) open(r *http.Request) (*page, error) {
-	conn := c.o.Connect(r, c.sessions.token(r))
+	conn := c.o.Connect(r, c.token(r))
 	p := &page{c: c, r: r, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn), schedules: pb.NewScheduleServiceClient(conn)}
 	p.Lang = language(r)
 	p.T = translations[p.Lang]
@@ -173,6 +174,7 @@ func (p *page) fail(w http.ResponseWriter, err error) {
 	if tooLarge := new(http.MaxBytesError); errors.As(err, &tooLarge) {
 		code = http.StatusRequestEntityTooLarge
 	}
+	p.Scope = nil
 	p.Title, p.Live, p.Data = p.T["DidNotWork"], false, clean(st.Message())
 	p.write(w, code, "error")
 }

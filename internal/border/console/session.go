@@ -1,7 +1,7 @@
 package console
 
 import (
-	"crypto/rand"
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -14,83 +14,28 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/border/console/session"
 	"reparto/internal/host/textfile"
 )
 
-// Limits of sessions.
-const (
-	sessionTime = 12 * time.Hour
-	idleTime    = time.Hour
-	maxSessions = 10_000
-	maxAttempts = 5 // to sign in from an address within a minute
-)
+// maxAttempts is how often an address may try to sign in within a minute.
+const maxAttempts = 5
 
-// session holds the token that a user has signed in with. Each call checks the token
-// again, so a token that is revoked ends its sessions.
-type session struct {
-	token         string
-	created, used time.Time
+// attempts counts the attempts to sign in.
+type attempts struct {
+	mu        sync.Mutex
+	byAddress map[string]int // since minute
+	minute    time.Time
 }
 
-type sessions struct {
-	mu       sync.Mutex
-	byID     map[string]*session
-	attempts map[string]int // to sign in, by address, since minute
-	minute   time.Time
-}
-
-// token returns the token of the session that a request belongs to; empty if there is none.
-func (s *sessions) token(r *http.Request) string {
-	id := sessionID(r)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	found := s.byID[id]
-	if found == nil {
-		return ""
-	}
-	now := time.Now()
-	if found.over(now) {
-		delete(s.byID, id)
-		return ""
-	}
-	if r.Header.Get("Accept") != "text/event-stream" { // an open page does not count as use
-		found.used = now
-	}
-	return found.token
-}
-
-func (s *session) over(now time.Time) bool {
-	return now.Sub(s.created) > sessionTime || now.Sub(s.used) > idleTime
-}
-
-// begin returns the ID of a new session; empty if there are too many.
-func (s *sessions) begin(token string) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	if len(s.byID) >= maxSessions {
-		for id, old := range s.byID {
-			if old.over(now) {
-				delete(s.byID, id)
-			}
-		}
-		if len(s.byID) >= maxSessions {
-			return ""
-		}
-	}
-	id := rand.Text() + rand.Text() // 256 bits
-	s.byID[id] = &session{token, now, now}
-	return id
-}
-
-func (s *sessions) end(id string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byID, id)
+// token returns the token of the session that a request belongs to; empty if there is none. Each
+// call checks the token again, so a token that is revoked ends its sessions.
+func (c *Console) token(r *http.Request) string {
+	return c.sessions.Token(r.Context(), sessionID(r), r.Header.Get("Accept") != "text/event-stream")
 }
 
 // mayTry counts an attempt to sign in, and reports whether the address may make it.
-func (s *sessions) mayTry(r *http.Request) bool {
+func (s *attempts) mayTry(r *http.Request) bool {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		host = r.RemoteAddr
@@ -98,11 +43,11 @@ func (s *sessions) mayTry(r *http.Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := time.Now(); now.Sub(s.minute) > time.Minute {
-		clear(s.attempts)
+		clear(s.byAddress)
 		s.minute = now
 	}
-	s.attempts[host]++
-	return s.attempts[host] <= maxAttempts
+	s.byAddress[host]++
+	return s.byAddress[host] <= maxAttempts
 }
 
 // signInData is the data of the template "signin".
@@ -121,7 +66,7 @@ func (c *Console) askForToken(w http.ResponseWriter, r *http.Request, code int, 
 }
 
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
-	if !c.sessions.mayTry(r) {
+	if !c.attempts.mayTry(r) {
 		c.askForToken(w, r, http.StatusTooManyRequests, "TooManyAttempts")
 		return
 	}
@@ -140,12 +85,15 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 		c.askForToken(w, r, http.StatusForbidden, problem)
 		return
 	}
-	id := c.sessions.begin(token)
+	id, err := c.sessions.Begin(r.Context(), token)
 	if id == "" {
 		c.askForToken(w, r, http.StatusServiceUnavailable, "TryLater")
 		return
 	}
-	setCookie(w, r, id, int(sessionTime.Seconds()))
+	if err != nil {
+		c.o.Log.Warn("console: the sign-in is valid at this balancer alone", "remote", r.RemoteAddr, "error", err)
+	}
+	setCookie(w, r, id, int(session.MaxAge.Seconds()))
 	http.Redirect(w, r, "/console/signedin?back="+url.QueryEscape(back(r, "/console/")), http.StatusSeeOther)
 }
 
@@ -159,7 +107,9 @@ func (c *Console) signedIn(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
-	c.sessions.end(sessionID(r))
+	if err := c.sessions.End(context.WithoutCancel(r.Context()), sessionID(r)); err != nil {
+		c.o.Log.Warn("console: the sign-out has not reached the other balancers", "remote", r.RemoteAddr, "error", err)
+	}
 	setCookie(w, r, "", -1)
 	http.Redirect(w, r, "/console/signin", http.StatusSeeOther)
 }

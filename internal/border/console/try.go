@@ -31,7 +31,7 @@ func (p *page) try() (any, error) {
 		}
 	}
 	if p.May.Observe {
-		resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100})
+		resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 100, Cluster: true})
 		if err != nil {
 			return nil, err
 		}

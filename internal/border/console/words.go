@@ -23,6 +23,19 @@ var words = map[string]text{
 	"All":           {"all", "todos"},
 	"Show":          {"Show", "Ver"},
 
+	// For which balancers a page speaks.
+	"ShowsAll":      {"Balancers %s together. A worker counts at each one that it is connected to.", "Balanceadores %s en conjunto. Un trabajador cuenta en cada uno al que está conectado."},
+	"ShowsOne":      {"Balancer %s only.", "Solo el balanceador %s."},
+	"ToBalancer":    {"Show one balancer", "Ver un solo balanceador"},
+	"ToCluster":     {"Show all balancers", "Ver todos los balanceadores"},
+	"LacksSilent":   {"Missing, because no answer came: %s.", "Sin datos, por falta de respuesta: %s."},
+	"LacksOutdated": {"Missing, because too old for this page: %s.", "Sin datos, por una versión demasiado antigua para esta página: %s."},
+	"LacksLinked":   {"Missing, because no store is shared: %s.", "Sin datos, por no compartir almacén: %s."},
+	"ChartsLack":    {"Charts and the total of slots lack %s.", "Los gráficos y el total de plazas no incluyen %s."},
+	"IsCutOff":      {"%s has lost the store: others may have continued the tasks that it still counts.", "%s ha perdido el almacén: otros pueden haber continuado las tareas que aún cuenta."},
+	"AtBalancer":    {"at %s", "en %s"},
+	"NoWorkerAt":    {"Tasks of %s wait at %s, where no worker offers it.", "Hay tareas de %s esperando en %s, donde ningún trabajador la ofrece."},
+
 	// Limits of a function.
 	"LimitsAndKeys": {"Limits and keys", "Límites y claves"},
 	"LimitsHow":     {"An empty field sets no limit.", "Un campo vacío no fija ningún límite."},

@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -14,7 +16,9 @@ import (
 
 // workerData is a worker in the templates "workers" and "worker".
 type workerData struct {
-	ID                           string
+	ID string
+	// Key is unique within a page. At names the balancer, if the page shows several.
+	Key, At, Node                string
 	Draining                     bool
 	Free, Done, Heard, Connected string
 	Stuck                        string // slots held by handlers that have outlived their attempts
@@ -28,10 +32,11 @@ type workerData struct {
 type runningData struct{ ID, Function, For, Progress string }
 
 func (p *page) workers() (any, error) {
-	resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: p.r.FormValue("function")})
+	resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: p.r.FormValue("function"), Cluster: p.wholeCluster()})
 	if err != nil {
 		return nil, err
 	}
+	p.covers(resp.Coverage)
 	all := make([]workerData, len(resp.Workers))
 	for i, w := range resp.Workers {
 		all[i] = p.describe(w)
@@ -45,30 +50,38 @@ func (p *page) workers() (any, error) {
 	}{all, p.next(resp.NextPageToken)}, nil
 }
 
-// worker shows one worker, with the progress of its tasks.
+// worker shows one worker at one of its balancers, with the progress of its tasks.
 func (p *page) worker() (any, error) {
-	id := p.r.FormValue("id")
+	id, at := p.r.FormValue("id"), p.r.FormValue("at")
 	for token := ""; ; {
-		resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageToken: token})
+		resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageToken: token, Cluster: p.wholeCluster()})
 		if err != nil {
 			return nil, err
 		}
 		for _, w := range resp.Workers {
-			if w.WorkerId == id {
+			if w.WorkerId == id && (at == "" || w.Node == at) {
 				d := p.describe(w)
-				p.Title, d.Running = p.T["Worker"]+" "+id, p.running(w)
+				p.Title, d.Running = strings.TrimSpace(p.T["Worker"]+" "+id+" "+d.At), p.running(w)
 				return d, nil
 			}
 		}
 		if token = resp.NextPageToken; token == "" {
-			return nil, status.Errorf(codes.NotFound, "worker %s is not connected to this balancer", short(id, 128))
+			if slices.Contains(resp.Coverage.GetNodes(), at) {
+				return nil, status.Errorf(codes.NotFound, "worker %s is not connected to %s", short(id, 128), at)
+			}
+			return nil, status.Errorf(codes.NotFound, "worker %s is not connected%s", short(id, 128), cmp.Or(searched(resp.Coverage), " to this balancer"))
 		}
 	}
 }
 
 // describe formats a worker without its tasks.
 func (p *page) describe(w *pb.Worker) workerData {
+	key, at := w.WorkerId, ""
+	if w.Node != "" {
+		key, at = key+"/"+url.QueryEscape(w.Node), fmt.Sprintf(p.T["AtBalancer"], clean(w.Node))
+	}
 	return workerData{
+		Key: key, At: at, Node: w.Node,
 		ID: w.WorkerId, Draining: w.Draining, Free: p.number(int64(w.FreeSlots)) + " / " + p.number(int64(w.Slots)), Done: p.number(w.TasksDone),
 		Heard: p.span(w.LastHeardAgo), Connected: p.span(w.ConnectedFor), About: p.about(w), Functions: w.Functions,
 		RunningTitle: fmt.Sprintf(p.T["RunningThen"], p.number(int64(w.Slots-w.FreeSlots))), Stuck: p.number(int64(w.StuckSlots)),
@@ -98,6 +111,10 @@ func (p *page) about(w *pb.Worker) string {
 }
 
 func (p *page) drain() (next string, err error) {
-	_, err = p.admin.DrainWorker(p.r.Context(), &pb.DrainWorkerRequest{WorkerId: p.r.PostFormValue("worker")})
+	resp, err := p.admin.DrainWorker(p.r.Context(), &pb.DrainWorkerRequest{WorkerId: p.r.PostFormValue("worker")})
+	if c := resp.GetCoverage(); len(c.GetSilentNodes())+len(c.GetOutdatedNodes()) > 0 {
+		return "", status.Errorf(codes.Unavailable, "the worker is drained at %s only; %s could not be reached: drain it there too",
+			strings.Join(resp.Nodes, ", "), strings.Join(slices.Concat(c.SilentNodes, c.OutdatedNodes), ", "))
+	}
 	return "/console/workers?notice=HasDrained", err
 }

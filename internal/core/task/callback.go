@@ -43,6 +43,13 @@ const (
 	FinishedMessage  = finishedPrefix + "message"
 )
 
+// The metadata keys by which a callback learns the Cause of a task that a dependency has ended.
+const (
+	FinishedCauseTaskID = finishedPrefix + "cause-task-id"
+	FinishedCauseState  = finishedPrefix + "cause-state"
+	FinishedCauseReason = finishedPrefix + "cause-reason"
+)
+
 // OnFinish returns the task's callback, or nil.
 func (t *Task) OnFinish() *Callback {
 	if t.Durable == nil {
@@ -98,6 +105,10 @@ func (r *Record) CallbackTask() *Record {
 		metadata[FinishedReason], metadata[FinishedMessage] = string(reason.TaskCancelled), "the task was cancelled"
 	case r.State == Expired:
 		metadata[FinishedReason], metadata[FinishedMessage] = string(reason.TaskExpired), "the task's time to live has passed"
+	}
+	if cause := r.Cause(); cause != nil {
+		metadata[FinishedCauseTaskID], metadata[FinishedCauseState] = cause.TaskID, cause.State.String()
+		metadata[FinishedCauseReason] = cutText(cause.Reason, MaxFailureReason)
 	}
 	size := len(o.Result)
 	if o.Blob != nil {

@@ -28,6 +28,9 @@ type Change struct {
 	// change can be repeated, and it needs no room for new tasks. In a Write, no other change of
 	// the two tasks may follow.
 	Callback *Record
+	// Notes of the task are set or deleted if and only if Record is stored. Its other notes stay. A
+	// later one replaces an earlier one of its name. Record.HasNotes must be true.
+	Notes []Note
 	// Cold is the index entry of Record; nil: it has none from now on. WasCold must be set if the
 	// store may have one.
 	Cold    *Cold
@@ -74,6 +77,11 @@ func (c *Change) Check() error {
 	}
 	if c.Cold != nil {
 		if err := c.checkCold(); err != nil {
+			return err
+		}
+	}
+	if len(c.Notes) > 0 {
+		if err := c.checkNotes(); err != nil {
 			return err
 		}
 	}
@@ -126,7 +134,7 @@ const (
 	// NoRoom: the task is New, and the store is nearly full. A retry may succeed later.
 	// Changes of stored tasks are still written.
 	NoRoom
-	// Postponed: the change is the outcome of a stored task, and the store has no room for it.
+	// Postponed: the change has the outcome or notes of a stored task, and the store has no room.
 	// The stored state of the task is unchanged. Repeat the change in later Writes.
 	Postponed
 )

@@ -109,6 +109,9 @@ func (t *Task) hash(payload []byte) (sum [FingerprintSize]byte) {
 		write([]byte("\xffon_finish")) // no key of metadata, since it is not UTF-8
 		write([]byte((&Task{Function: c.Function, Metadata: c.Metadata}).Content()))
 	}
+	if a := t.After(); a != nil {
+		a.hash(write)
+	}
 	h.Sum(sum[:0])
 	return sum
 }

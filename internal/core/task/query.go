@@ -26,6 +26,8 @@ type Query struct {
 	// EnqueuedFrom and EnqueuedBefore select tasks that were enqueued at or after the
 	// first time, and before the second.
 	EnqueuedFrom, EnqueuedBefore time.Time
+	// Waiting selects tasks that wait for dependencies.
+	Waiting bool
 	// Metadata are pairs that the task must have; it may have others.
 	Metadata map[string]string
 	// KeptAt leaves out the finished tasks whose ForgetAt is not after it, which a store may still have.
@@ -47,6 +49,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Owner == "" || q.Owner == r.Owner) &&
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
 		(q.Reason == "" || q.Reason == r.Reason()) &&
+		(!q.Waiting || r.Waiting()) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))

@@ -32,6 +32,8 @@ type Task struct {
 	// FAILED are the answer of the attempt, or the loss of its worker (ReasonWorkerLost).
 	// After any other outcome, the task counts as not handed over.
 	Foreign int32
+	// ForeignInputs is the size in bytes of the inputs that come with a Foreign task.
+	ForeignInputs int32
 	// Owner is the principal that submitted the task; empty if principals are not
 	// distinguished.
 	Owner string
@@ -77,6 +79,8 @@ type Durable struct {
 	FailedRetention time.Duration
 	// OnFinish is enqueued with each outcome; nil: nothing is.
 	OnFinish *Callback
+	// After has the tasks that must finish first; nil: none.
+	After *After
 	// Unknown holds the stored fields of a newer balancer, as the store has encoded them.
 	Unknown string
 }
@@ -125,7 +129,7 @@ func (t *Task) Bytes() int {
 	if c := t.OnFinish(); c != nil {
 		n += MetadataBytes(c.Metadata)
 	}
-	return n
+	return n + t.Open()*DependencyBytes
 }
 
 // Outcome is the end of a task: a Failure, or a Result if Failure is nil. State is the

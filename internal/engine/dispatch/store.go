@@ -56,6 +56,10 @@ type StoredTasks interface {
 	// fails.
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
 
+	// Notes returns the selected notes of each task that has some, in ascending order of their
+	// names. Those of one task are as of one moment.
+	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
+
 	// List returns a page of records without payloads, metadata, results and attempts, in
 	// descending order of their IDs. next is the Query.Before of the following page, and
 	// empty after the last one. A page may be short or even empty although next is set:

@@ -7,7 +7,7 @@
 //
 // Format of an archive:
 //
-//	"reparto-archive 2\n"      the format's version
+//	"reparto-archive 3\n"      the format's version
 //	entry...                   kind (1 byte), length (uvarint), sum, body, sum
 //
 // The entries are first the settings, then the tasks in any order, then the end, which
@@ -29,7 +29,7 @@ import (
 
 const (
 	magic   = "reparto-archive "
-	version = 2
+	version = 3
 )
 
 // Kinds of entries.
@@ -37,6 +37,7 @@ const (
 	pausedEntry  = 'p' // the name of a paused function; only in version 1
 	settingEntry = 's' // a setting: kind (1 byte), length of the name (uvarint), name, body
 	taskEntry    = 't' // a task, encoded by record.AppendTask
+	notesEntry   = 'n' // the notes of the next task, encoded by record.AppendNotes; since version 3
 	endEntry     = 'e'
 )
 
@@ -47,6 +48,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type Source interface {
 	Settings(ctx context.Context) ([]task.Setting, error)
 	Get(ctx context.Context, id string) (*task.Record, error)
+	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
 	List(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 }
 
@@ -97,7 +99,13 @@ func each(ctx context.Context, from Source, f func(task.Change) error) error {
 			}
 			r.PayloadBytes = len(r.Payload)
 			r.Journal = task.Journal{} // the new store assigns its own journal
-			if err := f(task.Change{Record: r, New: true}); err != nil {
+			var notes map[string][]task.Note
+			if r.HasNotes() {
+				if notes, err = from.Notes(ctx, task.NoteQuery{TaskIDs: []string{r.ID}}); err != nil {
+					return err
+				}
+			}
+			if err := f(task.Change{Record: r, New: true, Notes: notes[r.ID]}); err != nil {
 				return err
 			}
 		}
@@ -117,7 +125,7 @@ type batch struct {
 func (b *batch) add(ctx context.Context, c task.Change) error {
 	b.changes = append(b.changes, c)
 	if c.Record != nil {
-		b.bytes += len(c.Record.Payload) + len(c.Record.Outcome.Result)
+		b.bytes += len(c.Record.Payload) + len(c.Record.Outcome.Result) + task.NoteBytes(c.Notes)
 	}
 	if len(b.changes) < writeTasks && b.bytes < writeBytes {
 		return nil

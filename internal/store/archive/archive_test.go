@@ -186,7 +186,7 @@ func TestImport_OtherInput_SaysWhatIsWrong(t *testing.T) {
 	}{
 		{"nothing", strings.NewReader(""), "this is no archive"},
 		{"gzip", strings.NewReader("\x1f\x8b\x08\x00 and more than a line"), "if it was compressed, decompress it"},
-		{"a later version", strings.NewReader("reparto-archive 3\n"), "has version 3, and this program reads up to 2: use a newer one"},
+		{"a later version", strings.NewReader("reparto-archive 4\n"), "has version 4, and this program reads up to 3: use a newer one"},
 		{"a cut header", strings.NewReader("reparto-archive 2"), "this is no archive"},
 		{"a cut archive", bytes.NewReader(whole[:len(whole)-3]), "the archive is cut: it ends within the entry at byte"},
 		{"a reader that fails", io.MultiReader(bytes.NewReader(whole[:30]), iotest.ErrReader(failed)), "read the archive: the disk is gone"},

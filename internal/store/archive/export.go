@@ -24,6 +24,12 @@ func Export(ctx context.Context, from Source, w io.Writer, progress func(Counts)
 			e.body = append(append(e.body, c.Setting.Name...), c.Setting.Body...)
 			return e.entry(settingEntry, e.body)
 		}
+		if len(c.Notes) > 0 {
+			e.body = record.AppendNotes(e.body[:0], c.Notes)
+			if err := e.entry(notesEntry, e.body); err != nil {
+				return err
+			}
+		}
 		e.body = record.AppendTask(e.body[:0], c.Record)
 		e.counts.Tasks++
 		err := e.entry(taskEntry, e.body)

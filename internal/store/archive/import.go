@@ -47,7 +47,7 @@ func Import(ctx context.Context, to Target, r io.Reader, progress func(Counts)) 
 	b := &batch{to: to}
 	for {
 		began := i.counts.Bytes
-		c, err := i.entry()
+		c, err := i.next()
 		if err == io.EOF {
 			break
 		}
@@ -125,6 +125,19 @@ func (i *importer) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// next reads the entries of the next change. It returns io.EOF at the end of the archive.
+func (i *importer) next() (task.Change, error) {
+	first, err := i.entry()
+	if err != nil || first.Record != nil || first.Setting != nil {
+		return first, err
+	}
+	c, err := i.entry()
+	if c.Notes = first.Notes; c.Record == nil && (err == nil || err == io.EOF) {
+		err = errors.New("no task follows the notes")
+	}
+	return c, err
+}
+
 // entry reads the next entry. It returns io.EOF at the end of the archive.
 func (i *importer) entry() (c task.Change, err error) {
 	kind, err := i.ReadByte()
@@ -173,6 +186,9 @@ func (i *importer) change(kind byte) (c task.Change, err error) {
 	case taskEntry:
 		r, err := record.ParseTask(i.body.Bytes())
 		return task.Change{Record: r, New: true}, err
+	case notesEntry:
+		c.Notes, err = record.ParseNotes(i.body.Bytes())
+		return c, err
 	case endEntry:
 		if _, err := i.ReadByte(); err == nil {
 			return c, errors.New("more follows after the end mark")

@@ -16,6 +16,7 @@ import (
 //	o/<id>               its result, if larger than resultInline
 //	m/<id>/<number>      the message of one of its attempts, if larger than
 //	                     record.MessageInline
+//	a/<id>/<name>        a note of any task; see task.Note
 //	p/<id>               payload and metadata of any task; written once, even if
 //	                     both are empty, because checkID relies on it
 //	r/<forget-at>/<id>   the retention index; the value is the task's state
@@ -47,6 +48,7 @@ const (
 	indexedKey       = "i"
 	resultPrefix     = "o/"
 	messagePrefix    = "m/"
+	notePrefix       = "a/"
 	contentPrefix    = "p/"
 	pausedPrefix     = "f/"
 	settingPrefix    = "s/"

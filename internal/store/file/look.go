@@ -76,6 +76,7 @@ func (w *writer) checkSizes(c *task.Change) error {
 		size int
 	}{
 		{"payload with its metadata", content}, {"result", len(c.Record.Outcome.Result)}, {"record", len(w.s.value)},
+		{"set of notes", task.NoteBytes(c.Notes)},
 	} {
 		if err := w.checkSize(part.name, part.size); err != nil {
 			return err
@@ -130,6 +131,9 @@ func (w *writer) look(id string, forget bool) error {
 		}
 		if !unsure {
 			w.dropApart(&old)
+			if err := w.dropNotes(&old); err != nil {
+				return err
+			}
 		}
 	}
 	w.dropMessages = forget && (seen || unsure)
@@ -177,8 +181,9 @@ func (w *writer) lookFinished(state task.State, id string, forget bool) (there b
 	}
 	if forget {
 		w.dropApart(&old)
+		err = w.dropNotes(&old)
 	}
-	return true, nil
+	return true, err
 }
 
 // read reads a record. A damaged record refuses only the change that needs it. Any
@@ -231,6 +236,9 @@ func (w *writer) deleteKeys(id string) error {
 	delete(w.seen, id)
 	if !w.dropMessages {
 		return nil
+	}
+	if err := w.b.deleteRange(noteRange(id)); err != nil {
+		return err
 	}
 	from, to := messageRange(id)
 	return w.b.deleteRange(from, to)

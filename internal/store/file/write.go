@@ -78,7 +78,7 @@ type writer struct {
 	// swapped holds, by key, the bodies that this Write has given to settings by swaps.
 	swapped map[string][]byte
 	// drop holds the keys that the current change must delete. dropMessages means that
-	// all of the task's messages must be deleted.
+	// all of the task's messages and notes must be deleted.
 	drop         [][]byte
 	dropMessages bool
 	dec          record.Decoder
@@ -197,6 +197,9 @@ func (w *writer) change(c *task.Change) error {
 	if err := w.charge(c); err != nil {
 		return err
 	}
+	if err := w.chargeNotes(c); err != nil {
+		return err
+	}
 	switch {
 	case c.Swap != nil:
 		return w.swap(c)
@@ -255,7 +258,7 @@ func (w *writer) record(c *task.Change) error {
 		if err := w.checkID(r.ID); err != nil {
 			return err
 		}
-		if w.room.tasks -= int64(len(w.s.value) + len(r.Payload)); w.room.tasks < 0 {
+		if w.room.tasks -= int64(len(w.s.value) + len(r.Payload) + task.NoteBytes(c.Notes)); w.room.tasks < 0 {
 			return &refusal{fmt.Errorf("the disk of %s is nearly full: a new task must leave %d MiB free", w.s.dir, w.s.o.MinFree>>20), task.NoRoom}
 		}
 	}
@@ -274,6 +277,9 @@ func (w *writer) record(c *task.Change) error {
 		}
 	}
 	if err := w.messages(c); err != nil {
+		return err
+	}
+	if err := w.notes(c); err != nil {
 		return err
 	}
 	if r.State.Terminal() {

@@ -33,6 +33,7 @@ type content struct {
 	tasks    map[string]*task.Record
 	ids      []string // ids of tasks, ascending
 	cold     map[string]task.Cold
+	notes    map[string]map[string][]byte // by task and name
 	settings map[settingKey]task.Setting
 	journals map[uint32]*journal
 	stores   []*Store // all that share the content
@@ -46,7 +47,7 @@ type settingKey struct {
 
 // New returns an empty store. It need not be closed.
 func New() *Store {
-	c := &content{tasks: map[string]*task.Record{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
+	c := &content{tasks: map[string]*task.Record{}, notes: map[string]map[string][]byte{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
 	return c.open()
 }
 
@@ -96,9 +97,11 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			}
 			delete(s.cold, c.Forget)
 			delete(s.tasks, c.Forget)
+			delete(s.notes, c.Forget)
 			removed = true
 		case c.Record != nil:
 			s.remember(c)
+			s.setNotes(c)
 			if c.Callback != nil {
 				s.remember(&task.Change{Record: c.Callback, New: true})
 			}

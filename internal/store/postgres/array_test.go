@@ -3,21 +3,23 @@ package postgres
 import (
 	"testing"
 	"time"
+
+	"reparto/internal/store/postgres/pgarray"
 )
 
 func TestArray_EachType_ArrivesUnchanged(t *testing.T) {
-	var texts, bytes, small, large, times, empty array
-	texts.addString("")
-	texts.addString("ñ")
-	bytes.addBytes(nil)
-	bytes.addBytes([]byte{})
-	bytes.addBytes([]byte{0, 255})
-	small.addInt16(-2)
-	large.addInt32(1<<31 - 1)
-	times.addTime(time.Date(2026, 3, 8, 2, 30, 0, 1000, time.UTC))
-	times.addTime(time.Time{})
+	var texts, bytes, small, large, times, empty pgarray.Array
+	texts.AddString("")
+	texts.AddString("ñ")
+	bytes.AddBytes(nil)
+	bytes.AddBytes([]byte{})
+	bytes.AddBytes([]byte{0, 255})
+	small.AddInt16(-2)
+	large.AddInt32(1<<31 - 1)
+	times.AddTime(time.Date(2026, 3, 8, 2, 30, 0, 1000, time.UTC))
+	times.AddTime(time.Time{})
 	s := open(t, database(t), "a")
-	for condition, a := range map[string]*array{
+	for condition, a := range map[string]*pgarray.Array{
 		`$1::text[] = ARRAY['', 'ñ']`:                                   &texts,
 		`$1::bytea[] = ARRAY[NULL, '', '\x00ff'::bytea]`:                &bytes,
 		`$1::smallint[] = '{-2}'`:                                       &small,

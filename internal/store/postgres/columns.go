@@ -2,8 +2,10 @@ package postgres
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/record"
 )
 
@@ -13,9 +15,9 @@ type columns struct {
 	entries []*entry
 	record  []byte // a buffer
 
-	ids, journals, states, was, records, messages   array
-	functions, owners, payloads, metadata, enqueued array // of new tasks
-	forgetAt, results, finished                     array // of finished tasks
+	ids, journals, states, was, records, messages   pgarray.Array
+	functions, owners, payloads, metadata, enqueued pgarray.Array // of new tasks
+	forgetAt, results, finished                     pgarray.Array // of finished tasks
 }
 
 // add adds the task of e, with the values for its columns journal and state.
@@ -23,28 +25,30 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 	r := *e.change.Record
 	r.Journal = task.Journal{} // it has a column
 	c.record = record.Append(c.record[:0], &r, true)
-	c.entries = append(c.entries, e)
-	c.ids.addString(e.id)
-	c.journals.addInt32(journal)
-	c.states.addInt16(int16(state))
-	c.was.addInt16(int16(e.change.Was))
-	c.records.addBytes(c.record)
-	c.messages.addBytes(appendMessages(nil, &e.change))
+	if c.entries = append(c.entries, e); r.HasNotes() {
+		e.record = slices.Clone(c.record)
+	}
+	c.ids.AddString(e.id)
+	c.journals.AddInt32(journal)
+	c.states.AddInt16(int16(state))
+	c.was.AddInt16(int16(e.change.Was))
+	c.records.AddBytes(c.record)
+	c.messages.AddBytes(appendMessages(nil, &e.change))
 	if e.change.New {
-		c.functions.addString(r.Function)
-		c.owners.addString(r.Owner)
-		c.enqueued.addInt64(task.ListTime(r.Enqueued))
-		c.payloads.addBytes(e.payload)
+		c.functions.AddString(r.Function)
+		c.owners.AddString(r.Owner)
+		c.enqueued.AddInt64(task.ListTime(r.Enqueued))
+		c.payloads.AddBytes(e.payload)
 		var metadata []byte
 		if len(e.metadata) > 0 {
 			metadata = record.AppendContent(nil, &task.Task{Metadata: e.metadata})
 		}
-		c.metadata.addBytes(metadata)
+		c.metadata.AddBytes(metadata)
 	}
 	if state.Terminal() {
-		c.forgetAt.addTime(r.ForgetAt)
-		c.finished.addInt64(task.ListTime(r.Finished))
-		c.results.addBytes(r.Outcome.Result)
+		c.forgetAt.AddTime(r.ForgetAt)
+		c.finished.AddInt64(task.ListTime(r.Finished))
+		c.results.AddBytes(r.Outcome.Result)
 	}
 }
 
@@ -52,11 +56,11 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 func (c *columns) reset() {
 	clear(c.entries)
 	c.entries = c.entries[:0]
-	for _, a := range [...]*array{
+	for _, a := range [...]*pgarray.Array{
 		&c.ids, &c.journals, &c.states, &c.was, &c.records, &c.messages,
 		&c.functions, &c.owners, &c.payloads, &c.metadata, &c.enqueued, &c.forgetAt, &c.results, &c.finished,
 	} {
-		a.reset()
+		a.Reset()
 	}
 }
 

@@ -88,7 +88,7 @@ func inUse(ctx context.Context, conn *pgx.Conn, holder int64) error {
 }
 
 func clearTables(ctx context.Context, conn *pgx.Conn) error {
-	_, err := conn.Exec(ctx, "TRUNCATE reparto.task, reparto.outcome, reparto.setting, reparto.mail")
+	_, err := conn.Exec(ctx, "TRUNCATE reparto.task, reparto.note, reparto.outcome, reparto.setting, reparto.mail")
 	return err
 }
 

@@ -20,6 +20,7 @@ type entry struct {
 	// payload is that of a new task. The task's record may have been replaced since.
 	payload  []byte
 	metadata map[string]string
+	record   []byte // its encoded record, if the task has notes
 	verdict  task.Verdict
 }
 
@@ -119,6 +120,7 @@ func (e *entry) store(c *task.Change) {
 		e.payload, e.metadata = c.Record.Payload, c.Record.Metadata
 	case before.Record != nil:
 		e.change.New, e.change.Was = before.New, before.Was
+		e.change.Notes = slices.Concat(before.Notes, c.Notes)
 		e.change.FromAttempt, e.change.Resumed = min(before.FromAttempt, c.FromAttempt), before.Resumed || c.Resumed
 	}
 }

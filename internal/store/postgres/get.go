@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/record"
 )
 
@@ -102,9 +103,9 @@ func (s *Store) answer(calls []*get) {
 // readTasks sets the results of the calls whose tasks exist. A damaged record fails only
 // its own call.
 func (s *Store) readTasks(ctx context.Context, calls []*get) error {
-	var ids array
+	var ids pgarray.Array
 	for _, g := range calls {
-		ids.addString(g.id)
+		ids.AddString(g.id)
 	}
 	rows, err := s.reads.Query(ctx, selectTasks, &ids)
 	if err != nil {

@@ -72,7 +72,7 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 		storetest.Write(t, s, changes...)
 		storetest.Write(t, s, outcomesOf(changes)...)
 	}
-	execute(t, url, "VACUUM (ANALYZE) reparto.task", "VACUUM (ANALYZE) reparto.outcome")
+	execute(t, url, "VACUUM (ANALYZE) reparto.task", "VACUUM (ANALYZE) reparto.outcome", "VACUUM (ANALYZE) reparto.note")
 	steps := []task.State{task.Queued, task.Running, task.Failed, task.Expired, task.Queued, task.Succeeded}
 	all := plans(t, url, s, func() {
 		ids := make([]string, n)
@@ -85,6 +85,10 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 				r := storetest.Small(id, state)
 				if changes[j] = storetest.New(r); i > 0 {
 					changes[j] = storetest.Later(r, steps[i-1])
+				}
+				if j%2 == 0 {
+					changes[j].Record.Durable = storetest.Noted(id, state).Durable
+					changes[j] = storetest.WithNotes(changes[j], "n1", state.String())
 				}
 				r.ForgetAt = time.Now().Add(time.Hour)
 				if state == task.Succeeded {
@@ -102,6 +106,7 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 				t.Fatal(err)
 			}
 			storetest.Want(t, s, "none", nil)
+			storetest.WantNotes(t, s, "t0", "n1", state.String())
 		}
 		storetest.Write(t, s, newTasks(n)...) // looks for outcomes of the same IDs
 		var forgets []task.Change

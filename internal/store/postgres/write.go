@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgarray"
+	"reparto/internal/store/postgres/pgnotes"
 )
 
 const (
@@ -74,7 +76,7 @@ func (s *Store) write(ctx context.Context, entries []*entry, works func() bool) 
 
 func bytesOf(entries []*entry) (n int) {
 	for _, e := range entries {
-		n += len(e.payload)
+		n += len(e.payload) + task.NoteBytes(e.change.Notes)
 		if e.change.Record != nil {
 			n += len(e.change.Record.Outcome.Result)
 		}
@@ -162,11 +164,14 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	}
 	t.begin()
 	t.queueDeletions()
+	notes := notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)
+	notes.QueueUnfold(&t.batch)
 	t.queueSettings()
 	t.queueSwaps()
 	t.queueNew(conflicts)
 	missing := t.queueKnown()
 	t.queueUnsure(&t.revived, &t.changedOutcomes)
+	notes.QueueChanges(&t.batch)
 	t.queueCallbacks(entries)
 	if len(entries) == 0 { // find out whether the server is read-only
 		t.batch.Queue("UPDATE reparto.journal SET beat = beat WHERE id = ANY($1)", t.journals)
@@ -181,7 +186,10 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	// although it returned an error.
 	t.batch = pgx.Batch{}
 	t.begin()
+	notes = notesOf(true, &t.moved, &t.ended)
+	notes.QueueUnfold(&t.batch)
 	t.queueUnsure(&t.moved, &t.ended)
+	notes.QueueChanges(&t.batch)
 	t.queueCallbacks(entries)
 	return conn.SendBatch(ctx, &t.batch).Close()
 }
@@ -223,6 +231,10 @@ func (t *transaction) sort(entries []*entry) error {
 			t.settings = append(t.settings, c)
 		}
 		if c.Record == nil {
+			continue
+		}
+		if c.New && c.Record.HasNotes() && !t.s.upgraded.Load() {
+			e.verdict = noNotes
 			continue
 		}
 		journal, held := t.journalOf(c)
@@ -276,6 +288,9 @@ func (t *transaction) queueDeletions() {
 	if len(t.unfinished) > 0 {
 		t.batch.Queue(deleteUnfinished, t.unfinished, t.journals)
 	}
+	if t.s.upgraded.Load() {
+		pgnotes.QueueDeletion(&t.batch, slices.Concat(t.deleted, t.unfinished))
+	}
 }
 
 func (t *transaction) queueSettings() {
@@ -310,7 +325,7 @@ func (t *transaction) queueNew(conflicts bool) {
 		t.batch.Queue(insert, args...)
 	}
 	var used []string
-	recent := map[time.Time]*array{} // by the day on which an outcome of now is forgotten
+	recent := map[time.Time]*pgarray.Array{} // by the day on which an outcome of now is forgotten
 	now := time.Now()
 	for _, e := range c.entries {
 		switch r := &e.change.Record.Task; {
@@ -320,9 +335,9 @@ func (t *transaction) queueNew(conflicts bool) {
 			usual, failed := forgetDay(now, r.Durable.Retention), forgetDay(now, r.Durable.KeptFor(task.Failed, t.s.o.FailedRetention))
 			for _, day := range slices.Compact([]time.Time{usual, failed}) {
 				if recent[day] == nil {
-					recent[day] = &array{}
+					recent[day] = &pgarray.Array{}
 				}
-				recent[day].addString(e.id)
+				recent[day].AddString(e.id)
 			}
 		}
 	}

@@ -16,6 +16,7 @@ import (
 // d is the Durable of r; use it instead of r.Durable.
 func taggedFields(c *coder, _ *task.Record, d *task.Durable) {
 	number(c, 1|maySkip, &d.FailedRetention)
+	after(c, 2|mustKnow, &d.After)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

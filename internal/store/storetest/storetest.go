@@ -23,6 +23,7 @@ type Store interface {
 	Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error)
 	Get(ctx context.Context, id string) (*task.Record, error)
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
+	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
 	List(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 	Forgettable(ctx context.Context, at time.Time, p task.Page) (page []task.Record, next string, err error)
 	Settings(ctx context.Context) ([]task.Setting, error)
@@ -92,6 +93,12 @@ var Cases = []Case{
 	{"a callback is stored with its outcome", callbacks},
 	{"a callback may be written again", callbacksAgain},
 	{"a callback and its outcome are refused together", callbacksRefused},
+	{"notes stay with their task", notesLife},
+	{"a change without notes leaves them", notesUntouched},
+	{"notes are read by tasks and names", notesRanges},
+	{"notes are deleted with their task", notesDeleted},
+	{"notes are refused with their change", notesRefused},
+	{"a listing finds the tasks that wait", listWaiting},
 	{"what is given stays the caller's", ownership},
 	{"a listing descends, page by page", listPages},
 	{"a listing filters", listFilters},

@@ -9,6 +9,15 @@ ALTER TABLE reparto.meta ADD indexed bool NOT NULL DEFAULT false; -- all indexes
 ALTER TABLE reparto.task ADD enqueued bigint;
 ALTER TABLE reparto.outcome ADD enqueued bigint, ADD finished bigint;
 
+-- The notes of unfinished tasks. Those of a finished one are in its outcome (package pgnotes).
+CREATE TABLE reparto.note (
+	task text COLLATE "C",
+	name text COLLATE "C",
+	body bytea NOT NULL,
+	PRIMARY KEY (task, name)
+) WITH (fillfactor = 70, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, autovacuum_vacuum_cost_delay = 0);
+ALTER TABLE reparto.outcome ADD note_names text[], ADD note_bodies bytea[];
+
 -- skip returns the position in a record after some fields: v is a varint, s a string, f 8 bytes.
 CREATE FUNCTION reparto.skip(r bytea, pos int, fields text) RETURNS int LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE

@@ -1,0 +1,175 @@
+package task
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"reparto/gen/reason"
+)
+
+// Input is the content of a dependency's note: its ID, and later its outcome.
+type Input struct {
+	TaskID string
+	State  State // None while the dependency is open
+	Result []byte
+	// Blob is the result if that is in the blob store; Result is then empty.
+	Blob *Blob
+	// Failure has only Reason and Message. It is nil after a success.
+	Failure *Failure
+}
+
+// DependencyNote returns the name of the note for the dependency with this index in After.IDs.
+// The names ascend with the index.
+func DependencyNote(index int) string { return fmt.Sprintf("a%04d", index) }
+
+// DependencyNotes returns the query for the dependencies of tasks.
+func DependencyNotes(taskIDs ...string) NoteQuery {
+	return NoteQuery{TaskIDs: taskIDs, From: "a", Before: "b"}
+}
+
+// OpenNotes returns the first notes of a task that waits for these tasks.
+func OpenNotes(ids []string) []Note {
+	notes := make([]Note, len(ids))
+	for i, id := range ids {
+		notes[i] = Note{DependencyNote(i), (&Input{TaskID: id}).encode()}
+	}
+	return notes
+}
+
+const (
+	// maxCopiedMessage limits the message of a dependency's failure, in bytes.
+	maxCopiedMessage = 1024
+	// What an input adds to an assignment beside its content, and with a URL, in bytes.
+	inputOverhead, downloadOverhead = 24, 1024
+)
+
+// Bytes returns about what the input adds to an assignment.
+func (in *Input) Bytes() int {
+	n := inputOverhead + len(in.TaskID) + len(in.Result)
+	if in.Blob != nil {
+		n += downloadOverhead
+	}
+	if in.Failure != nil {
+		n += len(in.Failure.Reason) + len(in.Failure.Message)
+	}
+	return n
+}
+
+// Ending is the outcome of a dependency, prepared once for all tasks that wait for it.
+type Ending struct {
+	TaskID string
+	Note   []byte // the body of their notes
+	// Bytes is its size as an input, and ResultBytes as the payload of a task with After.Pipe.
+	Bytes, ResultBytes int
+	// Cause is nil after a success.
+	Cause *Cause
+}
+
+// Ending returns the outcome of a finished task for those that wait for it.
+func (r *Record) Ending(omitResult bool) *Ending {
+	in := Input{TaskID: r.ID, State: r.State}
+	if r.State != Succeeded {
+		in.Failure = &Failure{Reason: r.Reason()}
+		if f := r.Outcome.Failure; f != nil {
+			in.Failure.Message = cutText(f.Message, maxCopiedMessage)
+		}
+	} else if !omitResult {
+		in.Result, in.Blob = r.Outcome.Result, r.Outcome.Blob
+	}
+	e := in.ending()
+	if c := r.Cause(); c != nil {
+		e.Cause = c
+	}
+	return e
+}
+
+// MissingEnding returns the outcome of a dependency that does not exist any more.
+func MissingEnding(id string) *Ending {
+	f := &Failure{Reason: string(reason.DependencyMissing), Message: "the task was deleted before its outcome was copied"}
+	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
+}
+
+func (in *Input) ending() *Ending {
+	e := &Ending{TaskID: in.TaskID, Note: in.encode(), Bytes: in.Bytes(), ResultBytes: len(in.Result)}
+	if in.Blob != nil {
+		e.ResultBytes = int(in.Blob.Size)
+	}
+	if f := in.Failure; f != nil {
+		e.Cause = &Cause{TaskID: in.TaskID, State: in.State, Reason: f.Reason, Message: f.Message}
+	}
+	return e
+}
+
+// The forms of a dependency's note. It has its form, the state and the ID, then what the form
+// names. Each text follows its length; a result takes the rest. The numbers are stored.
+const (
+	withResult  = 1
+	withBlob    = 2 // key, size, SHA-256
+	withFailure = 3 // reason, message
+)
+
+func (in *Input) encode() []byte {
+	text := func(b []byte, s string) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }
+	b := make([]byte, 0, 4+len(in.TaskID)+len(in.Result))
+	b = text(append(b, withResult, byte(in.State)), in.TaskID)
+	switch {
+	case in.Failure != nil:
+		b[0] = withFailure
+		return text(text(b, in.Failure.Reason), in.Failure.Message)
+	case in.Blob != nil:
+		b[0] = withBlob
+		return append(binary.BigEndian.AppendUint64(text(b, in.Blob.Key), uint64(in.Blob.Size)), in.Blob.SHA256[:]...)
+	}
+	return append(b, in.Result...)
+}
+
+var errDamagedNote = errors.New("it is damaged, or a newer balancer has written it")
+
+// ParseInputs returns the dependencies of a task that has count of them, from the notes that
+// DependencyNotes selects. The results refer to the memory of the notes.
+func ParseInputs(notes []Note, count int) ([]Input, error) {
+	if len(notes) != count {
+		return nil, fmt.Errorf("the store has %d of its %d dependencies", len(notes), count)
+	}
+	inputs := make([]Input, count)
+	for i, n := range notes {
+		if !inputs[i].decode(n.Body) {
+			return nil, fmt.Errorf("note %s: %w", n.Name, errDamagedNote)
+		}
+	}
+	return inputs, nil
+}
+
+func (in *Input) decode(b []byte) (ok bool) {
+	if ok = len(b) > 2; !ok {
+		return false
+	}
+	form, rest := b[0], b[2:]
+	text := func() string {
+		n, size := binary.Uvarint(rest)
+		if ok = ok && size > 0 && n <= uint64(len(rest)-size); !ok {
+			return ""
+		}
+		s := string(rest[size:][:n])
+		rest = rest[size:][n:]
+		return s
+	}
+	in.State, in.TaskID = State(b[1]), text()
+	switch form {
+	case withResult:
+		if len(rest) > 0 {
+			in.Result = rest
+		}
+	case withFailure:
+		in.Failure = &Failure{Reason: text(), Message: text()}
+	case withBlob:
+		if in.Blob = (&Blob{Key: text()}); len(rest) != 8+len(in.Blob.SHA256) {
+			return false
+		}
+		in.Blob.Size, in.Blob.SHA256 = int64(binary.BigEndian.Uint64(rest)), [32]byte(rest[8:])
+	default:
+		return false
+	}
+	return ok && (in.State == None || in.State.Terminal())
+}

@@ -1,0 +1,162 @@
+// Package pgnotes has the statements for the notes of tasks in PostgreSQL.
+//
+// The notes of an unfinished task are rows of reparto.note. With its outcome they are folded into
+// two arrays in that row, so that dropping a partition deletes them too. A transaction that may
+// change a finished task unfolds its notes first:
+//
+//	var w pgnotes.Write
+//	w.Add(change, encodedRecord)  // for each task that has notes
+//	w.QueueUnfold(batch)
+//	…                             // the statements that store the tasks
+//	w.QueueChanges(batch)
+package pgnotes
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"reparto/internal/core/task"
+)
+
+// "length(record) > 0" is always true. It keeps the server from reading all of an index that merely has
+// the IDs, which seems cheap after a vacuum of a nearly empty table.
+const (
+	unfold = `WITH folded AS (
+	SELECT id, note_names, note_bodies FROM reparto.outcome WHERE id = ANY($1::text[]) AND note_names IS NOT NULL FOR UPDATE),
+cleared AS (UPDATE reparto.outcome SET note_names = NULL, note_bodies = NULL WHERE id = ANY(ARRAY(SELECT id FROM folded)))
+INSERT INTO reparto.note (task, name, body) SELECT id, unnest(note_names), unnest(note_bodies) FROM folded ON CONFLICT DO NOTHING`
+
+	fold = `WITH moved AS (
+	DELETE FROM reparto.note WHERE task = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND length(record) > 0)) RETURNING task, name, body)
+UPDATE reparto.outcome o SET note_names = m.names, note_bodies = m.bodies
+FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m (task, names, bodies) WHERE o.id = ANY(ARRAY[m.task])`
+
+	// changed selects the notes of those tasks ($1) whose record is stored as expected ($2) in the
+	// table that replaces TASKS. So it needs no answer of the balancer to skip changes that were in
+	// conflict. $3 has the number of each note's task.
+	changed = `WITH stored AS (SELECT ARRAY(
+	SELECT u.record = ANY(ARRAY(SELECT t.record FROM TASKS t WHERE t.id = ANY(ARRAY[u.id])))
+	FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY u (id, record, number) ORDER BY number) AS tasks),
+changed AS (
+	SELECT task, name, body FROM (SELECT unnest($3::int[]), unnest($4::text[]), unnest($5::text[]), unnest($6::bytea[])) u (number, task, name, body)
+	WHERE (SELECT tasks FROM stored)[number])
+`
+	set    = `INSERT INTO reparto.note (task, name, body) SELECT * FROM changed ON CONFLICT (task, name) DO UPDATE SET body = excluded.body`
+	remove = `DELETE FROM reparto.note n USING changed c WHERE n.task = ANY(ARRAY[c.task]) AND n.name = c.name`
+
+	deleteOrphans = `DELETE FROM reparto.note WHERE task = ANY(ARRAY(
+	SELECT unnest($1::text[]) EXCEPT SELECT id FROM reparto.task WHERE id = ANY($1::text[]) AND length(record) > 0))`
+
+	read = `SELECT task, name, body FROM (
+	SELECT task, name, body FROM reparto.note WHERE task = ANY($1::text[])
+	UNION ALL SELECT id, unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome WHERE id = ANY($1::text[])) n
+WHERE name >= $2 AND ($3 = '' OR name < $3)`
+)
+
+// Write collects the tasks with notes in one transaction. Its zero value queues nothing.
+type Write struct {
+	unfinished, finished changes
+	unfolded, folded     []string
+}
+
+// changes are the changed notes of the tasks in one table.
+type changes struct {
+	tasks        []string
+	records      [][]byte
+	set, removed notes
+}
+
+type notes struct {
+	numbers []int32
+	owners  []string // the task of each note
+	names   []string
+	bodies  [][]byte
+}
+
+// Add adds the change of a task. record is the value that the transaction gives its column record.
+// unsure says that the database may have an outcome, although the change does not expect that.
+func (w *Write) Add(c *task.Change, record []byte, unsure bool) {
+	id, ends, to := c.Record.ID, c.Record.State.Terminal(), &w.unfinished
+	if ends {
+		to = &w.finished
+	}
+	if ends || unsure || c.Was.Terminal() {
+		w.folded = append(w.folded, id)
+		if !c.New {
+			w.unfolded = append(w.unfolded, id)
+		}
+	}
+	if len(c.Notes) == 0 {
+		return
+	}
+	to.tasks, to.records = append(to.tasks, id), append(to.records, record)
+	later := make(map[string]bool, len(c.Notes)) // a statement can't change a row twice
+	for _, n := range slices.Backward(c.Notes) {
+		if later[n.Name] {
+			continue
+		}
+		list := &to.set
+		if later[n.Name] = true; len(n.Body) == 0 {
+			list = &to.removed
+		}
+		list.numbers, list.owners = append(list.numbers, int32(len(to.tasks))), append(list.owners, id)
+		list.names, list.bodies = append(list.names, n.Name), append(list.bodies, n.Body)
+	}
+}
+
+// QueueUnfold must precede the statements that store the tasks.
+func (w *Write) QueueUnfold(b *pgx.Batch) {
+	if len(w.unfolded) > 0 {
+		b.Queue(unfold, w.unfolded)
+	}
+}
+
+// QueueChanges must follow the statements that store the tasks.
+func (w *Write) QueueChanges(b *pgx.Batch) {
+	w.unfinished.queue(b, "reparto.task")
+	w.finished.queue(b, "reparto.outcome")
+	if len(w.folded) > 0 {
+		b.Queue(fold, w.folded)
+	}
+}
+
+func (c *changes) queue(b *pgx.Batch, table string) {
+	queue := func(sql string, n *notes) {
+		if len(n.names) > 0 {
+			b.Queue(strings.Replace(changed, "TASKS", table, 1)+sql, c.tasks, c.records, n.numbers, n.owners, n.names, n.bodies)
+		}
+	}
+	queue(set, &c.set)
+	queue(remove, &c.removed)
+}
+
+// QueueDeletion deletes the notes of those tasks that are no longer in reparto.task. It must follow
+// their deletion.
+func QueueDeletion(b *pgx.Batch, ids []string) {
+	if len(ids) > 0 {
+		b.Queue(deleteOrphans, ids)
+	}
+}
+
+// Read returns the selected notes of each task that has some, in ascending order of their names.
+func Read(ctx context.Context, db *pgxpool.Pool, q task.NoteQuery) (map[string][]task.Note, error) {
+	rows, err := db.Query(ctx, read, q.TaskIDs, q.From, q.Before)
+	if err != nil {
+		return nil, err
+	}
+	found := map[string][]task.Note{}
+	var id string
+	var n task.Note
+	_, err = pgx.ForEachRow(rows, []any{&id, &n.Name, &n.Body}, func() error {
+		found[id] = append(found[id], n)
+		return nil
+	})
+	for _, notes := range found {
+		slices.SortFunc(notes, func(a, b task.Note) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return found, err
+}

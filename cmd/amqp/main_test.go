@@ -122,7 +122,7 @@ func TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce(t *testing.T) {
 		cmd.Env = append(os.Environ(), "REPARTO_RABBITMQ="+r.URL(""))
 		return testkit.Start(t, cmd)
 	}
-	const messages = 2000
+	messages := testkit.Scale(600, 2000)
 	for i := range messages {
 		m := amqp.Publishing{MessageId: fmt.Sprintf("m%d", i), ReplyTo: replies, Body: []byte("x"), DeliveryMode: amqp.Persistent}
 		if err := ch.PublishWithContext(t.Context(), "", queue, false, false, m); err != nil {

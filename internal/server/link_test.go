@@ -267,11 +267,10 @@ func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel:
 // which may take a minute.
 func TestLink_ServerKilledAndStopped_TasksKeepRunningOnce(t *testing.T) {
 	testkit.Slow(t)
-	t.Parallel()
-	r := servers.NewRabbitMQ(t)
+	r := servers.SharedRabbitMQ(t)
 	l := Link{URL: r.URL(""), Grace: 10 * time.Minute}
 	a, b := linkBalancer(t, "a", l), linkBalancer(t, "b", l)
-	for _, stop := range []func(servers.T){r.Kill, r.Stop} {
+	for _, stop := range testkit.Scale([]func(servers.T){r.StopApp}, []func(servers.T){r.Kill, r.Stop}) {
 		g := newGate()
 		leave := b.work(worker.Handlers{"f": g.run}, 5)
 		a.meet("f")

@@ -311,7 +311,7 @@ func TestRun_BalancerRestarts_RepliesOnce(t *testing.T) {
 
 func TestRun_RabbitMQRestarts_GoesOn(t *testing.T) {
 	testkit.Slow(t)
-	server := servers.NewRabbitMQ(t)
+	server := servers.SharedRabbitMQ(t)
 	m := openBroker(t, server)
 	b := startBalancer(t, balance.Options{})
 	log, _ := m.door(b, "echo")
@@ -322,7 +322,7 @@ func TestRun_RabbitMQRestarts_GoesOn(t *testing.T) {
 		_, err := c.Get(t.Context(), "m")
 		return err == nil
 	})
-	server.Stop(t) // after a crash, RabbitMQ 3.10 finds no leader for a quorum queue that is a second old
+	testkit.Scale(server.StopApp, server.Stop)(t) // after a crash, RabbitMQ 3.10 finds no leader for a quorum queue that is a second old
 	log.WaitFor(t, `the queue can't be read; trying again`)
 	server.Start(t)
 	m.connect()
@@ -345,7 +345,9 @@ func TestRun_RabbitMQHangs_ReturnsOrTriesAgain(t *testing.T) {
 	defer thaw()
 	stop()
 	log, _ = m.door(b, "echo")
-	log.WaitFor(t, `trying again.*error="RabbitMQ has not answered within 15s"`)
+	if testkit.Scale(false, true) {
+		log.WaitFor(t, `trying again.*error="RabbitMQ has not answered within 15s"`)
+	}
 	thaw()
 	log.WaitFor(t, `consuming the queue`)
 }

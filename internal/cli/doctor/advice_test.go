@@ -315,7 +315,7 @@ func TestNginx_EndsTLS_ReportsItsCertificate(t *testing.T) {
 func TestCaddy_EndsStreams_IsReported(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	for _, limit := range []string{"read_body 1s", "write 1s"} {
+	for _, limit := range testkit.Scale([]string{"read_body 1s"}, []string{"read_body 1s", "write 1s"}) {
 		b := freshBalancer(t)
 		r := b.behind(t, "caddy", with(configOfCaddy, limit)).examine(t, Options{Idle: idleFor, Largest: -1})
 		r.want(t, "proxy", OK, "Caddy is in between", "header server")

@@ -57,6 +57,7 @@ func TestExamineDatabase_EachFault_IsReportedWithARemedy(t *testing.T) {
 // TestExamineDatabase_RealServer_FindsItsState: the test's server has fsync off, a balancer
 // is connected, and a forgotten transaction is open.
 func TestExamineDatabase_RealServer_FindsItsState(t *testing.T) {
+	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	statuses := func(url string) (*Report, map[string]Finding) {
 		found := map[string]Finding{}

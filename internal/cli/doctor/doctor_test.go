@@ -21,7 +21,10 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // TestDoctor_GoodConnection_FindsNoFault also compares the balancer's state before and after the examination.
 func TestDoctor_GoodConnection_FindsNoFault(t *testing.T) {

@@ -19,10 +19,7 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-var (
-	fixtureBy    = flag.String("fixture.by", "", "write fixtures with the programs in this directory, which is named after their commit")
-	fixtureKinds = flag.String("fixture.kinds", "", "the kinds of fixtures to write, separated by spaces")
-)
+var fixtureBy = flag.String("fixture.by", "", "write fixtures with the programs in this directory, which is named after their commit")
 
 // fixtures returns the paths of the fixtures whose names, KIND-VERSION-COMMIT, match a pattern.
 func fixtures(t *testing.T, pattern string) []string {
@@ -47,13 +44,18 @@ func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
 	}
 }
 
-// Today's programs write a store, which shows the version of their format.
+// Today's programs write a store, which shows the version of their format. With -fixture.by, the
+// test adds fixtures instead.
 func TestFixtures_EachVersionOfEachFormat_HasOne(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	for name, k := range kinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if *fixtureBy != "" {
+				writeFixture(t, name, programs(*fixtureBy))
+				return
+			}
 			dir := t.TempDir()
 			newest := write(t, today(t), k, dir)
 			if newest < 1 {
@@ -121,24 +123,15 @@ func TestStore_JustWrittenByRelease_OpensWhole(t *testing.T) {
 	}
 }
 
-// TestWriteFixture is the main part of .ci/fixture.
-func TestWriteFixture(t *testing.T) {
-	if *fixtureBy == "" {
-		t.Skip("only .ci/fixture runs it")
-	}
-	for name := range strings.FieldsSeq(*fixtureKinds) {
-		k, ok := kinds[name]
-		if !ok {
-			t.Fatalf("unknown kind %q: give file, postgres or archive", name)
-		}
-		dir := t.TempDir()
-		version := write(t, programs(*fixtureBy), k, dir)
-		var packed bytes.Buffer
-		files := zip.NewWriter(&packed)
-		check(t, files.AddFS(os.DirFS(dir)))
-		check(t, files.Close())
-		path := fmt.Sprintf("testdata/%s-%d-%s.zip", name, version, filepath.Base(*fixtureBy))
-		check(t, os.WriteFile(path, packed.Bytes(), 0o644))
-		t.Logf("wrote internal/test/compat/%s, %d bytes", path, packed.Len())
-	}
+// writeFixture is the main part of .ci/fixture.
+func writeFixture(t *testing.T, name string, by programs) {
+	dir := t.TempDir()
+	version := write(t, by, kinds[name], dir)
+	var packed bytes.Buffer
+	files := zip.NewWriter(&packed)
+	check(t, files.AddFS(os.DirFS(dir)))
+	check(t, files.Close())
+	path := fmt.Sprintf("testdata/%s-%d-%s.zip", name, version, filepath.Base(string(by)))
+	check(t, os.WriteFile(path, packed.Bytes(), 0o644))
+	t.Logf("wrote internal/test/compat/%s, %d bytes", path, packed.Len())
 }

@@ -6,7 +6,6 @@ package compat
 
 import (
 	"errors"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,10 +22,7 @@ import (
 var binaries = testkit.Binaries{Programs: []string{"balancer", "client", "worker", "adapter"}}
 
 func TestMain(m *testing.M) {
-	// The parallel tests mostly wait for other processes. -parallel has precedence.
-	if err := flag.Set("test.parallel", "4"); err != nil {
-		panic(err)
-	}
+	testkit.Overlap(4)
 	code := m.Run()
 	binaries.Remove()
 	os.Exit(code)

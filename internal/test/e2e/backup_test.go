@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"reparto/client/admin"
+	"reparto/internal/test/testkit"
 )
 
 // TestCheckpoint_UnderLoad_RestoresWhatWasAcknowledged makes a checkpoint while clients
@@ -15,10 +17,8 @@ import (
 // restored store must keep all promises that clients knew of when the checkpoint was
 // made.
 func TestCheckpoint_UnderLoad_RestoresWhatWasAcknowledged(t *testing.T) {
-	seed := *crashSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	t.Parallel()
+	seed := cmp.Or(*crashSeed, testkit.Scale(1, rand.Uint64()))
 	t.Logf("again: go test ./internal/test/e2e -run %s -crash.seed %d", t.Name(), seed)
 	c := startCluster(t, rand.New(rand.NewPCG(seed, 6)))
 	m := newModel(c.journals)

@@ -21,13 +21,13 @@ import (
 func TestCallback_BalancerIsKilled_EachStoredOutcomeHasOne(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	const kills, tasksPerKill = 12, 60
+	const tasksPerKill = 60
 	dir := t.TempDir()
 	restart := func() *balancer {
 		return startBalancer(t, "--store", "file:"+dir, "--store-limit", "1m", "--claim-window", "1ms", "--max-lost-durable", "100")
 	}
 	var ids []string
-	for range kills {
+	for range testkit.Scale(3, 12) {
 		b := restart()
 		ids = append(ids, b.enqueueWithCallbacks(len(ids), tasksPerKill)...)
 		left := atomic.Int32{}

@@ -49,6 +49,7 @@ func (f *failsOnce) Write(ctx context.Context, changes []task.Change) ([]task.Ve
 
 func TestCallback_FaultOrCrashAtEachWrite_EachOutcomeHasOne(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	for name, open := range map[string]func(*testing.T) dispatch.Store{
 		"memory": func(*testing.T) dispatch.Store { return memory.New() },
 		"file": func(t *testing.T) dispatch.Store {

@@ -28,7 +28,7 @@ type databaseFault struct {
 }
 
 // databaseFaults returns the faults of a server that keeps the balancers' data in disk.
-func databaseFaults(t *testing.T, server *servers.Postgres, url, disk string) []databaseFault {
+func databaseFaults(t *testing.T, server *servers.Postgres, url, disk string, outage time.Duration) []databaseFault {
 	var lock *pgx.Conn
 	nothing := func() {}
 	filler := filepath.Join(disk, "filler")
@@ -54,7 +54,7 @@ func databaseFaults(t *testing.T, server *servers.Postgres, url, disk string) []
 				t.Error("the disk has no end")
 			}
 		}, func() { _ = os.Remove(filler) }},
-		{"an outage of 20 s", true, func() { server.Stop(t); time.Sleep(20 * time.Second) }, func() { server.Start(t) }},
+		{"an outage beyond the lease", true, func() { server.Stop(t); time.Sleep(outage) }, func() { server.Start(t) }},
 	}
 }
 
@@ -104,7 +104,7 @@ func TestDatabaseFaults_TwoBalancers_LoseNothing(t *testing.T) {
 		ids = append(ids, fmt.Sprint("t", len(ids)))
 		b.accepts(&pb.EnqueueTask{Function: function, TaskId: ids[len(ids)-1]})
 	}
-	for _, f := range databaseFaults(t, server, url, disk) {
+	for _, f := range databaseFaults(t, server, url, disk, testkit.Scale(7*time.Second, 20*time.Second)) {
 		began := time.Now()
 		accept(both[0], "hold")
 		testkit.Eventually(t, "a task runs", func() bool { return r.of(ids[len(ids)-1]) == 1 })

@@ -53,7 +53,7 @@ func TestSlowDatabase_SubmittedTasks_AreNotDelayed(t *testing.T) {
 		if usual == 0 {
 			usual = median
 		}
-		if median > 10*usual {
+		if median > max(10*usual, 100*time.Millisecond) { // a busy machine adds less than that
 			t.Errorf("with %v for each statement, submitted tasks take %v instead of %v", delay, median, usual)
 		}
 	}

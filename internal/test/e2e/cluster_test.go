@@ -27,7 +27,7 @@ func startNode(t *testing.T, url, name string, args ...string) *balancer {
 
 func startNodeOf(t *testing.T, program, url, name string, args ...string) *balancer {
 	t.Helper()
-	return startBalancerOf(t, program, "127.0.0.1:0", nodeArgs(url, name, args...)...)
+	return startBalancerOf(t, program, testkit.FreePort(t), nodeArgs(url, name, args...)...)
 }
 
 func nodeArgs(url, name string, args ...string) []string {
@@ -101,7 +101,7 @@ func TestCluster_BalancerIsKilled_TheOtherFinishesItsTasks(t *testing.T) {
 	b.client(append([]string{"wait"}, ids...)...)
 }
 
-func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) {
+func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) { // not in parallel: it has a time limit
 	a, b := pair(t)
 	ids := a.enqueue("sum", 10)
 	startWorker(t, b, "w")

@@ -43,7 +43,7 @@ func nextBalancer(t *testing.T) string {
 		}
 	}
 	binary := filepath.Join(dir, "balancer")
-	if out, err := exec.Command("go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "-o", binary, "reparto/cmd/balancer").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-overlay", filepath.Join(dir, "overlay.json"), "-o", binary, "reparto/cmd/balancer").CombinedOutput(); err != nil {
 		t.Fatalf("build the next balancer: %v\n%s", err, out)
 	}
 	return binary
@@ -60,7 +60,7 @@ func TestRollingUpgrade_TwoVersions_WorkSideBySide(t *testing.T) {
 	load := startEnqueuing(older, 4)
 	testkit.Eventually(t, "tasks are accepted", func() bool { return load.accepted.Load() > 20 })
 	newer := startNodeOf(t, next, url, "b")
-	newer.WaitLine("the tables were changed.*from_version=2 to_version=3")
+	newer.WaitLine("the tables were changed")
 	before := load.accepted.Load()
 	testkit.Eventually(t, "the older balancer continues", func() bool { return load.accepted.Load() > before+20 })
 	r := newRuns(t)

@@ -40,6 +40,7 @@ func (b *balancer) cpu() time.Duration {
 // Waiting is cheap also at a balancer that holds none of the tasks.
 func TestCluster_TenThousandWaitsAtTheOtherBalancer_UseLittleProcessorTime(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	a, b := pair(t)
 	const tasks = 10_000
 	var ids []string
@@ -85,7 +86,7 @@ func TestCluster_TenThousandWaitsAtTheOtherBalancer_UseLittleProcessorTime(t *te
 		})
 	}
 
-	const span, most = 10 * time.Second, 0.1
+	span, most := testkit.Scale(3*time.Second, 10*time.Second), 0.1
 	testkit.Eventually(t, "10,000 waits use under a tenth of a core", func() bool { // the first seconds include their beginning
 		began, before := time.Now(), b.cpu()
 		time.Sleep(span)

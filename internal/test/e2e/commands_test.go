@@ -30,6 +30,7 @@ func reason(err error) string {
 }
 
 func TestDemo_Once_RunsSampleTasks(t *testing.T) {
+	t.Parallel()
 	out, code := run(t, "demo", "--once")
 	if code != 0 || !strings.Contains(out, "15") || strings.Contains(out, "WRONG") {
 		t.Errorf("exit code %d:\n%s", code, out)
@@ -37,6 +38,7 @@ func TestDemo_Once_RunsSampleTasks(t *testing.T) {
 }
 
 func TestDemo_RunsUntilInterrupted(t *testing.T) {
+	t.Parallel()
 	p := start(t, "demo")
 	p.WaitLine(`Ctrl-C`)
 	browser := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -55,6 +57,7 @@ func TestDemo_RunsUntilInterrupted(t *testing.T) {
 }
 
 func TestClientSubmit_PrintsResults(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	startWorker(t, b, "w1")
 	startWorker(t, b, "w2", "--exec", "rev=rev")
@@ -78,6 +81,7 @@ func TestClientSubmit_PrintsResults(t *testing.T) {
 }
 
 func TestClientSubmit_ManyLines_KeepsOrder(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	for i := range 3 {
 		startWorker(t, b, fmt.Sprintf("w%d", i))
@@ -98,6 +102,7 @@ func TestClientSubmit_ManyLines_KeepsOrder(t *testing.T) {
 }
 
 func TestCommands_Errors_HaveExitCodes(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	startWorker(t, b, "w")
 	free, err := net.Listen("tcp", "127.0.0.1:0")
@@ -134,6 +139,7 @@ func TestCommands_Errors_HaveExitCodes(t *testing.T) {
 }
 
 func TestGRPCurl_Reflection_MakesCalls(t *testing.T) {
+	t.Parallel()
 	grpcurl := testkit.Program(t, "grpcurl")
 	b := startBalancer(t)
 	startWorker(t, b, "w")
@@ -145,6 +151,7 @@ func TestGRPCurl_Reflection_MakesCalls(t *testing.T) {
 }
 
 func TestNetcat_TextProtocol_GetsResult(t *testing.T) {
+	t.Parallel()
 	nc := testkit.Program(t, "nc")
 	b := startBalancer(t)
 	startWorker(t, b, "w")

@@ -1,15 +1,18 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"reparto/internal/test/testkit"
 )
 
 var (
-	crashSeed   = flag.Uint64("crash.seed", 0, "the seed of the crash test; 0 takes a random one")
-	crashRounds = flag.Int("crash.rounds", 8, "how often the crash test disturbs something")
+	crashSeed   = flag.Uint64("crash.seed", 0, "the seed of the crash test; 0 takes 1, or a random one in the long form")
+	crashRounds = flag.Int("crash.rounds", 0, "how often the crash test disturbs something; 0 takes the default")
 )
 
 // TestCrashes_AtRandom_NothingAcknowledgedIsLost runs clients and workers that use all features, while
@@ -17,13 +20,9 @@ var (
 // balancer's record with the promises to clients and with the workers' journals, and
 // again after another kill.
 func TestCrashes_AtRandom_NothingAcknowledgedIsLost(t *testing.T) {
-	seed, rounds := *crashSeed, *crashRounds
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	if testing.Short() {
-		rounds = 3
-	}
+	t.Parallel()
+	seed := cmp.Or(*crashSeed, testkit.Scale(1, rand.Uint64()))
+	rounds := cmp.Or(*crashRounds, testkit.Scale(3, 36))
 	t.Logf("again: go test ./internal/test/e2e -run NothingAcknowledgedIsLost -crash.rounds %d -crash.seed %d", rounds, seed)
 	c := startCluster(t, rand.New(rand.NewPCG(seed, 5)))
 	c.addSDKWorkers()

@@ -65,8 +65,12 @@ func (b *balancer) takesTasks() bool {
 // alone frees enough space for new tasks.
 func TestNearlyFullDisk_TasksEndAndMakeRoom(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	for _, size := range []int{16 << 10, 1 << 20} {
-		t.Run(fmt.Sprint(size), func(t *testing.T) { nearlyFull(t, size) })
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			t.Parallel()
+			nearlyFull(t, size)
+		})
 	}
 }
 
@@ -111,14 +115,13 @@ func nearlyFull(t *testing.T, size int) {
 	testkit.Eventually(b.t, "the tasks end, are forgotten, and new ones are taken", func() bool {
 		return b.takesTasks() && b.info().GetStoreError() == ""
 	})
-	if e := enqueued(t, b, &pb.EnqueueTask{Function: "sum", Payload: []byte("1,2")}); e.GetError() != nil {
-		t.Error(e)
-	}
+	b.accepts(&pb.EnqueueTask{Function: "sum", Payload: []byte("1,2")}) // a compaction may take the space for a moment
 }
 
 // TestFullDisk_DurableTasksStop: below the lower threshold, durable tasks stop while
 // submitted ones continue. When there is space again, the balancer recovers by itself.
 func TestFullDisk_DurableTasksStop(t *testing.T) {
+	t.Parallel()
 	disk := smallDisk(t)
 	b := startBalancer(t, "--store", "file:"+filepath.Join(disk, "data"), "--store-min-free", "67108864", "--store-stop-free", "67108864", "--store-check", "100ms")
 	startWorker(t, b, "w")
@@ -156,6 +159,7 @@ func TestFullDisk_DurableTasksStop(t *testing.T) {
 // TestDataDirectory_Vanishes_IsSeen: the balancer notices it within seconds, even
 // without tasks. It continues when the directory is back.
 func TestDataDirectory_Vanishes_IsSeen(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	b := startBalancer(t, "--store", "file:"+dir)
 	e := enqueued(t, b, &pb.EnqueueTask{Function: "sum", Payload: []byte("1,2")})
@@ -198,6 +202,7 @@ func fill(t *testing.T, disk string) (makeRoom func()) {
 
 // A second balancer refuses to use the first one's directory and reports the reason.
 func TestStart_DirectoryInUse_EndsWithReason(t *testing.T) {
+	t.Parallel()
 	dir := "file:" + t.TempDir()
 	startBalancer(t, "--store", dir)
 	second := start(t, "balancer", "--grpc", "127.0.0.1:0", "--legacy-clients", "", "--legacy-workers", "", "--store", dir)

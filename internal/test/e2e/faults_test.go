@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,17 +30,16 @@ func startFaultyBalancer(t *testing.T, args ...string) *faultyBalancer {
 	t.Helper()
 	binary := binaries.Path(t, "faulty-balancer")
 	if _, err := os.Stat(binary); err != nil {
-		if out, err := exec.Command("go", "test", "-c", "-o", binary, "reparto/cmd/balancer").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "test", "-c", "-ldflags=-s -w", "-o", binary, "reparto/cmd/balancer").CombinedOutput(); err != nil {
 			t.Fatalf("build the balancer with a disk that breaks: %v\n%s", err, out)
 		}
 	}
-	t.Setenv("REPARTO_TEST_FAULTS", "1")
 	stdin, control, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { control.Close(); stdin.Close() })
-	b := &balancer{t: t, Process: startIn(t, stdin, binary, append([]string{"--grpc", "127.0.0.1:0", "--legacy-clients", "", "--legacy-workers", ""}, args...)...)}
+	b := &balancer{t: t, Process: startIn(t, stdin, "/usr/bin/env", append([]string{"REPARTO_TEST_FAULTS=1", binary, "--grpc", "127.0.0.1:0", "--legacy-clients", "", "--legacy-workers", ""}, args...)...)}
 	b.grpc = b.WaitLine(`listening for gRPC.*address=(\S+)`)[1]
 	b.conn = dial(t, b.grpc)
 	return &faultyBalancer{b, control}
@@ -161,14 +161,15 @@ func diskFaults() (faults []faultfs.Fault) {
 // running and Submit works. Each acknowledged task gets its outcome, also after a kill.
 func TestDiskFaults_UnderLoad_LoseNothing(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	b := startFaultyBalancer(t, "--store", "file:"+dir, "--store-limit", "1s", "--store-check", "100ms", "--store-min-free", "0")
 	startWorker(t, b.balancer, "w", "--slots", "32")
 	l := &diskLoad{t: t, tasks: pb.NewTaskServiceClient(b.conn)}
 	stop := l.run()
 	defer stop()
-	faults := diskFaults()
-	for _, f := range faults {
+	for faults := range slices.Chunk(diskFaults(), testkit.Scale(9, 1)) { // every ninth has each kind of fault
+		f := faults[0]
 		began := time.Now()
 		b.tell(f.String())
 		b.WaitLine("fault met: " + f.String() + "$")

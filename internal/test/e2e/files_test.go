@@ -15,6 +15,7 @@ import (
 // TestCommands_EndlessFile_IsRefused: for each flag that names a file, the program ends with an
 // error and uses little memory.
 func TestCommands_EndlessFile_IsRefused(t *testing.T) {
+	t.Parallel()
 	const zero = "/dev/zero"
 	// The reported memory of a process includes that of this process at its start, so
 	// compare it with a process that does nothing.
@@ -45,6 +46,7 @@ func maxRSS(p *testkit.Process) int64 { return p.Cmd.ProcessState.SysUsage().(*s
 
 // TestCommands_SIGTERMDuringStart_EndsThem: the program waits for a pipe without a writer.
 func TestCommands_SIGTERMDuringStart_EndsThem(t *testing.T) {
+	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)

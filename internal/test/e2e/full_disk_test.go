@@ -25,6 +25,7 @@ func wantSuccess(t *testing.T, b *balancer, id string) {
 }
 
 func TestStart_NoByteFree_ServesAndRecovers(t *testing.T) {
+	t.Parallel()
 	disk := smallDisk(t)
 	startOn := func(dir string) *balancer {
 		return startBalancer(t, "--store", "file:"+filepath.Join(disk, dir), "--store-min-free", "16777216", "--store-check", "100ms")
@@ -62,6 +63,7 @@ func TestStart_NoByteFree_ServesAndRecovers(t *testing.T) {
 // small ones in the tables; IDs in random order spread the deletions over all of these.
 func TestFullDisk_ResultsOfABacklog_AreAllStoredInTurn(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	for _, size := range []int{1 << 20, 12 << 10} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			t.Parallel()
@@ -87,7 +89,8 @@ func TestFullDisk_ResultsOfABacklog_AreAllStoredInTurn(t *testing.T) {
 				i := b.info()
 				return i.GetQueued()+i.GetRunning()+i.GetScheduled() == 0 && i.GetStoreError() == ""
 			})
-			wantSuccess(t, b, enqueued(t, b, &pb.EnqueueTask{Function: "echo"}).GetTaskId())
+			b.accepts(&pb.EnqueueTask{TaskId: "new", Function: "echo"}) // a compaction may take the space for a moment
+			wantSuccess(t, b, "new")
 		})
 	}
 }

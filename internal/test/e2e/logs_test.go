@@ -31,6 +31,7 @@ const marker = "hush5up"
 // TestLogs_LevelDebug_HoldNoData sends the marker in every place where a peer can send
 // data, and searches all logs for it.
 func TestLogs_LevelDebug_HoldNoData(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, "--log-level", "debug", "--http", "127.0.0.1:0")
 	own := new(testkit.Output)
 	log := own.Logger(slog.LevelDebug)
@@ -176,6 +177,7 @@ func everyCall(t *testing.T, b *balancer, log *slog.Logger, function string) {
 
 // TestLogs_BadToken_HoldNoToken sends invalid tokens over gRPC and HTTP.
 func TestLogs_BadToken_HoldNoToken(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "auth.yaml")
 	if err := os.WriteFile(file, []byte("principals:\n  - {name: shop, submit: [sum]}\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -210,6 +212,7 @@ func TestLogs_BadToken_HoldNoToken(t *testing.T) {
 // TestLogs_Garbage_AreSmallerThanIt sends garbage to the text ports. The log must grow
 // by less than the garbage, even if its lines are very short.
 func TestLogs_Garbage_AreSmallerThanIt(t *testing.T) {
+	t.Parallel()
 	const size = 1 << 20
 	b := startBalancer(t)
 	before := len(b.Output())

@@ -85,6 +85,7 @@ func (m *mass) check(killed string) (again int) {
 // more on other workers, and the tasks of those workers continue.
 func TestWorkers_TwelveKilledAtOnce_NothingFails(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	b := startBalancer(t, "--max-lost", "2", "--max-lost-durable", "2")
 	var doomed []*testkit.Process
 	for i := range 12 {
@@ -106,15 +107,23 @@ func TestWorkers_TwelveKilledAtOnce_NothingFails(t *testing.T) {
 // reconnect through the next proxy, and continue their tasks.
 func TestProxy_KilledWith30Workers_NothingRunsTwice(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	// The window allows for the time that thirty workers need to connect on a busy
 	// machine.
 	b := startBalancer(t, "--reconnect-window", "20s")
-	p := startPipe(t, "127.0.0.1:0", b.grpc)
+	p := startPipe(t, testkit.FreePort(t), b.grpc)
 	for i := range 30 {
 		start(t, "worker", "--balancer", p.address(), "--id", fmt.Sprint("w", i))
 	}
 	testkit.Eventually(b.t, "all workers are there", func() bool { return b.info().GetWorkers() == 30 })
-	m := startMass(b, 60, 2*time.Second)
+	m := startMass(b, 60, 3*time.Second)
+	// An assignment that is lost with the proxy would rightly be made again. A worker that has
+	// answered a later one has received its share.
+	answered := map[string]bool{}
+	testkit.Eventually(t, "all workers have their tasks", func() bool {
+		answered[outcome(t, submit(t.Context(), b.conn, "echo", "")).GetWorkerId()] = true
+		return len(answered) == 30
+	})
 	p.kill()
 	startPipe(t, p.address(), b.grpc)
 	testkit.Eventually(b.t, "all workers are back", func() bool { return b.info().GetWorkers() == 30 })
@@ -125,6 +134,7 @@ func TestProxy_KilledWith30Workers_NothingRunsTwice(t *testing.T) {
 // suspended, its workers are not.
 func TestBalancer_SuspendedForThreeHeartbeats_NothingRunsTwice(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	b := startBalancer(t, "--heartbeat", "1s", "--reconnect-window", "20s")
 	for i := range 6 {
 		startWorker(t, b, fmt.Sprint("w", i))

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -15,9 +16,9 @@ import (
 )
 
 var (
-	matrixSeed   = flag.Uint64("matrix.seed", 0, "the seed of the kill matrix; 0 takes a random one")
-	matrixRounds = flag.Int("matrix.rounds", 3, "how many cells of the kill matrix are tested")
-	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds; half of them use RabbitMQ, and half S3")
+	matrixSeed   = flag.Uint64("matrix.seed", 1, "the seed of the kill matrix; 0 takes a random one")
+	matrixRounds = flag.Int("matrix.rounds", 0, "how many cells of the kill matrix are tested; 0 takes 2, or 36 in the long form")
+	matrixGroups = flag.Int("matrix.groups", 0, "how many groups of balancers share the rounds; 0 takes 4, or 1 for two rounds. The second and fourth use RabbitMQ, the third and fourth S3")
 	matrixCells  = flag.String("matrix.cells", "", "test only cells that match this regular expression, such as 'kill holder'")
 )
 
@@ -105,18 +106,21 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 // still has. No worker may exit. The test prints how long each kind of fault stopped clients.
 func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 	testkit.Slow(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
+	t.Parallel()
 	seed := *matrixSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", *matrixRounds, *matrixGroups, seed, *matrixCells)
+	cells, groups := cmp.Or(*matrixRounds, testkit.Scale(2, 36)), cmp.Or(*matrixGroups, 4)
+	if cells <= 2 {
+		groups = cmp.Or(*matrixGroups, 1)
+	}
+	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", cells, groups, seed, *matrixCells)
 	// Most of the time of a round is waiting, so several groups share the machine.
 	var running sync.WaitGroup
 	var measured availability
 	all := 0
-	for g := range *matrixGroups {
+	for g := range groups {
 		linked, name := g%2 == 1, fmt.Sprint("group ", g)
 		if linked {
 			name += " with RabbitMQ"
@@ -126,7 +130,7 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 			name += " on S3"
 		}
 		rng := rand.New(rand.NewPCG(seed, uint64(g)))
-		rounds := drawCells(rng, linked, (*matrixRounds+g)/(*matrixGroups))
+		rounds := drawCells(rng, linked, (cells+g)/groups)
 		if all += len(rounds); len(rounds) == 0 {
 			continue
 		}

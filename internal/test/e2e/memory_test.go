@@ -165,7 +165,7 @@ func (m *smallMachine) slowPeers(ctx context.Context) {
 
 // A balancer with default options and 256 MiB survives clients that send much more than
 // that at once. Calls that do not fit wait within their deadline or are refused.
-func TestBalancer_In256MiB_OutlivesFloodOfLargeMessages(t *testing.T) {
+func TestBalancer_In256MiB_OutlivesFloodOfLargeMessages(t *testing.T) { // not in parallel: it takes all processors
 	testkit.Slow(t)
 	m := startSmallMachine(t)
 	m.backlog()
@@ -178,7 +178,7 @@ func TestBalancer_In256MiB_OutlivesFloodOfLargeMessages(t *testing.T) {
 	calls := map[string][]byte{
 		"Submit": encode(t, &pb.SubmitRequest{Function: "echo", Payload: payload}), "Enqueue": encode(t, batch),
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Scale(3*time.Second, 20*time.Second))
 	defer cancel()
 	var flood sync.WaitGroup
 	flood.Go(func() { m.slowPeers(ctx) })

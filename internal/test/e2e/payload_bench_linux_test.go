@@ -156,8 +156,6 @@ type bareS3 struct {
 
 func newBare(b *testing.B) *bareS3 {
 	s := &bareS3{b: b, location: servers.SharedS3(b).Bucket(b), content: make([]byte, blob.PartSize)}
-	b.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
-	b.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
 	var err error
 	if s.store, err = stores.Open(b.Context(), s.location, stores.Options{}); err != nil {
 		b.Fatal(err)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestPayload_EachCommand_TakesLargeData(t *testing.T) {
+	t.Parallel()
 	const size = 5 << 20
 	in := largeFile(t, size>>20)
 	b := startBalancer(t, "--blobs", "file:"+t.TempDir(), "--http", "127.0.0.1:0")

@@ -21,12 +21,7 @@ import (
 // blobStores starts a test with each kind of blob store. location is a value for --blobs.
 func blobStores(t *testing.T, test func(t *testing.T, location string)) {
 	t.Run("directory", func(t *testing.T) { test(t, "file:"+t.TempDir()) })
-	t.Run("S3", func(t *testing.T) {
-		location := servers.SharedS3(t).Bucket(t)
-		t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
-		t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
-		test(t, location)
-	})
+	t.Run("S3", func(t *testing.T) { test(t, servers.SharedS3(t).Bucket(t)) })
 }
 
 // largeFile writes a file of that many MiB, of which no two have the same content.
@@ -88,7 +83,7 @@ func peakMemory(t *testing.T, pid int) int {
 
 // payloadSize is the size of the large payload, in MiB. With REPARTO_PAYLOAD_MIB=5120 the test
 // takes minutes.
-func payloadSize(t *testing.T) int {
+func payloadSize(t *testing.T, otherwise int) int {
 	if s := os.Getenv("REPARTO_PAYLOAD_MIB"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil {
@@ -96,13 +91,15 @@ func payloadSize(t *testing.T) int {
 		}
 		return n
 	}
-	return 300
+	return otherwise
 }
 
 func TestPayload_Large_NoProcessHoldsIt(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
+	size := payloadSize(t, testkit.Scale(110, 300)) // more than a process may use
 	blobStores(t, func(t *testing.T, location string) {
-		in, out := largeFile(t, payloadSize(t)), filepath.Join(t.TempDir(), "out")
+		in, out := largeFile(t, size), filepath.Join(t.TempDir(), "out")
 		b := startBalancer(t, "--blobs", location, "--http", "127.0.0.1:0")
 		w := startWorker(t, b, "w1", "--exec", "copy=cat")
 		began := time.Now()
@@ -124,7 +121,7 @@ func TestPayload_Large_NoProcessHoldsIt(t *testing.T) {
 			t.Error("the result is not the payload")
 		}
 		used := map[string]int{"client": most, "balancer": peakMemory(t, b.Cmd.Process.Pid), "worker": peakMemory(t, w.Cmd.Process.Pid)}
-		t.Logf("%d MiB there and back in %v; most memory in MiB: %v", payloadSize(t), time.Since(began).Round(time.Millisecond), used)
+		t.Logf("%d MiB there and back in %v; most memory in MiB: %v", size, time.Since(began).Round(time.Millisecond), used)
 		for name, mebibytes := range used {
 			if mebibytes == 0 || mebibytes >= 100 {
 				t.Errorf("the %s used up to %d MiB", name, mebibytes)
@@ -136,7 +133,8 @@ func TestPayload_Large_NoProcessHoldsIt(t *testing.T) {
 // The worker dies while its command reads the payload. Another worker gets all of it.
 func TestPayload_WorkerKilledInDownload_RunsAgain(t *testing.T) {
 	testkit.Slow(t)
-	in, begun := largeFile(t, 100), filepath.Join(t.TempDir(), "begun")
+	t.Parallel()
+	in, begun := largeFile(t, testkit.Scale(30, 100)), filepath.Join(t.TempDir(), "begun")
 	b := startBalancer(t, "--blobs", "file:"+t.TempDir(), "--http", "127.0.0.1:0")
 	w := startWorker(t, b, "w1", "--exec", "sum=head -c 1000000 >/dev/null; touch "+begun+"; sleep 3600")
 	client := start(t, "client", "submit", "-b", b.grpc, "--file", in, "sum")

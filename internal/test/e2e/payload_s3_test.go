@@ -16,9 +16,8 @@ import (
 // result. Small ones continue beside them, at the same worker.
 func TestPayload_S3SlowOrAway_SmallTasksContinue(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	s3 := servers.SharedS3(t)
-	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)
 	ofBalancer, ofPeers := servers.NewRelay(t, s3.Address), servers.NewRelay(t, s3.Address)
 	b := startBalancer(t, "--http", "", "--blobs",
 		strings.Replace(s3.Bucket(t), s3.Address, ofBalancer.Address, 1)+"&public-endpoint=http://"+ofPeers.Address)

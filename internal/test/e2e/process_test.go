@@ -3,7 +3,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"io"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 var binaries = testkit.Binaries{Programs: []string{"..."}}
@@ -25,9 +25,11 @@ func TestMain(m *testing.M) {
 	if code, played := playRole(os.Args[1:]); played {
 		os.Exit(code)
 	}
-	// The parallel tests mostly wait for other processes. -parallel has precedence.
-	if err := flag.Set("test.parallel", "5"); err != nil {
-		panic(err)
+	testkit.Overlap(12)
+	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": servers.S3AccessKey, "AWS_SECRET_ACCESS_KEY": servers.S3Secret} {
+		if err := os.Setenv(name, value); err != nil {
+			panic(err)
+		}
 	}
 	code := m.Run()
 	binaries.Remove()
@@ -72,10 +74,10 @@ type balancer struct {
 	conn                   *grpc.ClientConn
 }
 
-// startBalancer runs a balancer on free ports.
+// startBalancer runs a balancer on free ports. No other test takes its gRPC port while it restarts.
 func startBalancer(t *testing.T, args ...string) *balancer {
 	t.Helper()
-	return startBalancerAt(t, "127.0.0.1:0", args...)
+	return startBalancerAt(t, testkit.FreePort(t), args...)
 }
 
 func startBalancerAt(t *testing.T, address string, args ...string) *balancer {

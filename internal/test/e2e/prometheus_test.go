@@ -200,7 +200,9 @@ func (m *monitor) hire(id string, alive bool, functions ...string) (assigned <-c
 // with native histograms.
 func TestPrometheus_ShippedAlertsAndDashboard_Work(t *testing.T) {
 	testkit.Slow(t)
-	for name, flags := range map[string][]string{"plain": nil, "native histograms": {"--enable-feature=native-histograms"}} {
+	t.Parallel()
+	for _, name := range testkit.Scale([]string{"plain"}, []string{"plain", "native histograms"}) {
+		flags := map[string][]string{"native histograms": {"--enable-feature=native-histograms"}}[name]
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := watch(t, []string{"--store", "file:" + t.TempDir()}, flags)
@@ -329,6 +331,7 @@ func (m *monitor) alertsOfTheEndFire() {
 // calls share one connection to the database.
 func TestPrometheus_SharedStore_AlertsAndDashboardWork(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	testkit.Program(t, "prometheus")
 	url := servers.SharedPostgres(t).Database(t)
 	m := watch(t, []string{"--store", url, "--node", "a", "--lease", "6s", "--pg-connections", "1"}, nil)
@@ -354,6 +357,7 @@ func TestPrometheus_SharedStore_AlertsAndDashboardWork(t *testing.T) {
 // its connection to RabbitMQ.
 func TestPrometheus_Link_AlertAndDashboardWork(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	testkit.Program(t, "prometheus")
 	relay := servers.NewRelay(t, "127.0.0.1:"+servers.SharedRabbitMQ(t).Port)
 	url := "amqp://guest:guest@" + relay.Address
@@ -375,6 +379,7 @@ func TestPrometheus_Link_AlertAndDashboardWork(t *testing.T) {
 
 func TestPrometheus_FullDisk_StoreDownFires(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	testkit.Program(t, "prometheus")
 	disk := smallDisk(t)
 	m := watch(t, []string{"--store", "file:" + filepath.Join(disk, "data"), "--store-min-free", "67108864"}, nil)
@@ -388,6 +393,7 @@ func TestPrometheus_FullDisk_StoreDownFires(t *testing.T) {
 // of its log is missing.
 func TestPrometheus_DamagedStore_StoreDamagedFires(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	testkit.Program(t, "prometheus")
 	dir := filepath.Join(t.TempDir(), "data")
 	b := startBalancer(t, "--store", "file:"+dir)
@@ -411,6 +417,7 @@ func TestPrometheus_DamagedStore_StoreDamagedFires(t *testing.T) {
 // a line for the token. watchWith fails if there are no scrapes.
 func TestPrometheus_BalancerWithAuth_ScrapesWithToken(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	testkit.Program(t, "prometheus")
 	var made struct{ Token, Line string }
 	out, code := run(t, "client", "token", "new", "--output", "json")

@@ -19,6 +19,7 @@ import (
 // clients submit tasks. Clients of the SDK see no errors, and no task runs twice.
 func TestRollingRestart_UnderLoad_NoErrors(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	runs := filepath.Join(t.TempDir(), "runs")
 	args := []string{"--store", "file:" + t.TempDir(), "--legacy-clients", "", "--legacy-workers", ""}
 	b := startBalancer(t, args...)
@@ -51,7 +52,7 @@ func TestRollingRestart_UnderLoad_NoErrors(t *testing.T) {
 			t.Errorf("%s ended with %d; want 0", p.Cmd.Path, code)
 		}
 	}
-	for range 2 {
+	for range testkit.Scale(1, 2) {
 		goOn()
 		for i := range workers {
 			stop(workers[i])

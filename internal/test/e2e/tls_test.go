@@ -97,6 +97,7 @@ func join(lists ...[]string) (all []string) {
 }
 
 func TestTLS_AllPrograms_Connect(t *testing.T) {
+	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--tls-client-ca", k.file("ca.pem"))
 	startWorker(t, b, "w", k.clientFlags(true)...)
@@ -131,6 +132,7 @@ func (k *pki) ask(address string) {
 }
 
 func TestTLS_TextPorts_WorkBehindTunnel(t *testing.T) {
+	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--legacy-tls")
 	w := k.dial(b.workers)
@@ -149,6 +151,7 @@ func TestTLS_TextPorts_WorkBehindTunnel(t *testing.T) {
 }
 
 func TestTLS_CertificatesReplacedUnderLoad_NoErrors(t *testing.T) {
+	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--legacy-tls")
 	startWorker(t, b, "w", k.clientFlags(false)...)
@@ -191,6 +194,7 @@ func TestTLS_CertificatesReplacedUnderLoad_NoErrors(t *testing.T) {
 }
 
 func TestTLS_ClientCAReplaced_OldCertificatesFail(t *testing.T) {
+	t.Parallel()
 	k := newPKI(t)
 	securetest.Write(k.dir, "client-ca.pem", k.ca.PEM)
 	b := k.start("--tls-client-ca", k.file("client-ca.pem"))
@@ -213,6 +217,7 @@ func TestTLS_ClientCAReplaced_OldCertificatesFail(t *testing.T) {
 }
 
 func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
+	t.Parallel()
 	k, stranger := newPKI(t), newPKI(t)
 	b, plain := k.start(), startBalancer(t)
 	for _, c := range []struct{ want, target, flags string }{
@@ -243,6 +248,7 @@ func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
 }
 
 func TestStart_WithoutTLS_NeedsInsecure(t *testing.T) {
+	t.Parallel()
 	k := newPKI(t)
 	off := []string{"--legacy-clients", "", "--legacy-workers", ""}
 	for _, c := range []struct {
@@ -284,6 +290,7 @@ func TestStart_WithoutTLS_NeedsInsecure(t *testing.T) {
 }
 
 func TestStart_PortRefused_CreatesNoFiles(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	if _, code := run(t, "balancer", "--grpc", ":0", "--legacy-clients", "", "--legacy-workers", "", "--store", "file:"+dir); code != 2 {
 		t.Errorf("exit code %d", code)
@@ -294,6 +301,7 @@ func TestStart_PortRefused_CreatesNoFiles(t *testing.T) {
 }
 
 func TestTLS_NoHandshake_IsDisconnected(t *testing.T) {
+	t.Parallel()
 	k := newPKI(t)
 	b := k.start("--legacy-tls", "--tls-handshake-timeout", "3s")
 	var idle []net.Conn
@@ -318,6 +326,7 @@ func TestTLS_NoHandshake_IsDisconnected(t *testing.T) {
 }
 
 func TestTLS_GRPCurl_MakesCalls(t *testing.T) {
+	t.Parallel()
 	grpcurl := testkit.Program(t, "grpcurl")
 	k := newPKI(t)
 	mutual := k.start("--tls-client-ca", k.file("ca.pem"))

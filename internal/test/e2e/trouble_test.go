@@ -28,6 +28,7 @@ func (b *balancer) running(id string) int {
 }
 
 func TestKilledWorker_ItsTasksRunElsewhere(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	doomed := startWorker(t, b, "doomed")
 	const tasks = 20
@@ -48,6 +49,7 @@ func TestKilledWorker_ItsTasksRunElsewhere(t *testing.T) {
 }
 
 func TestWorker_Suspended_TasksMoveAndLateAnswersAreIgnored(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, "--heartbeat", "500ms")
 	frozen := startWorker(t, b, "frozen")
 	var outcomes []<-chan submitted
@@ -74,6 +76,7 @@ func TestWorker_Suspended_TasksMoveAndLateAnswersAreIgnored(t *testing.T) {
 }
 
 func TestClient_Disconnects_CancelsItsTasks(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	dir := t.TempDir()
 	startWorker(t, b, "w", "--slots", "1", "--exec", "wait=trap 'touch "+dir+"/stopped; exit 1' TERM; touch "+dir+"/began; sleep 60 & wait")
@@ -103,6 +106,7 @@ func exists(dir, name string) bool {
 }
 
 func TestWorker_NeverReads_AffectsOnlyItself(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, "--send-limit", "1s")
 	stream, err := pb.NewWorkerServiceClient(dial(t, b.grpc)).Work(t.Context())
 	if err != nil {
@@ -133,6 +137,7 @@ func TestWorker_NeverReads_AffectsOnlyItself(t *testing.T) {
 }
 
 func TestWorker_SIGTERM_FinishesItsTasks(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	dir := t.TempDir()
 	note := "note=read id; echo $id >> " + dir + "/runs; until [ -e " + dir + "/go ]; do sleep 0.05; done; echo did $id"
@@ -171,6 +176,7 @@ func TestWorker_SIGTERM_FinishesItsTasks(t *testing.T) {
 }
 
 func TestBalancer_SIGTERM_FinishesRunningTasks(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	dir := t.TempDir()
 	startWorker(t, b, "w", "--slots", "1", "--exec", "hold=until [ -e "+dir+"/go ]; do sleep 0.05; done; echo done")
@@ -200,6 +206,7 @@ func TestBalancer_SIGTERM_FinishesRunningTasks(t *testing.T) {
 }
 
 func TestBalancer_DrainTimeout_EndsRunningTasks(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, "--drain-timeout", "300ms")
 	startWorker(t, b, "w")
 	held := submit(t.Context(), b.conn, "sleep", "60s")
@@ -214,6 +221,7 @@ func TestBalancer_DrainTimeout_EndsRunningTasks(t *testing.T) {
 }
 
 func TestBalancer_Restart_PeersReconnect(t *testing.T) {
+	t.Parallel()
 	for _, how := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(how.String(), func(t *testing.T) {
 			b := startBalancer(t)
@@ -247,6 +255,7 @@ func TestBalancer_Restart_PeersReconnect(t *testing.T) {
 }
 
 func TestErrors_Refusals_HaveReasons(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, "--max-function-queued-tasks", "2", "--max-payload", "1024")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -18,6 +18,7 @@ var binaries = testkit.Binaries{Programs: []string{"balancer", "worker"}}
 var dir string
 
 func TestMain(m *testing.M) {
+	testkit.Overlap(4)
 	os.Exit(func() int {
 		var err error
 		if dir, err = os.MkdirTemp("", "reparto-strangers-"); err != nil {

@@ -109,6 +109,7 @@ func check(t *testing.T, what string, got map[string]any, want map[string]string
 }
 
 func TestPython_ResultsAndErrors(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	w, _ := startPythonWorker(t, b)
 	for _, c := range []struct {
@@ -153,6 +154,7 @@ func TestPython_ResultsAndErrors(t *testing.T) {
 // TestPythonClient_Killed_TaskIsCancelled: the worker is notified that the client has
 // gone.
 func TestPythonClient_Killed_TaskIsCancelled(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	w, _ := startPythonWorker(t, b)
 	c := startClient(t, b, "submit", "hold", "x", "--id", "orphan")
@@ -164,13 +166,15 @@ func TestPythonClient_Killed_TaskIsCancelled(t *testing.T) {
 // TestPython_BalancerKilled_NothingRunsTwice: one task ends while the balancer is down,
 // another after its restart. Each runs once, and clients get both results.
 func TestPython_BalancerKilled_NothingRunsTwice(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, "--store", "file:"+t.TempDir(), "--claim-window", "1m")
 	w, gate := startPythonWorker(t, b)
 	check(t, "enqueue", ask(t, b, "enqueue", "hold", "early", "late"), map[string]string{"errors": "[]"})
 	w.WaitLine("began early hold 1")
 	w.WaitLine("began late hold 1")
 	waiting := startClient(t, b, "wait", "early", "late")
-	streaming := startClient(t, b, "stream", "20000", "--progress")
+	tasks := testkit.Scale("6000", "20000")
+	streaming := startClient(t, b, "stream", tasks, "--progress")
 	streaming.WaitLine("^half")
 
 	b.Kill()
@@ -192,7 +196,7 @@ func TestPython_BalancerKilled_NothingRunsTwice(t *testing.T) {
 		}
 	}
 	streaming.Exit()
-	check(t, "stream", answer(t, streaming), map[string]string{"done": "20000", "wrong": "[]"})
+	check(t, "stream", answer(t, streaming), map[string]string{"done": tasks, "wrong": "[]"})
 	w.Signal(syscall.SIGTERM)
 	if code := w.Exit(); code != 0 {
 		t.Errorf("the worker did not leave in order: exit code %d", code)
@@ -202,6 +206,7 @@ func TestPython_BalancerKilled_NothingRunsTwice(t *testing.T) {
 // TestPython_PayloadAtTheLimit: the largest payload passes in both directions and by
 // every call. By default, the Python library accepts only messages up to 4 MiB.
 func TestPython_PayloadAtTheLimit(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t)
 	startPythonWorker(t, b)
 	check(t, "limit", ask(t, b, "limit"), map[string]string{

@@ -13,6 +13,7 @@ import (
 )
 
 func TestHealthProbe_EachService_HasExitCode(t *testing.T) {
+	t.Parallel()
 	probe := testkit.Program(t, "grpc-health-probe")
 	b := startBalancer(t, "--drain-timeout", "1m")
 	for _, c := range []struct {
@@ -39,6 +40,7 @@ func TestHealthProbe_EachService_HasExitCode(t *testing.T) {
 // TestGhz_EachSourceOfTheAPI_AllCallsSucceed: ghz gets the API by reflection, from the proto files, or from a descriptor
 // set. All its calls succeed each time.
 func TestGhz_EachSourceOfTheAPI_AllCallsSucceed(t *testing.T) {
+	t.Parallel()
 	ghz := testkit.Program(t, "ghz")
 	b := startBalancer(t)
 	startWorker(t, b)
@@ -82,6 +84,7 @@ func TestGhz_EachSourceOfTheAPI_AllCallsSucceed(t *testing.T) {
 // support proto3 `optional`, and protoc refuses to run them on a file that uses it. The
 // parser in Debian's python3-grpc-tools even rejects such a file.
 func TestProtoc_PluginWithoutOptional_TakesTheContract(t *testing.T) {
+	t.Parallel()
 	protoc := testkit.Program(t, "protoc")
 	protos, err := filepath.Glob("../../../proto/reparto/v1/*.proto")
 	if err != nil || len(protos) == 0 {
@@ -117,6 +120,7 @@ func bufCurl(buf string, b *balancer, method string, args ...string) *exec.Cmd {
 
 // TestBufCurl_EachSourceOfTheAPI_MakesCalls: buf curl gets the API by reflection or from the proto files.
 func TestBufCurl_EachSourceOfTheAPI_MakesCalls(t *testing.T) {
+	t.Parallel()
 	buf := testkit.Program(t, "buf")
 	b := startBalancer(t)
 	startWorker(t, b)
@@ -157,6 +161,7 @@ func TestBufCurl_EachSourceOfTheAPI_MakesCalls(t *testing.T) {
 // TestBufCurl_Worker: a worker that is controlled by hand registers, gets a task,
 // answers it and leaves.
 func TestBufCurl_Worker(t *testing.T) {
+	t.Parallel()
 	buf := testkit.Program(t, "buf")
 	b := startBalancer(t)
 	cmd := bufCurl(buf, b, "WorkerService/Work")

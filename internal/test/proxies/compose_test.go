@@ -50,6 +50,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 // describes, with one worker. It serves both balancers, though it is connected to one.
 func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	testkit.Program(t, "haproxy")
 	database, link := servers.NewPostgres(t), servers.SharedRabbitMQ(t).URL("")
 	store := database.Database(t)

@@ -31,8 +31,9 @@ type proxy struct {
 // programs are the proxies with which each runs a test.
 var programs = []string{"haproxy", "nginx"}
 
-// each runs a test with each of programs.
+// each runs a test with each of programs, in parallel with other tests.
 func each(t *testing.T, test func(t *testing.T, program string)) {
+	t.Parallel()
 	for _, program := range programs {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()

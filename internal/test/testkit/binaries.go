@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -33,12 +35,21 @@ func (b *Binaries) build() {
 	if b.dir, b.err = os.MkdirTemp("", "reparto-test-"); b.err != nil {
 		return
 	}
-	// Without debug information, linking takes half the time.
-	args := []string{"build", "-ldflags=-s -w", "-o", b.dir + string(filepath.Separator)}
-	for _, p := range b.Programs {
-		args = append(args, "reparto/cmd/"+p)
+	programs := b.Programs
+	if slices.Contains(programs, "...") {
+		var names []byte
+		if names, b.err = exec.Command("go", "list", "-find", "-f", `{{if eq .Name "main"}}{{.ImportPath}}{{end}}`, "reparto/cmd/...").Output(); b.err != nil {
+			return
+		}
+		programs = strings.Fields(strings.ReplaceAll(string(names), "reparto/cmd/", ""))
 	}
-	b.log, b.err = exec.Command("go", args...).CombinedOutput()
+	for _, p := range programs {
+		// Unlike go build, go run keeps the linked program in Go's cache, where the tests of other
+		// packages find it.
+		if b.log, b.err = exec.Command("go", "run", "-exec", "cp", "reparto/cmd/"+p, filepath.Join(b.dir, p)).CombinedOutput(); b.err != nil {
+			return
+		}
+	}
 }
 
 // Remove deletes the programs.

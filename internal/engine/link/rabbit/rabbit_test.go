@@ -171,6 +171,7 @@ func TestTransport_Closed_SendsLastMessagesAndDeletesQueue(t *testing.T) {
 
 // TestTransport_Refused_SaysWhyAndConnectsLater covers what administrators forget.
 func TestTransport_Refused_SaysWhyAndConnectsLater(t *testing.T) {
+	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	const ours = `^reparto\.`
 	forget := func() {
@@ -215,6 +216,7 @@ func TestTransport_Refused_SaysWhyAndConnectsLater(t *testing.T) {
 }
 
 func TestTransport_PasswordChanged_WorksUntilConnectionEnds(t *testing.T) {
+	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	r.AddUser(t, "changed", "old", ".*", ".*", ".*")
 	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
@@ -231,6 +233,7 @@ func TestTransport_PasswordChanged_WorksUntilConnectionEnds(t *testing.T) {
 }
 
 func TestTransport_QueueDeleted_MakesItAgain(t *testing.T) {
+	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	a, b := open(t, r.URL(""), "deleted"), open(t, r.URL(""), "deleted")
 	expectUp(t, a, b)
@@ -286,12 +289,13 @@ func TestTransport_OtherProgram_IsNoSender(t *testing.T) {
 }
 
 func TestTransport_NetworkFails_ConnectsAgain(t *testing.T) {
-	testkit.Slow(t) // a silent connection counts as broken after 15 s
+	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
 	a, b := open(t, r.URL(""), "network"), open(t, "amqp://"+relay.Address, "network")
 	expectUp(t, a, b)
-	for _, f := range []servers.Fault{servers.Cut, servers.Hang} {
+	// A silent connection counts as broken after 15 s.
+	for _, f := range testkit.Scale([]servers.Fault{servers.Cut}, []servers.Fault{servers.Cut, servers.Hang}) {
 		relay.Set(f)
 		expectDown(t, b, "")
 		relay.Set(servers.None)

@@ -18,12 +18,13 @@ const (
 	ports  = 10000
 )
 
-// given holds the addresses that Find has returned. The programs that will use them may
-// not listen yet.
-var given sync.Map
+// reserved holds a UDP socket for each address that Find has returned, at its port plus ports.
+// The program that will use the address may not listen yet, or may be restarting.
+var reserved sync.Map
 
-// Find returns an address of 127.0.0.1 with a free port that it has not returned before
-// in this process. It fails after a hundred attempts. It may be called concurrently.
+// Find returns an address of 127.0.0.1 with a free port that it has not returned before, in this
+// process or in another one that still runs. It fails after a hundred attempts. It may be called
+// concurrently.
 //
 // Find blocks the start of other processes: until a new process runs its program, it
 // holds copies of all open sockets, so the port just tested would still be in use.
@@ -31,14 +32,18 @@ func Find() (string, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	for range 100 {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lowest+rand.IntN(ports)))
+		port := lowest + rand.IntN(ports)
+		reservation, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", port+ports))
 		if err != nil {
 			continue
 		}
-		if _, before := given.LoadOrStore(l.Addr().String(), true); !before {
-			return l.Addr().String(), l.Close()
+		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+		if err != nil {
+			_ = reservation.Close()
+			continue
 		}
-		_ = l.Close() // Find has returned it before
+		reserved.Store(port, reservation)
+		return l.Addr().String(), l.Close()
 	}
 	return "", errors.New("no port is free from 15000 to 24999")
 }

@@ -29,6 +29,7 @@ func query(t *testing.T, url, sql string) (string, error) {
 }
 
 func TestSharedPostgres_TwoTests_HaveDatabasesOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	seen := map[string]bool{}
 	var url string
 	for range 2 {
@@ -47,6 +48,7 @@ func TestSharedPostgres_TwoTests_HaveDatabasesOfTheirOwn(t *testing.T) {
 }
 
 func TestPostgres_StoppedAndStarted_KeepsItsData(t *testing.T) {
+	t.Parallel()
 	var dir string
 	t.Run("test", func(t *testing.T) {
 		p := NewPostgres(t)

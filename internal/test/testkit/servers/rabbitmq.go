@@ -37,8 +37,9 @@ type RabbitMQ struct {
 var sharedRabbitMQ = sync.OnceValues(StartRabbitMQ)
 
 // SharedRabbitMQ returns the server that all tests of this process share. The first call
-// starts it, which takes seconds; it ends with the process. Tests must not stop it, and
-// must use names of their own. It may be called concurrently.
+// starts it, which takes seconds; it ends with the process. Tests must use names of their
+// own. A test that stops it must start it again, and must not be parallel. It may be called
+// concurrently.
 func SharedRabbitMQ(t T) *RabbitMQ {
 	t.Helper()
 	return startedRabbitMQ(t, sharedRabbitMQ)
@@ -229,17 +230,23 @@ func (r *RabbitMQ) launch() error {
 	}
 }
 
-// Start starts the server again, on the same port, after Stop or Kill. It returns once
+// Start starts the server again, on the same port, after Stop, StopApp or Kill. It returns once
 // the server accepts connections.
 func (r *RabbitMQ) Start(t T) {
 	t.Helper()
-	if err := r.start(); err != nil {
+	if r.server != nil {
+		r.Eval(t, "ok = rabbit:start().")
+	} else if err := r.start(); err != nil {
 		t.Fatalf("%v", err)
 	}
 }
 
 // Stop stops the server as an administrator does.
 func (r *RabbitMQ) Stop(t T) { t.Helper(); r.stop(t, syscall.SIGTERM) }
+
+// StopApp is like Stop for clients and queues, but leaves Erlang running, as "rabbitmqctl stop_app"
+// does. Start then takes a fraction of the time.
+func (r *RabbitMQ) StopApp(t T) { t.Helper(); r.Eval(t, "ok = rabbit:stop().") }
 
 // Kill stops the server as a crash does.
 func (r *RabbitMQ) Kill(t T) { t.Helper(); r.stop(t, syscall.SIGKILL) }

@@ -13,11 +13,12 @@ import (
 
 func TestRabbitMQ_StoppedAndStarted_AnswersAgain(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	var dir string
 	t.Run("test", func(t *testing.T) {
 		r := NewRabbitMQ(t)
 		dir = r.Dir
-		for _, stop := range []func(T){r.Stop, r.Kill} {
+		for _, stop := range testkit.Scale([]func(T){r.StopApp}, []func(T){r.Stop, r.Kill}) {
 			conn, err := amqp.Dial(r.URL(""))
 			if err != nil {
 				t.Fatal(err)

@@ -1,0 +1,25 @@
+package testkit
+
+import (
+	"flag"
+	"os"
+	"strconv"
+)
+
+// Scale returns long if REPARTO_TEST_LONG is 1, and usual otherwise. It chooses the number of
+// rounds, the size or the faults of a test, so that "go test ./..." stays quick. Call it in the
+// test function itself: that is how .ci/long finds the tests to run in their long form.
+func Scale[V any](usual, long V) V {
+	if os.Getenv("REPARTO_TEST_LONG") == "1" {
+		return long
+	}
+	return usual
+}
+
+// Overlap lets n parallel tests run at once, however few processors there are. It suits tests
+// that mostly wait. Call it in TestMain; the flag -parallel has precedence.
+func Overlap(n int) {
+	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
+		panic(err)
+	}
+}

@@ -272,6 +272,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.DurationVar(&d.DefaultTTL, "default-ttl", defaults.Dispatch.DefaultTTL, "time limit of a durable task that sets none")
 	f.DurationVar(&d.MaxTTL, "max-ttl", defaults.Dispatch.MaxTTL, "longest time limit that a durable task may set, and how far ahead it may be scheduled")
 	f.DurationVar(&d.DefaultRetention, "default-retention", defaults.Dispatch.DefaultRetention, "how long the outcome of a durable task is kept if the task sets no time")
+	f.DurationVar(&d.Balance.FailedRetention, "failed-retention", 0, "how long a failed or expired durable task is kept at least, if it sets no such time; 7d is a good choice (default its retention)")
 	f.DurationVar(&d.MaxRetention, "max-retention", defaults.Dispatch.MaxRetention, "longest retention that a durable task may set")
 	f.DurationVar(&d.ClaimWindow, "claim-window", defaults.Dispatch.ClaimWindow, "how long a task that was running when the balancer stopped waits for its worker to reconnect")
 	f.DurationVar(&d.WorkerWait, "worker-wait", 11*time.Second, "how long after the start a task that fails fast still waits for a worker to reconnect; at most 2s with a new store; 0: not at all")

@@ -31,7 +31,7 @@ const (
 // scan calls use with the tasks that q selects and keep accepts, until it has found maxBulk
 // or has looked for maxBulkTime. It returns the token for the remaining tasks.
 func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(*task.Record) bool, use func([]task.Record) error) (next string, err error) {
-	if _, q.Before, err = page(0, token); err != nil {
+	if _, q.Before, err = taskPage(0, token, task.ByID); err != nil {
 		return "", err
 	}
 	for start, found := time.Now(), 0; ; {
@@ -57,8 +57,7 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 }
 
 func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) {
-	unfinished := func(r *task.Record) bool { return !r.State.Terminal() }
-	b, err := s.changeAll(ctx, req, unfinished, func(ctx context.Context, listed *task.Record) (bool, error) {
+	b, err := s.changeAll(ctx, req, task.UnfinishedStates, everyTask, func(ctx context.Context, listed *task.Record) (bool, error) {
 		r, err := s.backend.CancelTask(ctx, listed.ID)
 		return err == nil && r.State == task.Cancelled, err
 	})
@@ -73,7 +72,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	all := who.MayChange("") == nil
 	var ordered int64
 	retryable := func(r *task.Record) bool {
-		if !r.State.Terminal() || r.State == task.Succeeded || !all && mayCause(who, &r.Task) != nil {
+		if !all && mayCause(who, &r.Task) != nil {
 			return false
 		}
 		lined, _ := s.backend.Lined(r.Function)
@@ -82,7 +81,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		}
 		return !lined
 	}
-	b, err := s.changeAll(ctx, req, retryable, func(ctx context.Context, listed *task.Record) (bool, error) {
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, func(ctx context.Context, listed *task.Record) (bool, error) {
 		_, err := s.backend.RetryTask(ctx, listed.ID)
 		return err == nil, err
 	})
@@ -93,8 +92,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 }
 
 func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
-	finished := func(r *task.Record) bool { return r.State.Terminal() }
-	b, err := s.changeAll(ctx, req, finished, func(ctx context.Context, listed *task.Record) (bool, error) {
+	b, err := s.changeAll(ctx, req, task.FinishedStates, everyTask, func(ctx context.Context, listed *task.Record) (bool, error) {
 		err := s.backend.DeleteTask(ctx, listed)
 		return err == nil, err
 	})
@@ -104,6 +102,8 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 	return &pb.DeleteTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
+func everyTask(*task.Record) bool { return true }
+
 // bulk is the result of changeAll.
 type bulk struct {
 	matched int64
@@ -111,16 +111,17 @@ type bulk struct {
 	next    string
 }
 
-// changeAll calls change for each task that the request selects and keep accepts.
+// changeAll calls change for each task in these states that the request selects and keep accepts.
 func (s *Tasks) changeAll(ctx context.Context, req interface {
 	GetFilter() *pb.TaskFilter
 	GetDryRun() bool
 	GetPageToken() string
-}, keep func(*task.Record) bool, change func(context.Context, *task.Record) (bool, error)) (*bulk, error) {
+}, states task.States, keep func(*task.Record) bool, change func(context.Context, *task.Record) (bool, error)) (*bulk, error) {
 	q, err := changeable(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err
 	}
+	q.Among = states
 	b := &bulk{}
 	b.next, err = s.scan(ctx, q, req.GetPageToken(), keep, func(found []task.Record) error {
 		b.matched += int64(len(found))
@@ -170,7 +171,7 @@ func (s *Tasks) ListFailureReasons(ctx context.Context, req *pb.ListFailureReaso
 	groups := map[key]*pb.FailureReason{}
 	last := map[*pb.FailureReason]time.Time{}
 	resp := &pb.ListFailureReasonsResponse{}
-	resp.NextPageToken, err = s.scan(ctx, q, req.GetPageToken(), func(*task.Record) bool { return true }, func(found []task.Record) error {
+	resp.NextPageToken, err = s.scan(ctx, q, req.GetPageToken(), everyTask, func(found []task.Record) error {
 		for i := range found {
 			r := &found[i]
 			k := key{r.Function, r.Reason()}

@@ -72,6 +72,9 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	if d.Retention, err = span("retention", f.GetRetention(), minRetention, in.limits.MaxRetention, in.limits.DefaultRetention); err != nil {
 		return err
 	}
+	if d.FailedRetention, err = span("failed_retention", f.GetFailedRetention(), minRetention, in.limits.MaxRetention, 0); err != nil {
+		return err
+	}
 	if c := d.OnFinish; c != nil { // a task that may try once, or for a second, still needs its callback
 		c.MaxAttempts, c.TTL = max(t.MaxAttempts, in.limits.DefaultMaxAttempts), max(d.TTL, in.limits.DefaultTTL)
 	}

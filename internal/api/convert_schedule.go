@@ -134,6 +134,7 @@ func (s *Schedules) scheduledTask(d *schedule.Definition, r schedule.Run) (task.
 	if err != nil {
 		return t, err
 	}
+	s.readableByAll(&t)
 	owner := s.admission.OnBehalfOf(d.Owner)
 	if d.FileHash == "" {
 		err = owner.MaySchedule(d.ID)

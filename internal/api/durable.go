@@ -164,34 +164,3 @@ func (s *Tasks) WaitTask(ctx context.Context, req *pb.WaitTaskRequest) (*pb.Wait
 func beforeDeadline(left time.Duration) time.Duration {
 	return max(left-min(left/10, 500*time.Millisecond), 0)
 }
-
-func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
-	f, err := listFilter(req)
-	if err != nil {
-		return nil, err
-	}
-	q, err := readable(ctx, f)
-	if err != nil {
-		return nil, err
-	}
-	if q.Limit, q.Before, err = page(req.GetPageSize(), req.GetPageToken()); err != nil {
-		return nil, err
-	}
-	found, next, err := s.backend.ListTasks(ctx, q)
-	if err != nil {
-		return nil, failed(ctx, s.log.log, err)
-	}
-	resp, room := &pb.ListTasksResponse{Tasks: make([]*pb.Task, 0, len(found))}, newPageRoom()
-	for i := range found {
-		t := recordToWire(&found[i])
-		t.Payload, t.Result, t.Attempts, t.Metadata = nil, nil, nil, nil // listings omit these
-		t.PayloadBlob, t.ResultBlob = nil, nil                           // and a hash tells what others' payloads are
-		if !room.take(t) {
-			next = found[i-1].ID
-			break
-		}
-		resp.Tasks = append(resp.Tasks, t)
-	}
-	resp.NextPageToken = pageToken(next)
-	return resp, nil
-}

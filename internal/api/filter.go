@@ -61,7 +61,7 @@ const maxOwner = 1024
 
 func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	q = task.Query{
-		State: task.State(f.GetState()), Function: f.GetFunction(), Owner: f.GetOwner(), Worker: f.GetWorkerId(),
+		State: task.State(f.GetState()), Function: f.GetFunction(), Owner: f.GetOwner(), Key: f.GetKey(), Worker: f.GetWorkerId(),
 		Reason: f.GetReason(), Prefix: f.GetIdPrefix(), Metadata: f.GetMetadata(),
 	}
 	if n := f.GetState(); n < 0 || n > pb.TaskState(task.Expired) {
@@ -83,7 +83,7 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	}
 	for _, err := range []error{
 		err, task.CheckText("owner", q.Owner, maxOwner), task.CheckText("reason", q.Reason, task.MaxFailureReason),
-		task.CheckMetadata("metadata", q.Metadata),
+		task.CheckMetadata("metadata", q.Metadata), task.CheckKey(q.Key),
 	} {
 		if err != nil {
 			return q, Invalid("filter", err.Error())

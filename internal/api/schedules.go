@@ -64,6 +64,9 @@ func (s *Schedules) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest)
 		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old to read L, #, ? or a full name in a cron expression: update the balancer, or give a plain expression")
 	}
+	if err := s.mayKeepFailed(req.GetSchedule().GetTask()); err != nil {
+		return nil, err
+	}
 	d.Owner = admission.From(ctx).Owner()
 	if _, err := s.scheduledTask(&d, schedule.Run{}); err != nil { // checks the rights as at a tick
 		return nil, Refuse(err)

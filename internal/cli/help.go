@@ -71,7 +71,7 @@ var flagGroups = []flagGroup{
 	{"Several balancers", nil, words("node cluster lease pg-connections migrate link link-grace handover-after")},
 	{
 		"Tasks", words("run-at delay priority key timeout metadata max-attempts ttl retention drain-timeout default-timeout"),
-		words("attempt-timeout expire-at backoff* max-backoff default-* max-timeout max-ttl max-retention max-lost* " +
+		words("attempt-timeout expire-at backoff* max-backoff default-* max-timeout max-ttl max-retention failed-retention max-lost* " +
 			"claim-window worker-wait expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent"),
 	},
 	{"Limits", words("memory max-queued-tasks max-payload max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},

@@ -283,6 +283,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.RetryTask(ctx, &pb.RetryTaskRequest{TaskId: theirs})
 			return err
 		}},
+		{"TaskService.DeleteTask", func(ctx context.Context) error {
+			_, err := tasks.DeleteTask(ctx, &pb.DeleteTaskRequest{TaskId: w.theirs()})
+			return err
+		}},
 		{"TaskService.CancelTasks, of that task's owner", func(ctx context.Context) error {
 			_, err := tasks.CancelTasks(ctx, &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Owner: "other"}})
 			return err

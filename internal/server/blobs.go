@@ -116,5 +116,5 @@ func (s *Server) httpURL() string {
 // day more.
 func (s *Server) taskLife() time.Duration {
 	o := s.dispatch.Options()
-	return o.DefaultTTL + o.DefaultRetention + 24*time.Hour
+	return o.DefaultTTL + max(o.DefaultRetention, o.Balance.FailedRetention) + 24*time.Hour
 }

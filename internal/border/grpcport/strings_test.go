@@ -135,6 +135,8 @@ func (b *border) addTasks() {
 		func() *pb.CancelTaskRequest { return &pb.CancelTaskRequest{} })
 	unary(b, "RetryTask", func(r *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) { return h.tasks.RetryTask(h.ctx, r) },
 		func() *pb.RetryTaskRequest { return &pb.RetryTaskRequest{} })
+	unary(b, "DeleteTask", func(r *pb.DeleteTaskRequest) (*pb.DeleteTaskResponse, error) { return h.tasks.DeleteTask(h.ctx, r) },
+		func() *pb.DeleteTaskRequest { return &pb.DeleteTaskRequest{} })
 	unary(b, "ExplainTask", func(r *pb.ExplainTaskRequest) (*pb.ExplainTaskResponse, error) { return h.tasks.ExplainTask(h.ctx, r) },
 		func() *pb.ExplainTaskRequest { return &pb.ExplainTaskRequest{} })
 	unary(b, "RunTask", func(r *pb.RunTaskRequest) (*pb.RunTaskResponse, error) { return h.tasks.RunTask(h.ctx, r) },

@@ -38,6 +38,9 @@ type Options struct {
 	// MaxKeptBytes limits the size of these outcomes; the oldest are dropped first.
 	// Default 64 MiB.
 	MaxKeptBytes int
+	// FailedRetention is the least time for which a durable task is kept if it ends FAILED or
+	// EXPIRED, unless it has such a time of its own. 0: its retention applies.
+	FailedRetention time.Duration
 	// MaxDurableTasks is how many durable tasks may wait or run. They don't count
 	// against the limits above, since their payloads need not be in memory. Default
 	// 2,000,000.

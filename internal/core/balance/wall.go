@@ -126,6 +126,12 @@ func (s *State) Forgettable(now time.Time) time.Time {
 	return now.Add(most)
 }
 
+// KeptAt returns the ForgetAt, in wall-clock time, up to which all records have lapsed.
+func (s *State) KeptAt(now time.Time) time.Time {
+	least, _ := s.wall.span()
+	return now.Add(least)
+}
+
 // Lapsed reports whether the retention of a finished task has passed. known is false if
 // that is uncertain, because the record has no Finished and the wall clock was set
 // meanwhile.

@@ -180,6 +180,8 @@ func (o Options) validate() (Options, error) {
 		return o, fmt.Errorf("default time to live %v: want %v to the maximum of %v", o.DefaultTTL, task.MinTimeout, o.MaxTTL)
 	case o.DefaultRetention < time.Second || o.DefaultRetention > o.MaxRetention:
 		return o, fmt.Errorf("default retention %v: want 1s to the maximum of %v", o.DefaultRetention, o.MaxRetention)
+	case o.Balance.FailedRetention < 0 || o.Balance.FailedRetention > o.MaxRetention:
+		return o, fmt.Errorf("failed retention %v: want 0 to the maximum retention of %v", o.Balance.FailedRetention, o.MaxRetention)
 	case o.StoreLimit < minStoreLimit || o.ReadLimit < minStoreLimit || o.MaxReads < 1:
 		return o, fmt.Errorf("store limit %v, read limit %v, %d reads at a time: want at least %v, %v and 1", o.StoreLimit, o.ReadLimit, o.MaxReads, minStoreLimit, minStoreLimit)
 	case o.StoreCheck < minStoreLimit:

@@ -7,9 +7,12 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Expired tasks are deleted in small steps, so that other work is not delayed.
+// Expired tasks are deleted in small steps, so that other work is not delayed. If that falls behind,
+// the steps grow and follow each other without a pause.
 const (
 	sweepStep      = 200 // tasks that are deleted in one write
+	maxSweepStep   = 32 * sweepStep
+	maxSweepLag    = 2 * retentionPause // after its ForgetAt, from which a task shows that the steps are too slow
 	retentionPause = time.Second
 	stepPause      = retentionPause / 50 // if more tasks are left to delete
 	maxUndeletable = 10_000
@@ -19,6 +22,7 @@ const (
 type retention struct {
 	next  string // the next page; empty: start again
 	early bool   // the last step found tasks that are not due yet; see forgettable
+	step  int    // size of the next page
 	// undeletable are the IDs of tasks that the store refuses to delete, so that each is
 	// tried and logged only once. The set is cleared when it has more than maxUndeletable
 	// entries.
@@ -29,7 +33,7 @@ type retention struct {
 func (d *Dispatcher) runRetention(ctx context.Context) {
 	timer := time.NewTimer(retentionPause)
 	defer timer.Stop()
-	r := retention{undeletable: map[string]struct{}{}}
+	r := retention{step: sweepStep, undeletable: map[string]struct{}{}}
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,7 +42,9 @@ func (d *Dispatcher) runRetention(ctx context.Context) {
 		}
 		d.forget(ctx, &r)
 		pause := retentionPause
-		if r.next != "" && !r.early {
+		if r.step > sweepStep {
+			pause = 0
+		} else if r.next != "" && !r.early {
 			pause = stepPause
 		}
 		timer.Reset(pause)
@@ -51,9 +57,9 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	d.mu.Lock()
 	at := d.state.Forgettable(d.now())
 	d.mu.Unlock()
-	after := r.next
-	r.next, r.early = "", false
-	page, next, err := d.opt.Store.Forgettable(ctx, at, task.Page{After: after, Limit: sweepStep})
+	after, step := r.next, r.step
+	r.next, r.early, r.step = "", false, sweepStep
+	page, next, err := d.opt.Store.Forgettable(ctx, at, task.Page{After: after, Limit: step})
 	if err != nil {
 		return
 	}
@@ -71,7 +77,26 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 			r.undeletable[id] = struct{}{}
 		}
 	}
-	r.next = next
+	if r.next = next; next != "" && !r.early && len(page) > 0 && at.Sub(page[0].ForgetAt) > maxSweepLag {
+		r.step = min(2*step, maxSweepStep)
+	}
+}
+
+// withoutLapsed removes the tasks whose retention has passed. After the wall clock was set, Query.KeptAt
+// does not cover them all.
+func (d *Dispatcher) withoutLapsed(page []task.Record) []task.Record {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now, kept := d.now(), page[:0]
+	if d.state.KeptAt(now).Equal(d.state.Forgettable(now)) {
+		return page
+	}
+	for i := range page {
+		if r := &page[i]; !r.State.Terminal() || !d.lapsedLocked(r) {
+			kept = append(kept, *r)
+		}
+	}
+	return kept
 }
 
 // forgetAll adds the deletion of the page's tasks to the next write, except those that

@@ -68,16 +68,20 @@ func (d *Dispatcher) WaitTask(ctx context.Context, id string) (*task.Record, err
 	return r, nil
 }
 
-// ListTasks returns a page of stored tasks; see Store.List.
+// ListTasks returns a page of stored tasks; see Store.List. Like Task, it leaves out those whose
+// retention has passed, which a store may have for longer.
 func (d *Dispatcher) ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	if d.opt.Store == nil {
 		return nil, "", nil
 	}
+	d.mu.Lock()
+	q.KeptAt = d.state.KeptAt(d.now())
+	d.mu.Unlock()
 	page, next, err = d.opt.Store.List(ctx, q)
 	if err != nil {
 		return nil, "", &StoreError{err}
 	}
-	return page, next, nil
+	return d.withoutLapsed(page), next, nil
 }
 
 // CancelTask cancels a durable task and returns it once that is on disk. A task that

@@ -21,6 +21,9 @@ const (
 	KeyPatterns
 	ClusterViews
 	After
+	FailedRetention
+	KeyFilter
+	TaskOrder
 
 	end
 )
@@ -53,6 +56,9 @@ var features = []Feature{
 	{"key-patterns", "a limit for a key or a pattern"},
 	{"cluster-views", "the workers, keys or text peers of a whole cluster"},
 	{"after", "waiting for other tasks (after)"},
+	{"failed-retention", "a retention for failed tasks"},
+	{"key-filter", "a filter by key"},
+	{"task-order", "an order by time"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -1,0 +1,83 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+)
+
+// ListTasks implements TaskService.
+func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
+	q, err := listQuery(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	found, next, err := s.backend.ListTasks(ctx, q)
+	if err != nil {
+		return nil, failed(ctx, s.log.log, err)
+	}
+	resp, room := &pb.ListTasksResponse{Tasks: make([]*pb.Task, 0, len(found))}, newPageRoom()
+	for i := range found {
+		t := recordToWire(&found[i])
+		t.Payload, t.Result, t.Attempts, t.Metadata = nil, nil, nil, nil // listings omit these
+		t.PayloadBlob, t.ResultBlob = nil, nil                           // and a hash tells what others' payloads are
+		if !room.take(t) {
+			next = q.Order.Position(&found[i-1])
+			break
+		}
+		resp.Tasks = append(resp.Tasks, t)
+	}
+	if next != "" {
+		resp.NextPageToken = pageToken(orderMark(q.Order) + next)
+	}
+	return resp, nil
+}
+
+func listQuery(ctx context.Context, req *pb.ListTasksRequest) (q task.Query, err error) {
+	f, err := listFilter(req)
+	if err != nil {
+		return q, err
+	}
+	if q, err = readable(ctx, f); err != nil {
+		return q, err
+	}
+	switch req.GetOrder() {
+	case pb.TaskOrder_TASK_ORDER_UNSPECIFIED, pb.TaskOrder_TASK_ORDER_ID:
+	case pb.TaskOrder_TASK_ORDER_ENQUEUED:
+		q.Order = task.ByEnqueued
+	case pb.TaskOrder_TASK_ORDER_FINISHED:
+		q.Order = task.ByFinished
+	default:
+		return q, Invalid("order", fmt.Sprintf("is %d, which is none; give ENQUEUED, FINISHED or ID", req.GetOrder()))
+	}
+	if q.States() == 0 && q.Order == task.ByFinished {
+		return q, Invalid("order", fmt.Sprintf("is by finish, and %s tasks have not finished; give another order or another state", q.State))
+	}
+	q.Limit, q.Before, err = taskPage(req.GetPageSize(), req.GetPageToken(), q.Order)
+	return q, err
+}
+
+// orderMark returns the beginning of the page tokens of an order. No ID has a slash.
+func orderMark(o task.ListOrder) string {
+	return [...]string{task.ByID: "", task.ByEnqueued: "e/", task.ByFinished: "f/"}[o]
+}
+
+// taskPage is page for a listing of tasks. It refuses the token of another order.
+func taskPage(size int32, token string, o task.ListOrder) (limit int, before string, err error) {
+	limit, before, err = pageUpTo(size, token, len(orderMark(task.ByEnqueued))+task.PositionTimeSize+task.MaxIDLen)
+	if err != nil || before == "" {
+		return limit, "", err
+	}
+	before, ok := strings.CutPrefix(before, orderMark(o))
+	id := before
+	if ok && o != task.ByID {
+		_, id, ok = task.SplitPosition(before)
+	}
+	if !ok || task.CheckID(id) != nil {
+		return 0, "", Invalid("page_token", fmt.Sprintf("%.64q is not one of this listing; pass next_page_token from a response in the same order, or leave it empty", token))
+	}
+	return limit, before, nil
+}

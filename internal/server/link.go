@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"reparto/internal/blob/stores"
+	"reparto/internal/border/grpcport"
+	"reparto/internal/border/grpcport/descriptors"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/link"
@@ -82,8 +84,9 @@ func (s *Server) openLink() error {
 			return fmt.Errorf("--blobs: %w", err)
 		}
 	}
+	s.o.RPC.Descriptors = descriptors.NewRegistry(cmp.Or(s.o.RPC.MaxDescriptorBytes, grpcport.DefaultOptions().MaxDescriptorBytes))
 	s.link = &exchange{transport: t, Link: link.New(s.dispatch, t, link.Options{
-		Name: c.Node, Grace: s.o.Link.Grace, Silence: s.o.Link.Silence, Journals: journals, Blobs: blobs, Log: s.o.Log,
+		Name: c.Node, Grace: s.o.Link.Grace, Silence: s.o.Link.Silence, Journals: journals, Blobs: blobs, Descriptors: s.o.RPC.Descriptors, Log: s.o.Log,
 	})}
 	if s.metrics != nil {
 		s.metrics.WatchLink(s.link.state)

@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+
+	"reparto/internal/border/grpcport/descriptors"
 )
 
 // Options configures a Server. A number that is zero or negative has the value of
@@ -48,6 +50,9 @@ type Options struct {
 	// MaxDescriptorBytes limits the different descriptors of all workers together. Reflection
 	// omits those that do not fit.
 	MaxDescriptorBytes int
+	// Descriptors holds what reflection serves, if others use it too. Then MaxDescriptorBytes has no
+	// effect. Default: a Registry of its own.
+	Descriptors *descriptors.Registry
 	// Log receives warnings for operators, and a line per call at level debug. Default:
 	// none.
 	Log *slog.Logger

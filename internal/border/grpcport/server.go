@@ -9,6 +9,7 @@
 package grpcport
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -96,7 +97,7 @@ func NewServer(services *api.Services, o Options) *Server {
 	if shared.Payloads != nil {
 		ack.Limits.MinBlobBytes = shared.Payloads.Min()
 	}
-	described := descriptors.NewRegistry(o.MaxDescriptorBytes)
+	described := cmp.Or(o.Descriptors, descriptors.NewRegistry(o.MaxDescriptorBytes))
 	pb.RegisterWorkerServiceServer(register, &workService{services: s.services, backend: b, opt: o, events: &s.events, ack: ack, described: described})
 	pb.RegisterAdminServiceServer(register, services.Admin)
 	pb.RegisterPayloadServiceServer(register, services.Payloads)

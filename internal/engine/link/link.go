@@ -170,6 +170,7 @@ func (l *Link) tick() {
 		l.up = now // this process stood still, and has yet to read what the others sent
 	}
 	l.ticked = now
+	l.checkDescriptions()
 	l.reportIfDue(now)
 	l.checkJournals()
 	for _, p := range l.peers {

@@ -45,6 +45,11 @@ func (l *Link) handle(e Event) {
 		l.ignored++
 	case m.Report != nil:
 		l.heardReport(e.From, m.Report)
+		l.heardVersion(e.From, m.Report.Descriptions)
+	case m.Describe != nil:
+		l.heardDescribe(e.From)
+	case m.Descriptions != nil:
+		l.heardDescriptions(e.From, m.Descriptions)
 	case m.Hello != nil:
 		l.heardHello(e.From, m.Hello)
 	case m.Assign != nil:

@@ -19,6 +19,8 @@ type offers struct {
 	// read is when they were last read from the backend, and cost how long that took.
 	read time.Time
 	cost time.Duration
+	// descriptions are the descriptors of the offers' gRPC methods, here and at the peers.
+	descriptions descriptions
 }
 
 // Where there are thousands of workers, reading their offers takes long. If it takes more
@@ -118,6 +120,6 @@ func (l *Link) sendReport(to string) {
 	l.readOffers()
 	l.send(to, &linkpb.Message{Report: &linkpb.Report{
 		Name: l.opt.Name, Offers: l.offers.now, Draining: l.backend.Info().Draining, Blobs: l.opt.Blobs,
-		QuietMs: uint32(l.longestPause().Milliseconds()), TakesBids: true,
+		QuietMs: uint32(l.longestPause().Milliseconds()), TakesBids: true, Descriptions: l.descriptorsVersion(),
 	}})
 }

@@ -25,6 +25,8 @@ type Options struct {
 	// Blobs identifies the blob store. Balancers that share one need not copy its objects to
 	// each other. Default: there is none.
 	Blobs string
+	// Descriptors are exchanged with the other balancers. Default: none are.
+	Descriptors Descriptors
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger
 }

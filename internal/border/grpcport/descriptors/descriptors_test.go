@@ -103,3 +103,31 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestRegistry_OfAnotherBalancer_IsShownButNotPassedOn(t *testing.T) {
+	here, there := NewRegistry(maxBytes), NewRegistry(maxBytes)
+	add(t, here, setOf("here", "a"), "/a.S/M")
+	add(t, there, setOf("there", "a"), "/a.S/M")
+	first := add(t, there, setOf("b", "b"), "/b.S/M")
+	version := there.Version()
+	second := add(t, there, setOf("b", "b"), "/b.S/M")
+	if first(); there.Version() != version {
+		t.Error("an equal worker changes the version")
+	}
+	forget := here.Learn(there.Own())
+	if v := here.View(all); !slices.Equal(v.Services(), []string{"a.S", "b.S"}) || v.File("here") == nil || v.File("there") != nil {
+		t.Errorf("services %v; want both, and a.S by this balancer's worker", v.Services())
+	}
+	if hidden := here.View(func(f string) bool { return f == "/a.S/M" }); hidden.Symbol("b.S") != nil {
+		t.Error("a caller sees a service that it may not call")
+	}
+	if n := len(here.Own().GetWorkers()); n != 1 {
+		t.Errorf("it passes on %d descriptions", n)
+	}
+	if second(); there.Version() == version {
+		t.Error("the version stays after the last worker has left")
+	}
+	if forget(); here.View(all).Symbol("b.S") != nil {
+		t.Error("it is not forgotten")
+	}
+}

@@ -17,6 +17,9 @@ type Registry struct {
 	free     int // bytes
 	sets     map[[sha256.Size]byte]*sharedSet
 	services map[string][]*offer // the newest last
+	kinds    map[kindKey]*kind
+	version  uint64    // rises when kinds changes
+	linked   *Registry // those of other balancers; nil in that one
 }
 
 type sharedSet struct {
@@ -30,9 +33,16 @@ type offer struct {
 	methods []string
 }
 
-// NewRegistry returns a Registry for Sets of at most that many bytes together.
+// NewRegistry returns a Registry for Sets of at most that many bytes together, and as many of other
+// balancers.
 func NewRegistry(maxBytes int) *Registry {
-	return &Registry{free: maxBytes, sets: map[[sha256.Size]byte]*sharedSet{}, services: map[string][]*offer{}}
+	r := newRegistry(maxBytes)
+	r.linked = newRegistry(maxBytes)
+	return r
+}
+
+func newRegistry(maxBytes int) *Registry {
+	return &Registry{free: maxBytes, sets: map[[sha256.Size]byte]*sharedSet{}, services: map[string][]*offer{}, kinds: map[kindKey]*kind{}}
 }
 
 // Add makes a Set describe the services of a worker's functions, and no others, until remove
@@ -62,6 +72,7 @@ func (r *Registry) Add(s *Set, functions []string) (remove func(), ok bool) {
 		}
 		offers[service].methods = append(offers[service].methods, f)
 	}
+	r.count(shared.Set, offers, 1)
 	return sync.OnceFunc(func() { r.remove(shared, offers) }), true
 }
 
@@ -74,6 +85,7 @@ func (r *Registry) remove(s *sharedSet, offers map[string]*offer) {
 			delete(r.services, service)
 		}
 	}
+	r.count(s.Set, offers, -1)
 	if s.workers--; s.workers == 0 {
 		delete(r.sets, s.hash)
 		r.free += s.size
@@ -95,20 +107,26 @@ func (r *Registry) View(visible func(function string) bool) *View {
 	return &View{r: r, visible: visible}
 }
 
-// sets returns the Set of each visible service, from its newest worker.
+// sets returns the Set of each visible service, from its newest worker. Workers of this balancer
+// have precedence.
 func (v *View) sets() map[string]*Set {
-	v.r.mu.RLock()
-	defer v.r.mu.RUnlock()
 	sets := map[string]*Set{}
-	for service, offers := range v.r.services {
+	v.r.linked.collect(sets, v.visible)
+	v.r.collect(sets, v.visible)
+	return sets
+}
+
+func (r *Registry) collect(sets map[string]*Set, visible func(function string) bool) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for service, offers := range r.services {
 		for _, o := range slices.Backward(offers) {
-			if slices.ContainsFunc(o.methods, v.visible) {
+			if slices.ContainsFunc(o.methods, visible) {
 				sets[service] = o.set
 				break
 			}
 		}
 	}
-	return sets
 }
 
 // Services returns the names of the services, in order.

@@ -33,6 +33,7 @@ const (
 type Set struct {
 	hash    [sha256.Size]byte
 	size    int
+	encoded []byte
 	files   map[string]*file
 	symbols map[symbol]*file
 }
@@ -52,7 +53,7 @@ func Parse(encoded []byte) (*Set, error) {
 	if len(encoded) > maxBytes {
 		return nil, fmt.Errorf("has %d bytes; at most %d are allowed", len(encoded), maxBytes)
 	}
-	s := &Set{hash: sha256.Sum256(encoded), size: len(encoded), files: map[string]*file{}, symbols: map[symbol]*file{}}
+	s := &Set{hash: sha256.Sum256(encoded), size: len(encoded), encoded: encoded, files: map[string]*file{}, symbols: map[symbol]*file{}}
 	err := eachField(encoded, func(number protowire.Number, v []byte) error {
 		if number != 1 {
 			return nil

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+
 	"google.golang.org/grpc"
 
 	"reparto/client/internal/retry"
@@ -91,6 +92,14 @@ func (c *Client) CancelTask(ctx context.Context, id string) (TaskInfo, error) {
 func (c *Client) RetryTask(ctx context.Context, id string) (TaskInfo, error) {
 	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, &pb.RetryTaskRequest{TaskId: id})
 	return infoOf(resp.GetTask()), err
+}
+
+// DeleteTask deletes a task that has its outcome, as if its retention had passed: it can't be read or
+// retried any more, and its ID is free. For any other task the error is an *Error with reason
+// TASK_NOT_FINISHED. TASK_NOT_FOUND may also mean that DeleteTask succeeded but its first answer was lost.
+func (c *Client) DeleteTask(ctx context.Context, id string) error {
+	_, err := callWithRetry(ctx, c, id, c.tasks.DeleteTask, &pb.DeleteTaskRequest{TaskId: id})
+	return err
 }
 
 // Explain returns the reason why an enqueued task is in its current state.

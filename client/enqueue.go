@@ -52,6 +52,9 @@ type DurableTask struct {
 	TTL      time.Duration
 	// Retention is how long the balancer keeps the outcome. 0: its default (24 h).
 	Retention time.Duration
+	// FailedRetention replaces Retention if the task fails or expires. 0: the longer of Retention
+	// and the balancer's --failed-retention.
+	FailedRetention time.Duration
 	// OnFinish is enqueued when the task gets its outcome. The zero Callback: nothing is.
 	OnFinish Callback
 	// After names the tasks that must finish first. The zero After: none.

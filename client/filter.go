@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"fmt"
-	"iter"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -11,7 +10,6 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/wire/paging"
 )
 
 // Filter selects enqueued tasks. A task must match every field that is set.
@@ -20,6 +18,8 @@ type Filter struct {
 	Function string
 	// Owner is the principal that enqueued the task.
 	Owner string
+	// Key is the tenant, user or account that the task is for.
+	Key string
 	// WorkerID is the worker of the last attempt.
 	WorkerID string
 	// Reason is why the task has no result, as in TaskError.Reason and Error.Reason.
@@ -40,7 +40,7 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 		return nil, &Error{Code: codes.InvalidArgument, Reason: string(reason.State), Message: fmt.Sprintf("there is no state %q; give one of the constants, such as %q", f.State, Failed)}
 	}
 	to := &pb.TaskFilter{
-		State: state, Function: f.Function, Owner: f.Owner, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
+		State: state, Function: f.Function, Owner: f.Owner, Key: f.Key, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)
@@ -51,29 +51,13 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 	return to, nil
 }
 
-// List yields enqueued tasks, ordered by ID from the highest: newest first if the
-// balancer or an SDK made the IDs. It requests one page at a time, so tasks may appear
-// and disappear during the iteration. It ends at the first error.
-func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[TaskInfo, error] {
-	return paging.All(func(token string) ([]*pb.Task, string, error) {
-		filter, err := f.wire()
-		if err != nil {
-			return nil, "", err
-		}
-		// state and function are beside the filter for balancers that do not know it.
-		req := &pb.ListTasksRequest{State: filter.State, Function: filter.Function, Filter: filter, PageSize: paging.Size, PageToken: token}
-		resp, err := callWithRetry(ctx, c, "", c.tasks.ListTasks, req)
-		return resp.GetTasks(), resp.GetNextPageToken(), err
-	}, infoOf)
-}
-
-// BulkOptions are options of CancelTasks and RetryTasks.
+// BulkOptions are options of CancelTasks, RetryTasks and DeleteTasks.
 type BulkOptions struct {
 	// DryRun only counts the tasks.
 	DryRun bool
 }
 
-// BulkResult is the result of CancelTasks and RetryTasks.
+// BulkResult is the result of CancelTasks, RetryTasks and DeleteTasks.
 type BulkResult struct {
 	// Matched is how many tasks were selected, and Changed how many of them were changed.
 	// Others have changed by themselves meanwhile.
@@ -94,6 +78,13 @@ func (c *Client) CancelTasks(ctx context.Context, f Filter, o BulkOptions) (Bulk
 func (c *Client) RetryTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
 	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
 		return callWithRetry(ctx, c, "", c.tasks.RetryTasks, &pb.RetryTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
+	})
+}
+
+// DeleteTasks is like CancelTasks, but deletes the tasks that have their outcome; see DeleteTask.
+func (c *Client) DeleteTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
+	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
+		return callWithRetry(ctx, c, "", c.tasks.DeleteTasks, &pb.DeleteTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
 	})
 }
 

@@ -23,7 +23,8 @@ func needs(request any) (s feature.Set) {
 	case *pb.ListTasksRequest:
 		// The request has these two conditions beside the filter too, where every balancer reads them.
 		beside := &pb.TaskFilter{State: r.GetState(), Function: r.GetFunction()}
-		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside)) | filterNeeds(r.GetFilter())
+		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside)) | filterNeeds(r.GetFilter()) |
+			feature.TaskOrder.If(r.GetOrder() == pb.TaskOrder_TASK_ORDER_ENQUEUED || r.GetOrder() == pb.TaskOrder_TASK_ORDER_FINISHED)
 	case interface{ GetFilter() *pb.TaskFilter }:
 		return filterNeeds(r.GetFilter())
 	case *pb.SetFunctionLimitsRequest:
@@ -46,10 +47,12 @@ func needs(request any) (s feature.Set) {
 
 func durableNeeds(t *pb.EnqueueTask) feature.Set {
 	return feature.Keys.If(t.GetKey() != "") | feature.Callbacks.If(t.GetOnFinish() != nil) | feature.Blobs.If(t.GetPayloadRef() != "") |
-		feature.After.If(t.GetAfter() != nil)
+		feature.After.If(t.GetAfter() != nil) | feature.FailedRetention.If(t.GetFailedRetention().AsDuration() != 0)
 }
 
-func filterNeeds(f *pb.TaskFilter) feature.Set { return feature.After.If(f.GetWaiting()) }
+func filterNeeds(f *pb.TaskFilter) feature.Set {
+	return feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "")
+}
 
 func (t *Task) needs() feature.Set {
 	return feature.Keys.If(t.Key != "") | feature.Linger.If(t.Linger != 0)

@@ -11,23 +11,24 @@ import (
 // Task is the task of each run, at most 64 KiB by default. client.DurableTask describes the
 // fields. The balancer adds reparto-schedule and reparto-scheduled-time to the metadata.
 type Task struct {
-	Function       string            `json:"function"`
-	Payload        []byte            `json:"payload"`
-	Key            string            `json:"key"`
-	Metadata       map[string]string `json:"metadata"`
-	Priority       int               `json:"priority"`
-	MaxAttempts    int               `json:"max_attempts"`
-	Backoff        client.Backoff    `json:"backoff"`
-	AttemptTimeout time.Duration     `json:"attempt_timeout"`
-	TTL            time.Duration     `json:"time_to_live"`
-	Retention      time.Duration     `json:"retention"`
-	OnFinish       client.Callback   `json:"on_finish,omitzero"`
+	Function        string            `json:"function"`
+	Payload         []byte            `json:"payload"`
+	Key             string            `json:"key"`
+	Metadata        map[string]string `json:"metadata"`
+	Priority        int               `json:"priority"`
+	MaxAttempts     int               `json:"max_attempts"`
+	Backoff         client.Backoff    `json:"backoff"`
+	AttemptTimeout  time.Duration     `json:"attempt_timeout"`
+	TTL             time.Duration     `json:"time_to_live"`
+	Retention       time.Duration     `json:"retention"`
+	FailedRetention time.Duration     `json:"failed_retention,omitzero"`
+	OnFinish        client.Callback   `json:"on_finish,omitzero"`
 }
 
 func (t *Task) wire() *pb.EnqueueTask {
 	durable := convert.Durable[client.Backoff, client.Callback, client.After]{
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority, MaxAttempts: t.MaxAttempts,
-		Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL, Retention: t.Retention, OnFinish: t.OnFinish,
+		Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
 	}
 	w := &pb.EnqueueTask{}
 	durable.Enqueue(w)
@@ -40,6 +41,7 @@ func taskOf(w *pb.EnqueueTask) Task {
 		Function: w.GetFunction(), Payload: w.GetPayload(), Key: w.GetKey(), Metadata: w.GetMetadata(), Priority: int(w.GetPriority()), MaxAttempts: int(w.GetMaxAttempts()),
 		Backoff:        client.Backoff{Initial: b.GetInitial().AsDuration(), Multiplier: b.GetMultiplier(), Maximum: b.GetMaximum().AsDuration(), Jitter: b.GetJitter()},
 		AttemptTimeout: w.GetAttemptTimeout().AsDuration(), TTL: w.GetTimeToLive().AsDuration(), Retention: w.GetRetention().AsDuration(),
-		OnFinish: client.Callback{Function: w.GetOnFinish().GetFunction(), Metadata: w.GetOnFinish().GetMetadata()},
+		FailedRetention: w.GetFailedRetention().AsDuration(),
+		OnFinish:        client.Callback{Function: w.GetOnFinish().GetFunction(), Metadata: w.GetOnFinish().GetMetadata()},
 	}
 }

@@ -15,15 +15,15 @@ import (
 
 // filterFlags select tasks.
 type filterFlags struct {
-	state                                   cli.Choice
-	function, owner, worker, reason, prefix string
-	newer, older                            time.Duration
-	waiting                                 bool
-	metadata                                cli.Pairs
+	state                                        cli.Choice
+	function, key, owner, worker, reason, prefix string
+	newer, older                                 time.Duration
+	waiting                                      bool
+	metadata                                     cli.Pairs
 }
 
 // filterNames are the names of the flags.
-var filterNames = []string{"state", "function", "owner", "worker", "reason", "id-prefix", "newer-than", "older-than", "waiting", "metadata"}
+var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "id-prefix", "newer-than", "older-than", "waiting", "metadata"}
 
 // addTo adds the flags to a command, with state limited to some states.
 func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
@@ -34,6 +34,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s := cmd.Flags()
 	s.Var(&f.state, "state", "only tasks in this state")
 	s.StringVar(&f.function, "function", "", "only tasks of this function")
+	s.StringVar(&f.key, "key", "", "only tasks with this key")
 	s.StringVar(&f.owner, "owner", "", "only tasks that this principal enqueued")
 	s.StringVar(&f.worker, "worker", "", "only tasks whose last attempt was at this worker")
 	s.StringVar(&f.reason, "reason", "", "only tasks that ended for this reason, such as WORKER_LOST")
@@ -44,13 +45,14 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	cli.NoVariable(s, "waiting")
 	s.Var(&f.metadata, "metadata", "only tasks with this metadata; may be given several times")
 	cli.NoVariable(s, "metadata")                                                     // REPARTO_METADATA is for new tasks
+	cli.NoVariable(s, "key")                                                          // and so is REPARTO_KEY
 	_ = cmd.RegisterFlagCompletionFunc("function", complete(balancer, functionNames)) // the flags exist
 	_ = cmd.RegisterFlagCompletionFunc("worker", complete(balancer, workerIDs))
 }
 
 func (f *filterFlags) filter() client.Filter {
 	to := client.Filter{
-		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
+		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
 		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting,
 	}
 	if f.newer > 0 {
@@ -113,6 +115,9 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			return some(cmd, args)
 		}
 		noteVariables(cmd)
+		if os.Getenv("REPARTO_KEY") != "" && f.key == "" {
+			cmd.PrintErrln("REPARTO_KEY is for new tasks and selects none; --key does")
+		}
 		if os.Getenv("REPARTO_METADATA") != "" && len(f.metadata) == 0 {
 			cmd.PrintErrln("REPARTO_METADATA is for new tasks and selects none; --metadata does")
 		}
@@ -120,6 +125,9 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			r, err := change(c.client, ctx, f.filter(), o)
 			switch {
 			case err != nil:
+				if r.Changed > 0 {
+					c.notef("at least %s %s before it stopped; the same command continues with the rest", count(int(r.Changed), "task", "tasks"), done)
+				}
 				return err
 			case c.asJSON():
 				return c.json(r)

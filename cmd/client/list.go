@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,12 +9,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"reparto/client"
 	"reparto/internal/cli"
 )
 
-const listLong = `list shows enqueued tasks by id, from the last to the first. Ids that the
-balancer assigns rise with time, so the newest task comes first.
+const listLong = `list shows enqueued tasks, the newest first: by when they finished if --state
+is a final one, and else by when they were enqueued. With --output json they
+are in the order of their ids, from the highest.
+
+A search that stops after --search-time says how to continue it, and has the
+exit code 1: further tasks may match.
 
 ENQUEUED and FINISHED show how long ago that was. FAILED shows how many attempts
 have failed, and at most how many may: 1/3. If the terminal is too narrow for
@@ -22,52 +30,68 @@ all columns, some are left out; --wide shows them.`
 func newList() *cobra.Command {
 	c := &caller{}
 	var f filterFlags
-	var limit int
+	var how searchFlags
 	cmd := &cobra.Command{
 		Use: "list [flags]", Short: "List enqueued tasks", Long: listLong, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 		Example: "  client list --state failed\n  client list --function sum --limit 0 --output json\n  client list --reason WORKER_LOST --newer-than 1h\n  client list --state running --watch",
 	}
 	c.addFlags(cmd.Flags())
 	f.addTo(cmd, &c.balancer, client.Scheduled, client.Queued, client.Running, client.Succeeded, client.Failed, client.Cancelled, client.Expired)
-	cmd.Flags().IntVar(&limit, "limit", 100, "how many at most; 0: all")
+	how.addTo(cmd.Flags())
 	c.addWatchFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if limit < 0 {
-			return cli.Usagef("--limit is %d; give 0 or more", limit)
+		if how.limit < 0 {
+			return cli.Usagef("--limit is %d; give 0 or more", how.limit)
+		}
+		if how.time < 0 {
+			return cli.Usagef("--search-time is %v; give 0 or more", how.time)
+		}
+		if width, _ := cli.TerminalSize(cmd.OutOrStdout()); width > 0 && how.limit > 0 && !cmd.Flags().Changed("search-time") {
+			how.time = cmp.Or(how.time, terminalSearchTime)
 		}
 		noteVariables(cmd)
-		return c.withView(cmd, func(ctx context.Context) error { return c.list(ctx, f.filter(), limit) })
+		return c.withView(cmd, func(ctx context.Context) error { return c.list(ctx, c.newSearch(how, f.filter())) })
 	}
 	return cmd
 }
 
-// list prints at most limit tasks; 0 means all.
-func (c *caller) list(ctx context.Context, filter client.Filter, limit int) error {
+// list prints the tasks of a search, and says why it has stopped before the end.
+func (c *caller) list(ctx context.Context, s *search) error {
 	var rows [][]string
-	listed, more := 0, false
-	for t, err := range c.client.List(ctx, filter) {
-		if err != nil {
-			return err
+	err := s.run(ctx, c, func(t client.TaskInfo) error {
+		if c.asJSON() {
+			return c.json(t)
 		}
-		if more = limit > 0 && listed == limit; more {
-			break
-		}
-		listed++
-		if !c.asJSON() {
-			rows = append(rows, c.taskRow(t))
-		} else if err := c.json(t); err != nil {
-			return err
+		rows = append(rows, c.taskRow(t))
+		return nil
+	})
+	if !c.asJSON() && (err == nil || len(rows) > 0) {
+		err = cmp.Or(err, c.table(withoutEmptyKeys(taskColumns(s.filter), rows)))
+	}
+	switch {
+	case s.token == "" || c.out.failed() != nil:
+	case s.more:
+		c.notef("there are more tasks: the list stops at %d; --limit 0 lists all", s.limit)
+	case status.Code(err) == codes.InvalidArgument:
+	default:
+		c.notef("the search has stopped before its end, so further tasks may match; to continue, add %s", s.rest())
+		if err == nil && !c.watch && (s.limit == 0 || s.found < s.limit) {
+			return cli.Exit(cli.Failed, nil)
 		}
 	}
-	if !c.asJSON() {
-		if err := c.table(taskColumns(filter), rows); err != nil {
-			return err
-		}
+	return err
+}
+
+// withoutEmptyKeys removes the column KEY if no task has one.
+func withoutEmptyKeys(columns []column, rows [][]string) ([]column, [][]string) {
+	key := slices.IndexFunc(columns, func(c column) bool { return c.head == "KEY" })
+	if slices.ContainsFunc(rows, func(row []string) bool { return row[key] != "" }) {
+		return columns, rows
 	}
-	if more {
-		c.notef("there are more tasks: the list stops at %d; --limit 0 lists all", limit)
+	for i := range rows {
+		rows[i] = slices.Delete(rows[i], key, key+1)
 	}
-	return nil
+	return slices.Delete(columns, key, key+1), rows
 }
 
 // taskColumns returns the columns of list. A whole id has 36 characters if the balancer
@@ -75,7 +99,8 @@ func (c *caller) list(ctx context.Context, filter client.Filter, limit int) erro
 func taskColumns(filter client.Filter) []column {
 	columns := []column{
 		{head: "ID", least: 36}, {head: "FUNCTION", least: 8}, {head: "STATE"}, {head: "PRIORITY", rank: 5}, {head: "FAILED", rank: 4},
-		{head: "LOST", rank: 6}, {head: "ENQUEUED", rank: 2}, {head: "FINISHED", rank: 3}, {head: "MESSAGE", least: 11, rank: 1},
+		{head: "LOST", rank: 6}, {head: "ENQUEUED", rank: 2}, {head: "FINISHED", rank: 3}, {head: "KEY", least: 8, rank: 4},
+		{head: "MESSAGE", least: 11, rank: 1},
 	}
 	if filter.State == client.Failed {
 		columns[len(columns)-1].least = 24
@@ -94,6 +119,6 @@ func (c *caller) taskRow(t client.TaskInfo) []string {
 	}
 	return []string{
 		clean(t.ID), clean(t.Function), stateOf(t.State, t.Waiting), strconv.Itoa(t.Priority),
-		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), age(t.Enqueued), age(t.Finished), message,
+		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), age(t.Enqueued), age(t.Finished), clean(t.Key), message,
 	}
 }

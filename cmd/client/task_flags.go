@@ -46,6 +46,7 @@ func (f *taskFlags) addTemplate(s *pflag.FlagSet) {
 	s.Float64Var(&t.Backoff.Jitter, "backoff-jitter", 0, "the random part of each wait, 0 to 1")
 	s.DurationVar(&t.TTL, "ttl", 0, "how long the task may take in all, from when it may run (default the balancer's, 168h)")
 	s.DurationVar(&t.Retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
+	s.DurationVar(&t.FailedRetention, "failed-retention", 0, "replaces --retention if the task fails or expires (default the longer of that and the balancer's --failed-retention)")
 	s.StringVar(&t.OnFinish.Function, "on-finish", "", "enqueue a task for this `FUNCTION` with each outcome; its payload is the result")
 	s.Var((*cli.Pairs)(&t.OnFinish.Metadata), "on-finish-metadata", "sent to the worker of --on-finish; may be repeated")
 }
@@ -77,7 +78,7 @@ func (f *taskFlags) template(function string) schedules.Task {
 	t := &f.task
 	return schedules.Task{
 		Function: function, AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Key: t.Key, Metadata: t.Metadata,
-		Backoff: t.Backoff, TTL: t.TTL, Retention: t.Retention, OnFinish: t.OnFinish,
+		Backoff: t.Backoff, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
 	}
 }
 

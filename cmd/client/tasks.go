@@ -65,6 +65,25 @@ func newRetry() *cobra.Command {
 	return withAll(cmd, c, "queued again", (*client.Client).RetryTasks, states...)
 }
 
+func newDelete() *cobra.Command {
+	c, states := &caller{}, finalStates
+	cmd := aboutTasksOf(c, "delete", "Delete finished tasks before their retention has passed", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
+		if err := c.client.DeleteTask(ctx, id); err != nil {
+			return err
+		}
+		if c.asJSON() {
+			return c.json(struct {
+				ID      string `json:"task_id"`
+				Deleted bool   `json:"deleted"`
+			}{id, true})
+		}
+		c.printf("%s deleted\n", clean(id))
+		return nil
+	})
+	cmd.Example = "  client delete order-7\n  client delete --all --state failed --older-than 3d --dry-run"
+	return withAll(cmd, c, "deleted", (*client.Client).DeleteTasks, states...)
+}
+
 func newExplain() *cobra.Command {
 	return aboutTasks("explain", "Show why enqueued tasks are in their states", taskIDsIn(), func(c *caller, ctx context.Context, id string) error {
 		x, err := c.client.Explain(ctx, id)

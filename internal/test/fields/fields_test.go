@@ -108,14 +108,14 @@ func TestEnqueue_EveryField_IsStoredAndReported(t *testing.T) {
 	stored, err := b.Task(t.Context(), sent.ID)
 	check(t, err)
 	report(t, "in the dispatcher", testkit.Dropped(stored, sent, map[string]string{
-		"RunAt": "Durable.RunAt", "Backoff": "Durable.Backoff", "TTL": "Durable.TTL", "Retention": "Durable.Retention",
+		"RunAt": "Durable.RunAt", "Backoff": "Durable.Backoff", "TTL": "Durable.TTL", "Retention": "Durable.Retention", "FailedRetention": "Durable.FailedRetention",
 		"OnFinish": "Durable.OnFinish", "After": "", "Delay": "", "ExpireAt": "",
 	}))
 
 	info, err := c.Get(t.Context(), sent.ID, client.WithPayload())
 	check(t, err)
 	report(t, "in Get", testkit.Dropped(info, sent, map[string]string{
-		"Delay": "", "ExpireAt": "", "TTL": "", "Backoff": "", "AttemptTimeout": "", "Retention": "", // Get does not report these
+		"Delay": "", "ExpireAt": "", "TTL": "", "Backoff": "", "AttemptTimeout": "", "Retention": "", "FailedRetention": "", // Get does not report these
 	}))
 }
 

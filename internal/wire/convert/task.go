@@ -42,22 +42,23 @@ func (t *Task) Submit() *pb.SubmitRequest {
 // Durable is to client.DurableTask what Task is to client.Task. B is client.Backoff, C is
 // client.Callback and A is client.After, which this package can't import.
 type Durable[B ~backoff, C ~callback, A ~after] struct {
-	Function       string
-	Payload        []byte
-	ID             string
-	Metadata       map[string]string
-	RunAt          time.Time
-	Delay          time.Duration
-	Priority       int
-	Key            string
-	MaxAttempts    int
-	Backoff        B
-	AttemptTimeout time.Duration
-	ExpireAt       time.Time
-	TTL            time.Duration
-	Retention      time.Duration
-	OnFinish       C
-	After          A
+	Function        string
+	Payload         []byte
+	ID              string
+	Metadata        map[string]string
+	RunAt           time.Time
+	Delay           time.Duration
+	Priority        int
+	Key             string
+	MaxAttempts     int
+	Backoff         B
+	AttemptTimeout  time.Duration
+	ExpireAt        time.Time
+	TTL             time.Duration
+	Retention       time.Duration
+	FailedRetention time.Duration
+	OnFinish        C
+	After           A
 }
 
 type (
@@ -84,7 +85,7 @@ func (t *Durable[B, C, A]) Enqueue(to *pb.EnqueueTask) {
 	to.Function, to.Payload, to.TaskId, to.Metadata = t.Function, t.Payload, t.ID, t.Metadata
 	to.RunAt, to.Delay, to.ExpireTime, to.TimeToLive = Timestamp(t.RunAt), Duration(t.Delay), Timestamp(t.ExpireAt), Duration(t.TTL)
 	to.MaxAttempts, to.Priority, to.Key = Int32(t.MaxAttempts), Int32(t.Priority), t.Key
-	to.AttemptTimeout, to.Retention = Duration(t.AttemptTimeout), Duration(t.Retention)
+	to.AttemptTimeout, to.Retention, to.FailedRetention = Duration(t.AttemptTimeout), Duration(t.Retention), Duration(t.FailedRetention)
 	if b := backoff(t.Backoff); b != (backoff{}) {
 		to.Backoff = &pb.Backoff{Initial: Duration(b.Initial), Multiplier: b.Multiplier, Maximum: Duration(b.Maximum), Jitter: b.Jitter}
 	}

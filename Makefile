@@ -10,10 +10,10 @@ bin = $(DESTDIR)$(PREFIX)/bin
 
 install: ## install the programs (PREFIX=/usr/local DESTDIR=)
 	@set -e; built=$$(mktemp -d); trap 'rm -r "$$built"' EXIT; \
-	go build -o "$$built/" ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/worker; \
+	go build -o "$$built/" ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker; \
 	install -d '$(bin)'; \
 	install "$$built/client" '$(bin)/reparto'; \
-	for p in adapter amqp balancer worker; do install "$$built/$$p" '$(bin)'/reparto-$$p; done
+	for p in adapter amqp balancer outbox worker; do install "$$built/$$p" '$(bin)'/reparto-$$p; done
 
 check: ## everything that CI runs
 	.ci/run

@@ -112,7 +112,7 @@ released=$(realpath -m "${REPARTO_TEST_RELEASES:-$cache/releases}")
 build_releases() {
   local release
   for release in $releases; do
-    git diff --exit-code --stat --no-renames --diff-filter=a "$release" -- internal/store/postgres/schema internal/test/compat/testdata ||
+    git diff --exit-code --stat --no-renames --diff-filter=a "$release" -- internal/store/postgres/schema internal/border/outbox/schema internal/test/compat/testdata ||
       die "these migration steps or fixtures have changed since the release $release: restore them, and add new ones"
     [ -x "$released/$release/worker" ] || .ci/programs "$release" "$released/$release"
   done
@@ -128,7 +128,7 @@ need() {
 # install_peers installs the servers, proxies and tools that the Go tests talk to.
 install_peers() {
   debian netcat-openbsd curl haproxy nginx caddy prometheus pgbouncer postgresql rabbitmq-server systemd \
-    python3-{grpcio,protobuf,pika} protobuf-compiler{,-grpc} libprotobuf-dev
+    python3-{grpcio,protobuf,pika,psycopg,psycopg2} protobuf-compiler{,-grpc} libprotobuf-dev
   go_program . github.com/fullstorydev/grpcurl/cmd/grpcurl
   go_program . github.com/grpc-ecosystem/grpc-health-probe
   go_program . github.com/bufbuild/buf/cmd/buf
@@ -136,7 +136,7 @@ install_peers() {
   go_program versitygw github.com/versity/versitygw/cmd/versitygw # an S3 server; its first build takes minutes
   build_typescript
   need nc haproxy nginx caddy prometheus promtool pgbouncer postgres rabbitmq systemd-analyze \
-    grpcio pika protoc grpcurl grpc-health-probe buf ghz versitygw node
+    grpcio pika psycopg protoc grpcurl grpc-health-probe buf ghz versitygw node
 
   mkdir "$tmp/disk"
   if mount -t tmpfs tmpfs "$tmp/disk" 2>/dev/null; then

@@ -15,7 +15,7 @@ ARG VERSION=devel
 ARG COMMIT=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false \
       -ldflags "-s -w -X reparto/internal/cli.version=${VERSION} -X reparto/internal/cli.commit=${COMMIT}" \
-      -o /out/ ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/worker && \
+      -o /out/ ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker && \
     mkdir /data && chown 65532:65532 /data && \
     mkdir /empty && mkdir -m 1777 /empty/tmp
 

@@ -153,3 +153,28 @@ groups:
         annotations:
           summary: Some metrics of {{ $labels.instance }} can't be served
           description: The others are. The log has lines "metrics are incomplete" with the series. It is a bug of the balancer; please report it.
+
+  - name: reparto-outbox
+    rules:
+      - alert: RepartoOutboxLate
+        expr: max by (job) (reparto_outbox_oldest_seconds) > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Committed tasks have waited in the outbox for over a minute
+          description: The relay's log says why, such as an unreachable balancer, a refused token or a full queue. Nothing is lost.
+
+      - alert: RepartoOutboxRefused
+        expr: max by (job) (reparto_outbox_refused_rows) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The balancer has refused {{ $value }} tasks of the outbox
+          description: They don't run. outbox status shows why; then use outbox retry or outbox discard.
+
+      - alert: RepartoOutboxDown
+        expr: max by (job) (up{job="reparto-outbox"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No relay can read the outbox
+          description: The relays or their database are down. Committed tasks wait, and don't run.

@@ -213,3 +213,36 @@ tests:
             exp_annotations:
               summary: The schedule stuck is over five minutes late
               description: client schedule get shows the reason, such as a full queue or a limit of the function.
+
+  - name: the outbox is late, has refused rows, and then loses its relays
+    interval: 1m
+    input_series:
+      - {series: 'reparto_outbox_oldest_seconds{job="reparto-outbox",instance="a"}', values: 0 0 30 90 150 210}
+      - {series: 'reparto_outbox_refused_rows{job="reparto-outbox",instance="a"}', values: 0 0 0 2 2 2}
+      - {series: 'up{job="reparto-outbox",instance="a"}', values: 1x5 0x5}
+      - {series: 'up{job="reparto-outbox",instance="b"}', values: 0x11}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: RepartoOutboxLate}
+      - {eval_time: 2m, alertname: RepartoOutboxRefused}
+      - {eval_time: 5m, alertname: RepartoOutboxDown}
+      - eval_time: 5m
+        alertname: RepartoOutboxLate
+        exp_alerts:
+          - exp_labels: {severity: warning, job: reparto-outbox}
+            exp_annotations:
+              summary: Committed tasks have waited in the outbox for over a minute
+              description: The relay's log says why, such as an unreachable balancer, a refused token or a full queue. Nothing is lost.
+      - eval_time: 5m
+        alertname: RepartoOutboxRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: reparto-outbox}
+            exp_annotations:
+              summary: The balancer has refused 2 tasks of the outbox
+              description: They don't run. outbox status shows why; then use outbox retry or outbox discard.
+      - eval_time: 9m
+        alertname: RepartoOutboxDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: reparto-outbox}
+            exp_annotations:
+              summary: No relay can read the outbox
+              description: The relays or their database are down. Committed tasks wait, and don't run.

@@ -20,3 +20,7 @@ scrape_configs:
     #tls_config: {ca_file: ca.pem}
     static_configs:
       - targets: [localhost:8080]
+  # If you run relays of an outbox, with --http localhost:8081.
+  #- job_name: reparto-outbox
+  #  static_configs:
+  #    - targets: [localhost:8081]

@@ -12,7 +12,7 @@ import (
 // installedNames are the names under which make install puts the commands on the PATH.
 var installedNames = map[string]string{
 	"client": "reparto", "balancer": "reparto-balancer", "worker": "reparto-worker", "adapter": "reparto-adapter",
-	"amqp": "reparto-amqp",
+	"amqp": "reparto-amqp", "outbox": "reparto-outbox",
 }
 
 // isInstalled reports whether a program has one of the installed names, or a similar one.

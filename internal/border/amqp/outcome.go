@@ -10,6 +10,7 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/wire/refusal"
 )
 
 // Headers of a reply.
@@ -36,21 +37,8 @@ func reasonOf(err error) string {
 // refused returns the balancer's reason if it will never accept a call, and nil if it may
 // accept the call later. Missing rights are no fault of the message, and can be granted.
 func refused(err error) *client.Error {
-	e, ok := errors.AsType[*client.Error](err)
-	if !ok {
-		return nil
-	}
-	switch e.Code {
-	case codes.InvalidArgument, codes.AlreadyExists, codes.FailedPrecondition, codes.OutOfRange:
+	if e, ok := errors.AsType[*client.Error](err); ok && refusal.Final(e.Code, reason.Reason(e.Reason)) {
 		return e
-	case codes.NotFound:
-		if e.Reason != "" && e.Reason != string(reason.TaskNotFound) { // a proxy gives no reason, and a missing task can be enqueued
-			return e
-		}
-	case codes.ResourceExhausted:
-		if e.Reason == string(reason.MessageTooLarge) || e.Reason == string(reason.MetadataTooLarge) {
-			return e
-		}
 	}
 	return nil
 }

@@ -72,7 +72,9 @@ func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	}
 	var documented []string
 	for _, row := range regexp.MustCompile("(?m)^\\| `(reparto_[a-z_]+)` \\|").FindAllStringSubmatch(string(raw), -1) {
-		documented = append(documented, row[1])
+		if !strings.HasPrefix(row[1], "reparto_outbox_") { // another program has these
+			documented = append(documented, row[1])
+		}
 	}
 	slices.Sort(documented)
 	if !slices.Equal(exported, documented) {

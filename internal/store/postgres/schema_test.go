@@ -2,9 +2,6 @@ package postgres
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +10,6 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
-	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -125,12 +121,11 @@ func TestOpen_ManyAtOnce_CreateTheTablesOnce(t *testing.T) {
 
 // TestOpen_PgBouncer accepts a pooler that keeps a connection for each session only.
 func TestOpen_PgBouncer_NeedsSessionMode(t *testing.T) {
-	program := testkit.Program(t, "pgbouncer")
 	server := servers.SharedPostgres(t)
 	for _, mode := range []string{"session", "transaction"} {
 		t.Run(mode, func(t *testing.T) {
 			direct := database(t)
-			address := runPgBouncer(t, program, mode, server.Port)
+			address := server.Pooler(t, mode)
 			pooled := strings.Replace(direct, "127.0.0.1:"+server.Port, address, 1)
 			if i, err := Inspect(t.Context(), pooled, ""); err != nil || (i.Sessions == nil) != (mode == "session") {
 				t.Errorf("Inspect: %+v, %v", i, err)
@@ -150,44 +145,4 @@ func TestOpen_PgBouncer_NeedsSessionMode(t *testing.T) {
 			}
 		})
 	}
-}
-
-// runPgBouncer starts a pooler and returns its address.
-func runPgBouncer(t *testing.T, program, mode, port string) string {
-	t.Helper()
-	address := testkit.FreePort(t)
-	dir, err := os.MkdirTemp("", "reparto-pooler-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	users, config := filepath.Join(dir, "users"), filepath.Join(dir, "config")
-	_, own, _ := strings.Cut(address, ":")
-	for name, text := range map[string]string{
-		users: "\"reparto\" \"\"\n",
-		config: fmt.Sprintf("[databases]\n* = host=127.0.0.1 port=%s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\nauth_type = trust\nauth_file = %s\npool_mode = %s\n",
-			port, own, users, mode),
-	} {
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	args := []string{program, config}
-	if os.Getuid() == 0 { // which PgBouncer refuses
-		if err := os.Chmod(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		args = append([]string{"setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"}, args...)
-	}
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir = dir
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
-	testkit.Eventually(t, "PgBouncer accepts connections", func() bool {
-		conn, err := pgx.Connect(t.Context(), "postgres://reparto@"+address+"/postgres?sslmode=disable")
-		return err == nil && conn.Close(t.Context()) == nil
-	})
-	return address
 }

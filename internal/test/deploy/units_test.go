@@ -78,7 +78,7 @@ func program(t *testing.T, name string) string {
 func TestUnits_AnalyzedBySystemd_AreValidAndSandboxed(t *testing.T) {
 	analyze := program(t, "systemd-analyze")
 	units, err := filepath.Glob(deploy + "systemd/*.service")
-	if err != nil || len(units) != 4 {
+	if err != nil || len(units) != 5 {
 		t.Fatal(units, err)
 	}
 	for _, unit := range units {
@@ -87,7 +87,7 @@ func TestUnits_AnalyzedBySystemd_AreValidAndSandboxed(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Replace the programs, so that they need not be installed.
-		text := strings.NewReplacer("/usr/local/bin/reparto-balancer", "/bin/true", "/usr/local/bin/reparto-worker", "/bin/true", "/usr/local/bin/reparto-adapter", "/bin/true", "/usr/local/bin/reparto-amqp", "/bin/true").Replace(string(raw))
+		text := strings.NewReplacer("/usr/local/bin/reparto-balancer", "/bin/true", "/usr/local/bin/reparto-worker", "/bin/true", "/usr/local/bin/reparto-adapter", "/bin/true", "/usr/local/bin/reparto-amqp", "/bin/true", "/usr/local/bin/reparto-outbox", "/bin/true").Replace(string(raw))
 		if text == string(raw) || !strings.Contains(text, "ExecReload=/bin/kill -HUP $MAINPID") {
 			t.Errorf("%s starts none of the programs, or can't be reloaded", unit)
 		}

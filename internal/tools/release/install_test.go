@@ -32,7 +32,7 @@ func TestMakeInstall_PrefixAndDestdir_InstallsProgramsUnderTheirNames(t *testing
 			t.Errorf("%s --version: %q, %v", f.Name(), out, err)
 		}
 	}
-	if want := []string{"reparto", "reparto-adapter", "reparto-amqp", "reparto-balancer", "reparto-worker"}; !slices.Equal(names, want) {
+	if want := []string{"reparto", "reparto-adapter", "reparto-amqp", "reparto-balancer", "reparto-outbox", "reparto-worker"}; !slices.Equal(names, want) {
 		t.Errorf("installed are %q, want %q", names, want)
 	}
 	units, err := filepath.Glob("../../../deploy/systemd/*.service")

@@ -26,7 +26,7 @@ import (
 )
 
 // programs lists the commands in cmd/ that are installed.
-var programs = []string{"adapter", "amqp", "balancer", "client", "demo", "worker"}
+var programs = []string{"adapter", "amqp", "balancer", "client", "demo", "outbox", "worker"}
 
 // installedName returns the name that a command has in an archive, and after make install.
 func installedName(command string) string {

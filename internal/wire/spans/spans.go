@@ -41,11 +41,11 @@ func Send(ctx context.Context, tracer trace.Tracer, kind trace.SpanStartOption, 
 		attributes = append(attributes, attribute.String("messaging.message.id", Text(id)))
 	}
 	ctx, span := tracer.Start(ctx, verb+" "+function, kind, trace.WithAttributes(attributes...))
-	return span, inject(ctx, metadata)
+	return span, Inject(ctx, metadata)
 }
 
-// inject returns the metadata together with the W3C context, as much of it as fits.
-func inject(ctx context.Context, metadata map[string]string) map[string]string {
+// Inject returns the metadata together with the W3C context, as much of it as fits.
+func Inject(ctx context.Context, metadata map[string]string) map[string]string {
 	carrier := propagation.MapCarrier{}
 	W3C.Inject(ctx, carrier)
 	if len(carrier) == 0 {

@@ -40,7 +40,7 @@ func TestInject_MetadataNearTheLimits_StayValid(t *testing.T) {
 		{"too much already", bytes(task.MaxMetadataBytes + 1), false, false},
 	} {
 		before := maps.Clone(c.m)
-		with := inject(ctx, c.m)
+		with := Inject(ctx, c.m)
 		_, parent := with["traceparent"]
 		_, state := with["tracestate"]
 		if parent != c.parent || state != c.state {

@@ -116,6 +116,9 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         items = [payload] * op["steps"]
         return {"task": await client.map_join(function, items, function, id=op["id"])}
     given = options(op, "id", "metadata", "priority", "max_attempts")
+    if op["op"] == "outbox_row":
+        row = reparto.outbox_row(function, payload, **given, **options(op, "delay"))
+        return {"result": row.args[2]}
     if op["op"] == "enqueue":
         return {"task": await client.enqueue(function, payload, **given, **options(op, "delay"))}
     given |= options(op, "timeout", "idempotent")

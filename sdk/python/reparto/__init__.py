@@ -37,6 +37,7 @@ from ._graphs import Step
 from ._info import Attempt, State, TaskInfo
 from ._inputs import Input
 from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from ._outbox import OUTBOX_SQL, OutboxRow, outbox_row
 from ._services import Services
 from ._sync import SyncClient
 from ._time import Duration
@@ -59,6 +60,8 @@ __all__ = [
     "Fail",
     "Input",
     "NoVerdict",
+    "OUTBOX_SQL",
+    "OutboxRow",
     "RepartoError",
     "Retry",
     "Services",
@@ -74,4 +77,5 @@ __all__ = [
     "Worker",
     "WorkerError",
     "current_context",
+    "outbox_row",
 ]

@@ -3,7 +3,16 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { createClient, Fail, json, Retry, TaskFailed, TaskFateUnknown, Worker } from "@reparto/sdk/node";
+import {
+  createClient,
+  Fail,
+  json,
+  outboxRow,
+  Retry,
+  TaskFailed,
+  TaskFateUnknown,
+  Worker,
+} from "@reparto/sdk/node";
 
 const emit = (ev, fields) => process.stdout.write(json({ ev, ...fields }) + "\n");
 const thread = process.argv.includes("--thread");
@@ -120,6 +129,8 @@ const operations = {
     const items = Array(op.steps).fill(op.payload);
     return call(op, ({ id, signal }) => client.mapJoin(op.function, items, op.function, { id, signal }));
   },
+  outbox_row: (op) =>
+    call(op, async (options) => ({ text: () => outboxRow(op.function, op.payload, options).args[2] })),
   wait: (op) => call(op, (options) => client.wait(op.id, options)),
   cancel: (op) => calls.get(op.call).abort(),
 };

@@ -14,6 +14,7 @@ export type {
   SubmitOptions,
   WaitOptions,
 } from "./client/options.js";
+export { outboxRow, outboxSql, type OutboxRow } from "./client/outbox.js";
 export { defineFunction, text, type Content, type Data, type TypedFunction } from "./content.js";
 export { NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
 export { json } from "./json.js";

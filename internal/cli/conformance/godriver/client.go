@@ -3,6 +3,7 @@ package godriver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"reparto/client"
@@ -38,6 +39,13 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 	case "map_join":
 		each, join := client.DurableTask{Function: op.Function}, client.DurableTask{Function: op.Function, ID: op.ID}
 		out.TaskID, err = d.client.MapJoin(ctx, each, slices.Repeat([][]byte{[]byte(op.Payload)}, op.Steps), join)
+	case "outbox_row":
+		var row client.Row
+		row, err = client.OutboxRow(ctx, client.DurableTask{
+			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs),
+			Metadata: op.Metadata, Priority: op.Priority, MaxAttempts: op.MaxAttempts,
+		})
+		out.Result = fmt.Append(nil, row.Args()[2])
 	case "wait":
 		out, err = d.client.Wait(ctx, op.ID)
 	}

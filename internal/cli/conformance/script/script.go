@@ -33,7 +33,7 @@ type Worker struct {
 	StallTimeoutMs int64    `json:"stall_timeout_ms,omitempty"`
 }
 
-// Call has the fields of submit, enqueue, chain, map_join, wait and cancel.
+// Call has the fields of the operations of a client.
 type Call struct {
 	Number      int               `json:"call,omitempty"`
 	Function    string            `json:"function,omitempty"`

@@ -1,0 +1,91 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"reparto/internal/cli"
+	"reparto/internal/test/testkit/servers"
+)
+
+func TestEnqueue_InvalidInput_FailsTheStatement(t *testing.T) {
+	s := newShop(t)
+	calls := map[string]string{
+		`'a b', ''`: "function", `'_f', ''`: "function", `NULL, ''`: "function", `repeat('f', 129), ''`: "function", `E'f\n', ''`: "function",
+		`'f', NULL`: "payload", `'f', repeat('x', (3 << 20) + 1)`: "3 MiB", `'f', '', '[]'`: "an object",
+	}
+	for options, want := range map[string]string{
+		`"task_id":"a b"`: "task_id", `"taskId":7`: "taskId", `"task_id":"a@finish-1"`: "replace the @", `"task_id":"a@2027-01-31T18:00:00Z"`: "replace the @",
+		`"priority":6`: "1 (urgent)", `"max_attempts":101`: "1 to 100", `"delay":"1h"`: `"90s"`, `"delay":60`: `"90s"`, `"retention":"-1s"`: "retention",
+		`"run_at":"tomorrow"`: "its zone", `"run_at":"2027-02-30T00:00:00Z"`: "out of range", `"run_at":"2027-01-31T18:00:00Z","delay":"1s"`: "not both",
+		`"expire_time":"2027-01-31T18:00:00Z","timeToLive":"1s"`: "not both", `"key":"a\tb"`: "control", `"metadata":{"a":1}`: "strings", `"metadata":[]`: "strings",
+		`"fresh_id":true`: "left out", `"payload":"eA=="`: "left out", `"backoff":{"initial":"1m"}`: "backoff", `"backoff":{"jitter":2}`: "backoff",
+		`"on_finish":{}`: "notify", `"after":["a"]`: "task_ids", `"after":{"task_ids":[]}`: "1 to 10,000", `"after":{"task_ids":["a","a"]}`: "distinct",
+	} {
+		calls[`'f', '', '{`+options+`}'`] = want
+	}
+	for args, want := range calls {
+		_, err := s.db.Exec(t.Context(), "SELECT reparto_outbox.enqueue("+args+")")
+		if e, ok := errors.AsType[*pgconn.PgError](err); !ok || !strings.HasPrefix(e.Code, "22") || !strings.Contains(e.Message, want) {
+			t.Errorf("%s: %v; want %q", args, err, want)
+		}
+	}
+	s.leaves("")
+}
+
+func TestEnqueue_NoID_ReturnsAUUIDv7OfNow(t *testing.T) {
+	s := newShop(t)
+	before := time.Now().Truncate(time.Second)
+	id := must(uuid.Parse(s.text(`SELECT reparto_outbox.enqueue('f', '', '{"task_id":null}')`)))(t)
+	if made := time.Unix(id.Time().UnixTime()); id.Version() != 7 || id.Variant() != uuid.RFC4122 || made.Before(before) || made.After(time.Now().Add(time.Second)) {
+		t.Errorf("%v has version %v and the time %v", id, id.Version(), made)
+	}
+	s.leaves(id.String())
+}
+
+func TestEnqueue_Role_NeedsOnlyUsageAndExecute(t *testing.T) {
+	s, role := newShop(t), fmt.Sprint("app", time.Now().UnixNano())
+	s.exec("CREATE ROLE " + role + "; GRANT USAGE ON SCHEMA reparto_outbox TO " + role)
+	allowed := func(sql string) bool {
+		_, err := s.db.Exec(t.Context(), "SET LOCAL ROLE "+role+"; "+sql)
+		return err == nil
+	}
+	const call = `SELECT reparto_outbox.enqueue('f', '', '{"task_id":"a"}')`
+	if allowed(call) {
+		t.Error("every role may enqueue")
+	}
+	s.exec("GRANT EXECUTE ON FUNCTION reparto_outbox.enqueue, reparto_outbox.enqueue_bytes TO " + role)
+	if !allowed(call) || allowed("SELECT FROM reparto_outbox.task") {
+		t.Error("the role can't enqueue, or can read the table")
+	}
+	s.leaves("a")
+}
+
+func TestInstall_AgainOrAsAMigration_KeepsTheRows(t *testing.T) {
+	s := newShop(t)
+	s.enqueue("f", `{"task_id":"a"}`)
+	command(t, cli.OK, "already", "install", "--from", s.url)
+	s.exec(command(t, cli.OK, "CREATE TABLE", "sql"))
+	s.leaves("a")
+	s.exec("CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 2'")
+	command(t, cli.Failed, "use a newer one", "install", s.url)
+}
+
+func TestCommands_WrongUse_SayWhatToDo(t *testing.T) {
+	empty := servers.SharedPostgres(t).Database(t)
+	command(t, cli.Failed, "outbox install", "status", empty)
+	command(t, cli.Usage, "--from", "status")
+	command(t, cli.Usage, "--all", "discard", "--from", empty)
+	command(t, cli.Usage, "--poll", "--from", empty, "--poll", "0")
+	if out := command(t, cli.OK, "from", "--from", "postgres://u:secret@127.0.0.1/shop", "--print-config"); strings.Contains(out, "secret") {
+		t.Error(out)
+	}
+}

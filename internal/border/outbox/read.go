@@ -1,0 +1,79 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// Limits of one request. A larger row has a request of its own.
+const (
+	maxRows  = 1000
+	maxBytes = 3 << 20
+)
+
+// row is a row of the table.
+type row struct {
+	Seq       int64
+	ID        string
+	Function  string
+	Payload   []byte
+	Options   []byte
+	CreatedAt time.Time
+}
+
+// begin takes the lock, and reports whether the first rows by seq may be many refused ones. The commit
+// need not wait for the disk: if it is lost, rows are only sent again.
+const begin = `SELECT pg_try_advisory_xact_lock(` + lockKey + `),
+	EXISTS (SELECT FROM reparto_outbox.task WHERE refusal IS NOT NULL ORDER BY seq OFFSET 1000),
+	set_config('idle_in_transaction_session_timeout', '15s', true), set_config('synchronous_commit', 'off', true)`
+
+// There is no cursor: sequence numbers are not in the order of commits.
+const (
+	firstRows = `SELECT * FROM reparto_outbox.task WHERE refusal IS NULL ORDER BY seq LIMIT $1`
+	// firstRowsExcept finds each function with one step in the index, and merges their first rows.
+	firstRowsExcept = `WITH RECURSIVE functions (name) AS (
+			SELECT min(function) FROM reparto_outbox.task WHERE refusal IS NULL
+			UNION ALL
+			SELECT (SELECT min(function) FROM reparto_outbox.task WHERE refusal IS NULL AND function > name) FROM functions WHERE name IS NOT NULL)
+		SELECT t.* FROM functions, LATERAL (
+			SELECT * FROM reparto_outbox.task WHERE refusal IS NULL AND function >= name AND function <= name ORDER BY function, seq LIMIT $1) t
+		WHERE name <> ALL($3) ORDER BY seq LIMIT $1`
+	withinBytes = `SELECT seq, id, function, payload, options::text, created_at FROM (
+			SELECT *, row_number() OVER w AS number, sum(octet_length(payload) + octet_length(options::text)) OVER w AS bytes
+			FROM (%s) first WINDOW w AS (ORDER BY seq ROWS UNBOUNDED PRECEDING)) counted
+		WHERE number = 1 OR bytes <= $2 ORDER BY seq`
+)
+
+// read returns the next rows, without those of the held functions; none if another relay has the lock.
+func read(ctx context.Context, tx pgx.Tx, limit int, held []string) ([]row, error) {
+	var locked, manyRefused bool
+	if err := tx.QueryRow(ctx, begin).Scan(&locked, &manyRefused, nil, nil); err != nil || !locked {
+		return nil, err
+	}
+	query, args := firstRows, []any{limit, maxBytes}
+	if len(held) > 0 || manyRefused {
+		query, args = firstRowsExcept, append(args, append([]string{}, held...))
+	}
+	rows, _ := tx.Query(ctx, fmt.Sprintf(withinBytes, query), args...) // rows has the error
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[row])
+}
+
+// task returns the row's task, or why its options are invalid.
+func (r *row) task() (*pb.EnqueueTask, error) {
+	t := &pb.EnqueueTask{}
+	if err := protojson.Unmarshal(r.Options, t); err != nil {
+		return nil, fmt.Errorf("invalid options: %w", err)
+	}
+	t.TaskId, t.Function, t.Payload, t.FreshId = r.ID, r.Function, r.Payload, false
+	if delay := t.GetDelay().AsDuration(); delay > 0 && t.GetRunAt() == nil {
+		t.RunAt, t.Delay = timestamppb.New(r.CreatedAt.Add(delay)), nil
+	}
+	return t, nil
+}

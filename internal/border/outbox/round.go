@@ -1,0 +1,165 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/grpc/codes"
+
+	"reparto/client"
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/refusal"
+)
+
+// How long the rows of a function wait, if the balancer does not say, and at most.
+const (
+	usualHold   = time.Second
+	longestHold = time.Minute
+)
+
+// maxRefusal is the length of a stored refusal, in characters.
+const maxRefusal = 1000
+
+// verdicts collects what a round does with its rows.
+type verdicts struct {
+	accepted []int64
+	refused  []int64
+	refusals []string
+	kept     map[string]bool // the IDs of the other rows
+}
+
+// round sends the next rows and records the answers. It reports whether there were any.
+func (r *Relay) round(ctx context.Context, tx pgx.Tx) (busy bool, err error) {
+	now := time.Now()
+	maps.DeleteFunc(r.held, func(_ string, until time.Time) bool { return !until.After(now) })
+	rows, err := read(ctx, tx, r.limit, slices.Collect(maps.Keys(r.held)))
+	if err != nil || len(rows) == 0 {
+		return false, err
+	}
+	v := verdicts{kept: map[string]bool{}}
+	var sent []*row
+	request := &pb.EnqueueRequest{}
+	for i := range rows {
+		if t, err := rows[i].task(); err != nil {
+			r.refuse(&v, &rows[i], err.Error())
+		} else {
+			sent, request.Tasks = append(sent, &rows[i]), append(request.Tasks, t)
+		}
+	}
+	results, err := r.send(ctx, request)
+	for i := 0; i < len(results) && err == nil; i++ {
+		err = r.judge(ctx, tx, &v, sent[i], results[i].GetError())
+	}
+	if err != nil {
+		return false, err
+	}
+	r.relayed.Add(int64(len(v.accepted)))
+	return true, v.record(ctx, tx)
+}
+
+// send returns a result for each task. If one of several makes the whole request fail, it returns
+// none, and the next round has half as many.
+func (r *Relay) send(ctx context.Context, request *pb.EnqueueRequest) ([]*pb.Enqueued, error) {
+	n := len(request.GetTasks())
+	if n == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	response := &pb.EnqueueResponse{}
+	err := r.client.Invoke(ctx, pb.TaskService_Enqueue_FullMethodName, request, response)
+	e := causedByATask(err)
+	switch {
+	case e != nil && n > 1:
+		r.limit = n / 2
+		return nil, nil
+	case e != nil:
+		return []*pb.Enqueued{{Error: e}}, nil
+	case err != nil:
+		return nil, err
+	case len(response.GetResults()) != n:
+		return nil, fmt.Errorf("the balancer has %d answers for %d tasks", len(response.GetResults()), n)
+	}
+	r.limit = min(2*r.limit, maxRows)
+	return response.GetResults(), nil
+}
+
+// causedByATask returns the error of a request as that of a task, if a single task can be its cause.
+func causedByATask(err error) *pb.Error {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok {
+		return nil
+	}
+	why := reason.Reason(e.Reason)
+	if e.Code == codes.ResourceExhausted && why == "" && strings.Contains(e.Message, "larger than max") { // gRPC's own
+		why = reason.MessageTooLarge
+	}
+	if why != reason.MessageTooLarge && why != reason.FeatureMissing && e.Code != codes.InvalidArgument {
+		return nil
+	}
+	return &pb.Error{Code: int32(e.Code), Reason: string(why), Message: e.Message}
+}
+
+// judge decides about a row by the balancer's answer.
+func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *pb.Error) error {
+	why, code, dependency := reason.Reason(e.GetReason()), codes.Code(e.GetCode()), e.GetMetadata()["dependency"]
+	final := e.GetRetryAfterMs() == 0 && (refusal.Final(code, why) || code == codes.PermissionDenied)
+	switch {
+	case e == nil:
+		v.accepted = append(v.accepted, row.Seq)
+		return nil
+	case final && (why == reason.EarlierTaskRefused || v.kept[dependency]): // a later round decides
+		v.kept[row.ID] = true
+		return nil
+	case final && why == reason.DependencyNotFound:
+		// It may be a row that waits. That row comes earlier, so two rows never wait for each other.
+		const missing = `SELECT NOT EXISTS (SELECT FROM reparto_outbox.task WHERE function = ANY($1) AND seq < $2 AND id = $3 AND refusal IS NULL)`
+		if err := tx.QueryRow(ctx, missing, slices.AppendSeq([]string{}, maps.Keys(r.held)), row.Seq, dependency).Scan(&final); err != nil {
+			return err
+		}
+	}
+	if final {
+		r.refuse(v, row, e.GetReason()+": "+e.GetMessage())
+	} else {
+		v.kept[row.ID] = true
+		r.hold(row.Function, e)
+	}
+	return nil
+}
+
+func (r *Relay) refuse(v *verdicts, row *row, why string) {
+	why = fmt.Sprintf("%.*s", maxRefusal, strings.ReplaceAll(strings.ToValidUTF8(why, "\uFFFD"), "\x00", "\uFFFD"))
+	v.refused, v.refusals = append(v.refused, row.Seq), append(v.refusals, why)
+	r.o.Log.Error("a row is refused for good; see outbox status", "task_id", row.ID, "function", row.Function)
+}
+
+// hold makes the rows of a function wait. The others continue.
+func (r *Relay) hold(function string, e *pb.Error) {
+	if _, held := r.held[function]; held {
+		return
+	}
+	wait := usualHold
+	if ms := e.GetRetryAfterMs(); ms > 0 {
+		wait = time.Duration(min(ms, longestHold.Milliseconds())) * time.Millisecond
+	}
+	r.held[function] = time.Now().Add(wait)
+	r.o.Log.Warn("the rows of a function wait", "function", function, "reason", e.GetReason(), "error", e.GetMessage(), "retry_in", wait)
+}
+
+func (v *verdicts) record(ctx context.Context, tx pgx.Tx) (err error) {
+	if len(v.accepted) > 0 {
+		_, err = tx.Exec(ctx, "DELETE FROM reparto_outbox.task WHERE seq = ANY($1)", v.accepted)
+	}
+	if len(v.refused) > 0 && err == nil {
+		_, err = tx.Exec(ctx, `UPDATE reparto_outbox.task t SET refusal = r.refusal
+			FROM unnest($1::bigint[], $2::text[]) r (seq, refusal) WHERE t.seq = r.seq`, v.refused, v.refusals)
+	}
+	return err
+}

@@ -1,0 +1,44 @@
+import { toJsonString } from "@bufbuild/protobuf";
+import type { Data, TypedFunction } from "../content.js";
+import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
+import { enqueueTask, payloadOf } from "./convert.js";
+import { checkNames } from "./names.js";
+import type { EnqueueOptions } from "./options.js";
+
+const MAX_PAYLOAD = 3 << 20;
+
+/** Enqueues a task inside a transaction of your own PostgreSQL. Its arguments are `OutboxRow.args`. */
+export const outboxSql = "SELECT reparto_outbox.enqueue_bytes($1, $2, $3)";
+
+export interface OutboxRow {
+  /** The task's ID. The balancer knows it a moment after the commit. */
+  id: string;
+  /** The function, the payload, and the options as JSON. */
+  args: [string, Uint8Array, string];
+}
+
+/**
+ * Encodes a task that exists if your transaction commits, and only then. It needs no client. The arguments are
+ * those of `enqueue`; `delay` counts from the statement. The statement checks the values that this function does
+ * not, and fails the transaction if one is invalid.
+ *
+ * ```ts
+ * await tx.query(outboxSql, outboxRow(receipt, order, { key: "acme" }).args);
+ * ```
+ */
+export function outboxRow<In = Data>(
+  fn: string | TypedFunction<In, unknown>,
+  input: NoInfer<In>,
+  options: Omit<EnqueueOptions, "signal"> = {},
+): OutboxRow {
+  checkNames.enqueue(options);
+  const task = enqueueTask(fn, options);
+  const payload = payloadOf(fn, input);
+  if (payload instanceof Blob)
+    throw new TypeError("invalid payload: a Blob can't be read here: pass its bytes");
+  if (payload.length > MAX_PAYLOAD)
+    throw new RangeError("the payload exceeds 3 MiB: store it in your own table, and pass its key");
+  const rest = { ...task, function: "", freshId: false };
+  const encoded = toJsonString(EnqueueTaskSchema, rest, { useProtoFieldName: true });
+  return { id: task.taskId, args: [task.function, payload, encoded] };
+}

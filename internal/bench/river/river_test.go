@@ -34,8 +34,10 @@ import (
 
 // pair has a client of each system.
 type pair struct {
-	reparto *client.Client
-	river   *river.Client[pgx.Tx]
+	reparto     *client.Client
+	river       *river.Client[pgx.Tx]
+	address     string // of the balancer
+	application string // the URL of River's database
 }
 
 type job struct {
@@ -87,7 +89,7 @@ func start(b *testing.B, works bool) *pair {
 			b.Fatal(err)
 		}
 	}
-	p := &pair{}
+	p := &pair{application: theirs}
 	p.startRiver(b, pool, works)
 	p.startReparto(b, ours, works)
 	return p
@@ -128,23 +130,27 @@ func (p *pair) startReparto(b *testing.B, url string, works bool) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	address := testkit.Start(b, exec.Command(program, "--grpc", "127.0.0.1:0", "--store", url)).WaitLine(`listening for gRPC.*address=(\S+)`)[1]
-	if p.reparto, err = client.Dial(address); err != nil {
+	p.address = testkit.Start(b, exec.Command(program, "--grpc", "127.0.0.1:0", "--store", url)).WaitLine(`listening for gRPC.*address=(\S+)`)[1]
+	if p.reparto, err = client.Dial(p.address); err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = p.reparto.Close() })
-	if !works {
-		return
+	if works {
+		p.work(b, func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil })
 	}
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+}
+
+// work runs a worker of Reparto for the function echo.
+func (p *pair) work(b *testing.B, echo worker.Handler) {
+	b.Helper()
+	conn, err := grpc.NewClient(p.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		b.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(b.Context()))
 	var running sync.WaitGroup
 	running.Go(func() {
-		handlers := worker.Handlers{"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }}
-		if err := worker.Run(ctx, conn, handlers, worker.Options{Slots: 2000}); err != nil {
+		if err := worker.Run(ctx, conn, worker.Handlers{"echo": echo}, worker.Options{Slots: 2000}); err != nil {
 			b.Error(err)
 		}
 	})

@@ -51,15 +51,16 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	closeStore = func() error { return p.Close(cmp.Or(o.StoreLimit, 10*time.Second)) }
+	scheduled := func() []string { return s.services.Scheduler().Functions() }
 	refresh := func() { s.services.Scheduler().Refresh() }
-	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, Log: s.o.Log}); err != nil {
+	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, Scheduled: scheduled, Log: s.o.Log}); err != nil {
 		_ = closeStore()
 		return nil, err
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, s.cluster.Features
 	s.o.API.Cluster = s.cluster
-	s.o.API.Scheduler.Delay = s.tickDelay
+	s.o.API.Scheduler.Delay, s.o.API.Scheduler.Rank = s.tickDelay, s.cluster.Rank
 	if s.metrics != nil {
 		s.metrics.WatchCluster(metrics.Cluster{Sharing: s.cluster.Sharing, Connections: p.Connections})
 	}

@@ -3,11 +3,13 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 	_ "time/tzdata" // for machines without a database of time zones
 
 	"reparto/internal/api"
+	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/smallfile"
 	"reparto/internal/server/schedulefile"
 )
@@ -79,23 +81,19 @@ func (s *Server) runSchedules(ctx context.Context) {
 	})
 }
 
-// tickStagger is how long a balancer leaves a tick to each one before it.
+// tickStagger is how long each older balancer leaves a tick to the one before it.
 const tickStagger = 250 * time.Millisecond
 
-// tickDelay is scheduler.Options.Delay. Balancers with a worker for the function come first,
-// because the task stays with the balancer that enqueues it.
+// tickDelay is scheduler.Options.Delay. A task stays with the balancer that enqueues it, so one
+// without a worker for the function waits until all others have had their turn: the ranking lacks
+// older balancers, and workers that have just connected.
 func (s *Server) tickDelay(function string) time.Duration {
-	alive, place := 0, 0
-	for _, n := range s.cluster.Nodes() {
-		if n.Self {
-			place = alive
-		}
-		if n.Connected {
-			alive++
-		}
+	if len(s.dispatch.Workers(function, "", 1)) > 0 {
+		return 0
 	}
-	if alive > 1 && len(s.dispatch.Workers(function, "", 1)) == 0 {
-		place += alive
+	connected := slices.DeleteFunc(s.cluster.Nodes(), func(n dispatch.NodeInfo) bool { return !n.Connected })
+	if len(connected) < 2 {
+		return 0
 	}
-	return time.Duration(place) * tickStagger
+	return time.Second + time.Duration(len(connected))*tickStagger
 }

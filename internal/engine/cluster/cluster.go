@@ -73,6 +73,9 @@ type Options struct {
 	// OnSettings is called when another balancer may have changed or swapped a setting. It
 	// must not block. Default: none.
 	OnSettings func()
+	// Scheduled returns the functions of all schedules, sorted; see Cluster.Rank. It must not block.
+	// Default: this balancer takes no share of the schedules.
+	Scheduled func() []string
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger
 }
@@ -92,6 +95,7 @@ type Cluster struct {
 	follows   follows
 	questions questions
 	features  features
+	ranks     ranks
 	adopted   chan struct{} // wakes runAdoptions
 	newcomer  chan struct{} // wakes runBeats
 	reads     chan struct{} // holds a value for each call that reads an awaited task
@@ -137,6 +141,7 @@ func New(s Store, o Options) (*Cluster, error) {
 		watches:   watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
 		follows:   follows{tasks: map[string]*followed{}, ready: make(chan struct{}, 1)},
 		questions: questions{handlers: map[string]handler{}, open: map[uint64]chan<- *message{}},
+		ranks:     ranks{told: map[string]*scheduledWorkers{}},
 		features:  features{beat: make(chan struct{}, 1)},
 	}, nil
 }
@@ -161,6 +166,7 @@ func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
 func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
+	tellWorkers.serve(c, c.ranks.receive)
 	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 	return &Backend{d, c}
 }
@@ -172,7 +178,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
-		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures, c.feed.Run,
+		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures, c.runRanks, c.feed.Run,
 	} {
 		running.Go(func() {
 			if err := run(ctx); errors.Is(err, task.ErrFenced) {

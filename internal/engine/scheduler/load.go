@@ -85,22 +85,33 @@ func (s *Scheduler) loadUntilDone(ctx context.Context) bool {
 	return false
 }
 
-// load plans the next step of each stored schedule.
+// load reads all schedules, and plans a step for each that may need one here.
 func (s *Scheduler) load(ctx context.Context) error {
-	before := s.Stats()
+	before, ranks := s.Stats(), s.newRanking()
 	for found, err := range s.All(ctx, "") {
 		if err != nil {
 			return err
 		}
-		stats, known := before[found.ID]
+		was, known := before[found.ID]
 		delete(before, found.ID)
-		if known && stats.Paused == found.Paused && stats.Next.Equal(found.NextDue()) && len(found.Active)+len(found.Waiting) == 0 {
-			continue
-		}
+		next, rank := found.NextDue(), ranks.of(found.ID, found.Function)
 		s.mu.Lock()
-		s.statsOf(found.ID)
+		stats := s.statsOf(found.ID)
+		stats.function, stats.rank, stats.busy = found.Function, rank, isBusy(found)
+		if rank != first { // else the step does that
+			stats.Next, stats.Paused = next, found.Paused
+		}
 		s.mu.Unlock()
-		s.plan(found.ID, s.Now())
+		unchanged := known && was.rank == rank && was.Paused == found.Paused && was.Next.Equal(next)
+		switch {
+		case rank == first && (!unchanged || isBusy(found)):
+			s.plan(found.ID, s.Now())
+		case !found.Exists(): // it can't be read, which the step reports
+			s.plan(found.ID, s.Now())
+		case next.IsZero():
+		case rank == backup, s.Now().Sub(next) > s.opt.Grace: // the rankings of the balancers may disagree
+			s.plan(found.ID, next.Add(backupDelay))
+		}
 	}
 	for id := range before { // the step finds out whether it was deleted
 		s.plan(id, s.Now())

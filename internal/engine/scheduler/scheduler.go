@@ -1,7 +1,7 @@
 // Package scheduler runs the schedules of a balancer. The store is their only state: each step
 // reads a schedule, lets package schedule decide, and writes the result on the condition that
 // the stored schedule has not changed. The task of a run is part of that write. Several
-// balancers may therefore run the same schedules without a leader.
+// balancers may therefore run the same schedules without a leader; Options.Rank only saves work.
 //
 //	s := scheduler.New(backend, makeTask, scheduler.Options{})
 //	go s.Run(ctx)
@@ -57,8 +57,11 @@ type Options struct {
 	// MaxBytes limits the template of a task, which is written again with each run.
 	MaxBytes int
 	// Delay must be set if balancers share the store. It returns how long this one leaves a
-	// tick for the function to the others, so that they seldom compete for it.
+	// tick for the function to others that are better placed to run it.
 	Delay func(function string) time.Duration
+	// Rank divides the schedules of a function among these balancers. Its result returns how many
+	// go before this one for a schedule. Neither may block. Default: none does.
+	Rank func(function string) func(id string) int
 	// Now reads the wall clock. Default: time.Now.
 	Now func() time.Time
 	// Log receives a line for every event that an operator may act on. Default: none.
@@ -137,6 +140,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.runLoads(ctx) })
+	if s.opt.Rank != nil {
+		running.Go(func() { s.runRanking(ctx) })
+	}
 	timer := time.NewTimer(clockCheck)
 	defer timer.Stop()
 	for last := s.Now(); ctx.Err() == nil; {

@@ -7,7 +7,7 @@ import (
 	"reparto/internal/core/schedule"
 )
 
-// Stats describes a schedule as of its last step at this balancer.
+// Stats describes a schedule as this balancer has last read it.
 type Stats struct {
 	// Runs counts the runs that this process has decided, by their status.
 	Runs [schedule.SkippedStopped + 1]int64
@@ -18,6 +18,11 @@ type Stats struct {
 	Paused bool
 	// Problem is the error of the last step; empty if it succeeded.
 	Problem string
+
+	function string
+	rank     int
+	busy     bool          // it has unfinished tasks or waiting runs
+	delay    time.Duration // Options.Delay at the last step
 }
 
 // Stats returns the Stats of all schedules by their IDs.
@@ -44,7 +49,7 @@ func (s *Scheduler) Problem(id string) string {
 // statsOf returns the Stats of a schedule, and adds them if necessary. The caller holds s.mu.
 func (s *Scheduler) statsOf(id string) *Stats {
 	if s.known[id] == nil {
-		s.known[id] = &Stats{}
+		s.known[id] = &Stats{rank: unranked}
 	}
 	return s.known[id]
 }
@@ -70,9 +75,10 @@ func (s *Scheduler) stored(of *schedule.Schedule) {
 		return
 	}
 	stats := s.statsOf(of.ID)
-	if stats.Next, stats.Paused = next, of.Paused; lateness >= 0 {
+	if stats.Next, stats.Paused, stats.function = next, of.Paused, of.Function; lateness >= 0 {
 		stats.Lateness = lateness
 	}
+	stats.busy = isBusy(of)
 	for _, r := range of.Decided {
 		stats.Runs[r.Status] += max(r.Skipped, 1)
 	}

@@ -17,6 +17,7 @@ func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 	var now time.Time
 	var delay time.Duration
 	var foreign bool
+	rank := first
 	stored, err := s.transact(ctx, id, func(t *transaction) (err error) {
 		if t.unreadable != nil || !t.Exists() {
 			return t.unreadable
@@ -26,6 +27,10 @@ func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 		}
 		if now = s.Now(); s.opt.Delay != nil {
 			delay = s.opt.Delay(t.Function)
+			s.setDelay(id, delay)
+		}
+		if rank = s.newRanking().of(id, t.Function); rank != first {
+			delay += backupDelay
 		}
 		if due := t.NextDue(); len(t.Waiting) > 0 || !due.IsZero() && !due.After(now) {
 			if err := s.releaseStranded(ctx, t.Schedule); err != nil {
@@ -45,14 +50,17 @@ func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 		s.plan(id, s.Now().Add(retryPause))
 		return nil
 	}
-	if due := stored.NextDue(); due.After(now) {
+	s.setRank(id, rank)
+	switch due := stored.NextDue(); {
+	case due.IsZero() || rank > backup && due.After(now):
+	case rank == first && due.After(now):
 		s.plan(id, due) // the delay may be shorter by then
-	} else if !due.IsZero() {
+	default:
 		s.plan(id, due.Add(delay))
 	}
 	if len(stored.Decided) > 0 { // to watch the new task, and for further waiting runs
 		s.plan(id, s.Now())
-	} else if foreign {
+	} else if foreign && (rank == first || len(stored.Waiting) > 0) {
 		s.plan(id, s.Now().Add(pollPause))
 	}
 	return stored
@@ -160,5 +168,5 @@ type waiter struct {
 // Done implements dispatch.Waiter.
 func (w *waiter) Done([]dispatch.Finished) {
 	w.s.unwatch(w.taskID)
-	w.s.plan(w.id, w.s.Now())
+	w.s.plan(w.id, w.s.Now().Add(w.s.afterTask(w.id)))
 }

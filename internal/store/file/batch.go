@@ -7,7 +7,7 @@ import (
 )
 
 // groupedPrefixes are the first bytes of the keys that a batch collects separately.
-const groupedPrefixes = "udroUEDF"
+const groupedPrefixes = "udrocqtUEDF"
 
 // batch collects the operations of one atomic commit, grouped by the prefix of their keys.
 //

@@ -19,7 +19,11 @@ func (w *writer) withCallback(c *task.Change) error {
 		return err
 	}
 	// Nothing may refuse the change from here on: a damaged task of that ID is overwritten.
-	if err := w.change(&task.Change{Forget: c.Callback.ID}); err != nil && !errors.As(err, new(*refusal)) {
+	forget := &task.Change{Forget: c.Callback.ID}
+	if m, _ := w.markOf(forget.Forget); m != nil { // the change meets any error again
+		forget.Unfinished, forget.Seq = true, m.seq
+	}
+	if err := w.change(forget); err != nil && !errors.As(err, new(*refusal)) {
 		return err
 	}
 	return w.addCallback(c.Callback)

@@ -62,6 +62,9 @@ func (w *writer) write() error {
 // not close the batch, because the dead instance may still use it.
 func (w *writer) commit() error {
 	w.in.gap.endBatch()
+	if err := w.writeCounts(); err != nil {
+		return err
+	}
 	g := &w.in.segments
 	g.last.Number++
 	b, err := w.endBatch()

@@ -96,26 +96,29 @@ func (s *search) cursors(source listing.Source) (all []*cursor, err error) {
 // open returns the cursors of a range. The records are their own index by ID, with one for each
 // final state.
 func (s *search) open(r listing.Range) (all []*cursor, err error) {
-	prefixes := map[task.State][]byte{}
+	prefixes := map[string]task.State{}
 	switch {
 	case r.Before != "" && r.From >= r.Before:
 	case r.Order != task.ByID:
-		prefixes[task.None] = appendIndexPrefix(nil, &r)
+		prefixes[string(appendIndexPrefix(nil, &r))] = task.None
 	case !r.Finished:
-		prefixes[task.None] = []byte(unfinishedPrefix)
+		prefixes[unfinishedPrefix] = task.None
+		if s.q.States().Has(task.Queued) || s.q.States().Has(task.Scheduled) {
+			prefixes[coldPrefix] = task.None
+		}
 	default:
 		for _, state := range finishedStates {
 			if s.q.States().Has(state) && (r.State == task.None || r.State == state) {
-				prefixes[state] = appendFinishedKey(nil, state, "")
+				prefixes[string(appendFinishedKey(nil, state, ""))] = state
 			}
 		}
 	}
-	for state, prefix := range prefixes {
+	for prefix, state := range prefixes {
 		before := r.Before
 		if before == "" {
 			before = "\xff" // above all IDs and times
 		}
-		bounds := &pebble.IterOptions{LowerBound: append(slices.Clip(prefix), r.From...), UpperBound: append(slices.Clip(prefix), before...)}
+		bounds := &pebble.IterOptions{LowerBound: []byte(prefix + r.From), UpperBound: []byte(prefix + before)}
 		it, err := s.records.Clone(pebble.CloneOptions{IterOptions: bounds})
 		if err != nil {
 			return nil, err
@@ -192,7 +195,12 @@ func (s *search) record(c *cursor) (id string, value []byte, err error) {
 	default:
 		return id, nil, nil
 	}
-	if !s.records.SeekPrefixGE(s.key) {
+	there := s.records.SeekPrefixGE(s.key)
+	if !there && c.at.state == task.None && s.records.Error() == nil {
+		s.key = appendKey(s.key[:0], coldPrefix, id)
+		there = s.records.SeekPrefixGE(s.key)
+	}
+	if !there {
 		return id, nil, s.records.Error()
 	}
 	value, err = s.records.ValueAndErr()

@@ -12,6 +12,10 @@ import (
 // Keys, by their prefix:
 //
 //	u/<id>               an unfinished task: its record
+//	c/<id>               the same for a cold task, followed by its mark
+//	q/<shelf><at><seq><id>, t/<wake><seq><id>
+//	                     the indexes of cold tasks; the values are empty
+//	n/<shelf>            their count, their bytes and their highest <seq>
 //	d/<state>/<id>       a finished task: its record
 //	o/<id>               its result, if larger than resultInline
 //	m/<id>/<number>      the message of one of its attempts, if larger than
@@ -30,8 +34,8 @@ import (
 //	w                    the number of the last commit
 //
 // <state> and <kind> are one byte each. <forget-at> is 8 bytes, in nanoseconds since
-// 1970, and <number> 4 bytes; both are big-endian. An id is either in u/ or under one
-// state in d/, never in both.
+// 1970, and <number> 4 bytes; both are big-endian. An id is in u/, in c/, or under one
+// state in d/, never in two of them.
 //
 // The indexes of package listing have keys that end with <time><id>; see task.ListOrder.Position:
 //
@@ -44,6 +48,10 @@ import (
 // The value of a finished task is its state and, in an order by enqueue, the time of its finish.
 const (
 	unfinishedPrefix = "u/"
+	coldPrefix       = "c/"
+	queuePrefix      = "q/"
+	wakePrefix       = "t/"
+	countPrefix      = "n/"
 	finishedPrefix   = "d/"
 	indexedKey       = "i"
 	resultPrefix     = "o/"

@@ -122,7 +122,7 @@ func (w *writer) look(id string, forget bool) error {
 	unfinished := appendKey(nil, unfinishedPrefix, id)
 	if !seen && (forget || unsure) {
 		old := task.Record{Task: task.Task{ID: id}}
-		there, _, err := w.read(unfinished, &old, record.All)
+		there, _, err := w.read(w.unfinishedKey(id), &old, record.All)
 		if err != nil && (!unsure || !errors.As(err, new(*refusal))) { // the rest of a failed write is replaced unread
 			return err
 		}
@@ -150,7 +150,7 @@ func (w *writer) unfinished(id string) (there bool, err error) {
 	if keys, seen := w.seen[id]; seen {
 		return len(keys.done) == 0, nil
 	}
-	return w.exists(appendKey(nil, unfinishedPrefix, id))
+	return w.exists(w.unfinishedKey(id))
 }
 
 // exists reports whether a key is on disk.

@@ -13,7 +13,7 @@ import (
 	"reparto/internal/store/record"
 )
 
-// Load returns a page of the unfinished tasks in the order of their ids. Payloads and
+// Load returns a page of the warm tasks in the order of their ids. Payloads and
 // metadata are left out, but PayloadBytes is set. It blocks for the disk.
 func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
 	return readPage(ctx, s, func(in *instance) ([]task.Record, string, error) { return in.load(ctx, p) })
@@ -297,6 +297,9 @@ func findIn(db pebble.Reader, d *record.Decoder, id string, want record.Parts) (
 		if there, err := valueIn(db, key, read); there || err != nil {
 			return r, apart, err
 		}
+	}
+	if there, err := valueIn(db, appendKey(key[:0], coldPrefix, id), read); there || err != nil {
+		return r, apart, err
 	}
 	_, err = valueIn(db, unfinished, read)
 	return r, apart, err

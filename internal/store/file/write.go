@@ -82,6 +82,7 @@ type writer struct {
 	drop         [][]byte
 	dropMessages bool
 	dec          record.Decoder
+	cold         coldChanges
 }
 
 // keyPair holds the keys of a finished task's record and of its entry in the retention
@@ -208,6 +209,9 @@ func (w *writer) change(c *task.Change) error {
 	case c.Setting != nil:
 		return w.setting(c)
 	case c.Forget != "":
+		if spared, err := w.spares(c); spared || err != nil {
+			return err
+		}
 		if c.Unfinished {
 			if there, err := w.unfinished(c.Forget); err != nil || !there {
 				return err
@@ -221,7 +225,7 @@ func (w *writer) change(c *task.Change) error {
 		if err := w.look(c.Forget, true); err != nil {
 			return err
 		}
-		if err := w.deleteKeys(c.Forget); err != nil {
+		if err := errors.Join(w.deleteKeys(c.Forget), w.unmark(c.Forget)); err != nil {
 			return err
 		}
 		w.forgotten[c.Forget] = struct{}{}
@@ -263,6 +267,11 @@ func (w *writer) record(c *task.Change) error {
 		}
 	}
 	looks := w.mustLook(c)
+	if looks || c.WasCold {
+		if _, err := w.markOf(r.ID); err != nil {
+			return err
+		}
+	}
 	if looks {
 		if err := w.look(r.ID, false); err != nil {
 			return err
@@ -276,7 +285,7 @@ func (w *writer) record(c *task.Change) error {
 			return err
 		}
 	}
-	if err := w.messages(c); err != nil {
+	if err := errors.Join(w.unmark(r.ID), w.messages(c)); err != nil {
 		return err
 	}
 	if err := w.notes(c); err != nil {
@@ -286,14 +295,11 @@ func (w *writer) record(c *task.Change) error {
 		if err := w.finish(r, apart); err != nil {
 			return err
 		}
-	} else {
-		w.note(r.ID, nil, nil)
-		w.s.key = appendKey(w.s.key[:0], unfinishedPrefix, r.ID)
-		if err := w.b.set(w.s.key, w.s.value); err != nil {
-			return err
-		}
+	} else if err := w.setUnfinished(c); err != nil {
+		return err
 	}
-	if err := w.index(r, c.New || looks); err != nil || !c.New {
+	missed := c.Cold != nil && !w.in.indexed.Load() // the indexer does not read c/
+	if err := w.index(r, c.New || looks || missed); err != nil || !c.New {
 		return err
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, r.ID) // also without content, because checkID relies on this key

@@ -1,11 +1,11 @@
 package postgres
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres/pgarray"
+	"reparto/internal/store/postgres/pgcold"
 	"reparto/internal/store/record"
 )
 
@@ -14,6 +14,7 @@ import (
 type columns struct {
 	entries []*entry
 	record  []byte // a buffer
+	marks   pgcold.Marks
 
 	ids, journals, states, was, records, messages   pgarray.Array
 	functions, owners, payloads, metadata, enqueued pgarray.Array // of new tasks
@@ -33,8 +34,8 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 	c.states.AddInt16(int16(state))
 	c.was.AddInt16(int16(e.change.Was))
 	c.records.AddBytes(c.record)
-	c.messages.AddBytes(appendMessages(nil, &e.change))
-	if e.change.New {
+	c.messages.AddBytes(record.AppendMessages(nil, &e.change))
+	if c.marks.Add(&e.change); e.change.New {
 		c.functions.AddString(r.Function)
 		c.owners.AddString(r.Owner)
 		c.enqueued.AddInt64(task.ListTime(r.Enqueued))
@@ -54,6 +55,7 @@ func (c *columns) add(e *entry, journal int32, state task.State) {
 
 // reset removes all tasks.
 func (c *columns) reset() {
+	c.marks.Reset()
 	clear(c.entries)
 	c.entries = c.entries[:0]
 	for _, a := range [...]*pgarray.Array{
@@ -76,55 +78,4 @@ func (t *sortedTasks) reset() {
 	for _, c := range [...]*columns{&t.fresh, &t.bornFinished, &t.moved, &t.ended, &t.revived, &t.changedOutcomes} {
 		c.reset()
 	}
-}
-
-// appendMessages appends the long messages of all attempts, with the attempts' numbers. It
-// returns nil if none has changed; then the stored ones remain, perhaps with some of
-// attempts that are no longer in the record.
-func appendMessages(b []byte, c *task.Change) []byte {
-	changed := false
-	for i := range c.Record.Attempts {
-		a := &c.Record.Attempts[i]
-		changed = changed || record.MessageApart(a) && (c.New || a.Number >= c.FromAttempt)
-	}
-	if !changed {
-		return nil
-	}
-	for i := range c.Record.Attempts {
-		if a := &c.Record.Attempts[i]; record.MessageApart(a) {
-			b = binary.AppendUvarint(b, uint64(a.Number))
-			b = binary.AppendUvarint(b, uint64(len(a.Failure.Message)))
-			b = append(b, a.Failure.Message...)
-		}
-	}
-	return b
-}
-
-// setMessages sets the messages of the attempts with the indexes apart.
-func setMessages(r *task.Record, apart []int, messages []byte) error {
-	for _, i := range apart {
-		a := &r.Attempts[i]
-		message, found := findMessage(messages, a.Number)
-		if !found {
-			return record.ErrDamaged
-		}
-		a.Failure.Message = message
-	}
-	return nil
-}
-
-func findMessage(b []byte, attempt int) (string, bool) {
-	for len(b) > 0 {
-		number, n := binary.Uvarint(b)
-		size, m := binary.Uvarint(b[max(n, 0):])
-		if n <= 0 || m <= 0 || size > uint64(len(b)-n-m) {
-			return "", false
-		}
-		b = b[n+m:]
-		if number == uint64(attempt) {
-			return string(b[:size]), true
-		}
-		b = b[size:]
-	}
-	return "", false
 }

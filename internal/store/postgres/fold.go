@@ -12,6 +12,7 @@ import (
 type entry struct {
 	id       string
 	forget   forgetting
+	seq      uint64       // see task.Change.Seq
 	forgetIn []task.State // final states in which the task is deleted, regardless of forget
 	change   task.Change  // its Record or Setting may be nil
 	// after is the index of the last change that deletes the task, or -1. The verdict does
@@ -106,7 +107,7 @@ func (e *entry) forgetTask(c *task.Change, i int) {
 	case r != nil && r.State.Terminal():
 		return // it is finished by now
 	default:
-		e.forget = max(e.forget, unfinished)
+		e.forget, e.seq = max(e.forget, unfinished), c.Seq
 	}
 	e.change, e.payload, e.metadata, e.after = task.Change{}, nil, nil, i
 }
@@ -119,7 +120,7 @@ func (e *entry) store(c *task.Change) {
 	case c.New:
 		e.payload, e.metadata = c.Record.Payload, c.Record.Metadata
 	case before.Record != nil:
-		e.change.New, e.change.Was = before.New, before.Was
+		e.change.New, e.change.Was, e.change.WasCold = before.New, before.Was, before.WasCold
 		e.change.Notes = slices.Concat(before.Notes, c.Notes)
 		e.change.FromAttempt, e.change.Resumed = min(before.FromAttempt, c.FromAttempt), before.Resumed || c.Resumed
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgcold"
 )
 
 // lockSession takes the lock that shows others that this process is connected. It is
@@ -155,6 +156,9 @@ WHERE id = $1 AND epoch = $2 AND beat = $3 RETURNING epoch`,
 			seen.ID, seen.Epoch, seen.Beat, s.holder, s.o.Node, s.o.Address, s.o.Build).Scan(&epoch)
 		if err == pgx.ErrNoRows {
 			return nil
+		}
+		if err == nil && s.upgraded.Load() {
+			_, err = tx.Exec(ctx, pgcold.KeepCounted, []int32{int32(seen.ID)}, s.holder)
 		}
 		if err != nil {
 			return err

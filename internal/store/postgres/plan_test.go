@@ -90,6 +90,9 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 					changes[j].Record.Durable = storetest.Noted(id, state).Durable
 					changes[j] = storetest.WithNotes(changes[j], "n1", state.String())
 				}
+				if changes[j].WasCold = j%2 == 1 && i > 0 && steps[i-1] == task.Queued; j%2 == 1 && state == task.Queued {
+					changes[j].Cold = storetest.Cold(id, storetest.QueueShelf, j).Cold
+				}
 				r.ForgetAt = time.Now().Add(time.Hour)
 				if state == task.Succeeded {
 					changes[j].Callback = storetest.Small(id+"@finish", task.Queued)
@@ -103,6 +106,14 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, _, err := s.Load(t.Context(), task.Page{Limit: 10}); err != nil {
+				t.Fatal(err)
+			}
+			few := task.ColdRange{From: task.Place{At: 600}, Limit: 10}
+			cold := &task.ColdQuery{Shelves: []task.ShelfRange{{Shelf: storetest.QueueShelf, ColdRange: task.ColdRange{From: task.Place{At: 300}, Limit: 10}}}, ByWake: few, IDs: ids[:9]}
+			if _, err := s.ReadCold(t.Context(), cold); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := s.Contents(t.Context(), ids, 1<<20); err != nil {
 				t.Fatal(err)
 			}
 			storetest.Want(t, s, "none", nil)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgcold"
 	"reparto/internal/store/record"
 )
 
@@ -31,7 +32,7 @@ func (w *row) task(s *Store, d *record.Decoder, want record.Parts) (task.Record,
 	r := task.Record{Task: task.Task{ID: w.id}}
 	_, err := d.Record(w.record, &r, want)
 	if err == nil && want == record.All {
-		err = setMessages(&r, d.Apart, w.messages)
+		err = record.SetMessages(&r, d.Apart, w.messages)
 	}
 	if err == nil && len(w.metadata) > 0 {
 		err = d.Content(w.metadata, &r.Task)
@@ -102,7 +103,7 @@ UNION ALL SELECT id, journal, record FROM reparto.outcome WHERE id = ANY($1::tex
 	return found, s.explain(ctx, "get tasks", err)
 }
 
-// Load returns a page of the unfinished tasks of a journal, or of all that this Store
+// Load returns a page of the warm tasks of a journal, or of all that this Store
 // holds, by journal and ID. Payloads and metadata are left out, but PayloadBytes is set.
 func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
 	ctx, end, err := s.begin(ctx)
@@ -128,13 +129,16 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 			journals = journals[1:]
 		}
 	}
-	limit := max(p.Limit, 1)
+	limit, ofJournal := max(p.Limit, 1), "journal = $1"
+	if s.indexed.Load() {
+		ofJournal = pgcold.WarmOfJournal
+	}
 	page = p.Reuse[:0]
 	for _, journal := range journals {
 		page, err = s.query(ctx, page, record.All,
 			func(w *row) []any { return []any{&w.id, &w.journal, &w.record, &w.messages, &w.size} },
 			`SELECT id, journal, record, messages, coalesce(octet_length(payload), 0) FROM reparto.task
-WHERE journal = $1 AND id COLLATE "POSIX" > $2 ORDER BY id COLLATE "POSIX" LIMIT $3`, journal, after, limit-len(page))
+WHERE `+ofJournal+` AND id COLLATE "POSIX" > $2 ORDER BY id COLLATE "POSIX" LIMIT $3`, journal, after, limit-len(page))
 		if err != nil {
 			return nil, "", s.explain(ctx, "load tasks", err)
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"reparto/internal/store/postgres/pgcold"
 )
 
 // partitionDays is for how many days from today on there are partitions: one more than the
@@ -40,7 +42,11 @@ func (s *Store) runMaintenance() {
 
 // countTasks stores the number of unfinished tasks of each journal that this Store holds.
 func (s *Store) countTasks(ctx context.Context) error {
-	_, err := s.reads.Exec(ctx, `UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal = j.id) WHERE holder = $1`, s.holder)
+	count := `UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal = j.id) WHERE holder = $1`
+	if s.indexed.Load() {
+		count = pgcold.CountTasks
+	}
+	_, err := s.reads.Exec(ctx, count, s.holder)
 	if err == nil { // a message may have been sent while its journal was deleted
 		_, err = s.reads.Exec(ctx, "DELETE FROM reparto.mail m WHERE NOT EXISTS (SELECT FROM reparto.journal j WHERE j.id = m.journal)")
 	}

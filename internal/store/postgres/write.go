@@ -13,6 +13,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres/pgarray"
+	"reparto/internal/store/postgres/pgcold"
 	"reparto/internal/store/postgres/pgnotes"
 )
 
@@ -135,6 +136,9 @@ func (s *Store) renew(ctx context.Context, conn *pgxpool.Conn) error {
 		})
 		return err
 	})
+	if s.upgraded.Load() {
+		b.Queue(pgcold.KeepCounted, ids, s.holder)
+	}
 	if err := conn.SendBatch(ctx, &b).Close(); err != nil {
 		return err
 	}
@@ -162,17 +166,22 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	if err := t.sort(entries); err != nil {
 		return err
 	}
+	for _, e := range entries {
+		t.counts.Add(e.id, &e.change, conflicts || e.change.Swap != nil)
+	}
 	t.begin()
 	t.queueDeletions()
 	notes := notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)
 	notes.QueueUnfold(&t.batch)
 	t.queueSettings()
 	t.queueSwaps()
+	t.queueSwappedMarks()
 	t.queueNew(conflicts)
 	missing := t.queueKnown()
 	t.queueUnsure(&t.revived, &t.changedOutcomes)
 	notes.QueueChanges(&t.batch)
 	t.queueCallbacks(entries)
+	t.counts.QueueAfter(&t.batch, t.journals)
 	if len(entries) == 0 { // find out whether the server is read-only
 		t.batch.Queue("UPDATE reparto.journal SET beat = beat WHERE id = ANY($1)", t.journals)
 	}
@@ -185,12 +194,14 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	// Some tasks are not where the caller expects them, since an earlier Write took effect
 	// although it returned an error.
 	t.batch = pgx.Batch{}
+	t.counts.Repeat()
 	t.begin()
 	notes = notesOf(true, &t.moved, &t.ended)
 	notes.QueueUnfold(&t.batch)
 	t.queueUnsure(&t.moved, &t.ended)
 	notes.QueueChanges(&t.batch)
 	t.queueCallbacks(entries)
+	t.counts.QueueAfter(&t.batch, t.journals)
 	return conn.SendBatch(ctx, &t.batch).Close()
 }
 
@@ -200,8 +211,10 @@ type transaction struct {
 	batch    pgx.Batch
 	journals []int32
 	epochs   []int64
+	counts   pgcold.Counts
 
 	deleted, unfinished []string
+	unfinishedSeqs      []int64
 	finished            []string // to delete if they are in finishedStates
 	finishedStates      []int16
 	settings            []*task.Change
@@ -221,7 +234,10 @@ func (t *transaction) sort(entries []*entry) error {
 		case always:
 			t.deleted = append(t.deleted, e.id)
 		case unfinished:
-			t.unfinished = append(t.unfinished, e.id)
+			t.unfinished, t.unfinishedSeqs = append(t.unfinished, e.id), append(t.unfinishedSeqs, int64(e.seq))
+			if t.s.upgraded.Load() {
+				t.counts.AddUnknown(e.id)
+			}
 		}
 		for _, state := range e.forgetIn {
 			t.finished, t.finishedStates = append(t.finished, e.id), append(t.finishedStates, int16(state))
@@ -275,18 +291,19 @@ func (t *transaction) journalOf(c *task.Change) (id int32, held bool) {
 
 func (t *transaction) begin() {
 	t.batch.Queue("SELECT reparto.fence($1, $2)", t.journals, t.epochs)
+	t.counts.QueueBefore(&t.batch, t.journals)
 }
 
 func (t *transaction) queueDeletions() {
 	if len(t.deleted) > 0 {
-		t.batch.Queue(deleteTasks, t.deleted)
+		t.queueSparingCold(deleteTasks, pgcold.IsWarm, []any{t.deleted})
 		t.batch.Queue(deleteOutcomes, t.deleted)
 	}
 	if len(t.finished) > 0 {
 		t.batch.Queue(deleteInState, t.finished, t.finishedStates)
 	}
 	if len(t.unfinished) > 0 {
-		t.batch.Queue(deleteUnfinished, t.unfinished, t.journals)
+		t.queueSparingCold(deleteUnfinished, pgcold.IsWarmOrOfSeq, []any{t.unfinished, t.journals}, t.unfinishedSeqs)
 	}
 	if t.s.upgraded.Load() {
 		pgnotes.QueueDeletion(&t.batch, slices.Concat(t.deleted, t.unfinished))
@@ -318,6 +335,9 @@ func (t *transaction) queueNew(conflicts bool) {
 	insert := insertTasks
 	if t.s.upgraded.Load() {
 		insert, args = insertTasks3, append(args, &c.enqueued)
+	}
+	if c.marks.Used {
+		insert, args = pgcold.Insert, c.marks.Args(args...)
 	}
 	if conflicts {
 		t.batch.Queue(insert+skipKnown, args...).Query(eachOf(c, nil, conflict))
@@ -394,7 +414,7 @@ func (t *transaction) queueKnown() (missing *bool) {
 		}
 	}
 	if c := &t.moved; len(c.entries) > 0 {
-		t.batch.Queue(updateTasks, &c.ids, &c.journals, &c.states, &c.records, &c.messages).Exec(check(c))
+		t.queueUpdate(c, "").Exec(check(c))
 	}
 	if c := &t.ended; len(c.entries) > 0 {
 		t.queueFinish(c, false).Exec(check(c))
@@ -408,7 +428,7 @@ func (t *transaction) queueUnsure(moved, ended *columns) {
 	conflicts := func(e *entry) { e.verdict = task.Verdict{Code: task.Conflict, Reason: conflictLater} }
 	if c := moved; len(c.entries) > 0 {
 		t.batch.Queue(reviveTasks, &c.ids, &c.journals, &c.was, &c.states, &c.records, &c.messages)
-		t.batch.Queue(updateTasks+" RETURNING t.id", &c.ids, &c.journals, &c.states, &c.records, &c.messages).Query(eachOf(c, nil, conflicts))
+		t.queueUpdate(c, " RETURNING t.id").Query(eachOf(c, nil, conflicts))
 	}
 	if c := ended; len(c.entries) > 0 {
 		t.queueFinish(c, false)

@@ -19,8 +19,9 @@ var errTruncated = fmt.Errorf("a stored value ends too early or has a length tha
 // common, so use one Decoder for a whole scan. It must not be used concurrently. The
 // zero Decoder is ready to use.
 type Decoder struct {
-	names   map[string]string // names of functions and workers, each stored once
-	durable *task.Durable     // the last one; the next record often has the same
+	names     map[string]string // names of functions and workers, each stored once
+	durable   *task.Durable     // the last one; the next record often has the same
+	lastShelf decodedShelf
 
 	// Apart holds the indexes of those attempts in the last record that have a
 	// separately stored message. The next call of Record overwrites it.

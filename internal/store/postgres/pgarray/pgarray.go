@@ -19,6 +19,15 @@ type Array struct {
 	elements []byte // each after its size
 }
 
+// Strings returns an array of texts.
+func Strings(all []string) *Array {
+	a := &Array{}
+	for _, s := range all {
+		a.AddString(s)
+	}
+	return a
+}
+
 // AddBytes adds a bytea; nil is NULL.
 func (a *Array) AddBytes(b []byte) {
 	if b == nil {

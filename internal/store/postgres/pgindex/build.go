@@ -12,6 +12,9 @@ import (
 // taskIndexes are the indexes of reparto.task that schema/3.sql creates only if the table is small.
 var taskIndexes = []struct{ name, definition string }{
 	{"task_by_enqueued", `(enqueued, id COLLATE "POSIX")`},
+	{"task_warm", `((journal + 0), id COLLATE "POSIX") WHERE wake IS NULL`},
+	{"task_by_shelf", `((journal + 0), shelf, place, seq, id COLLATE "POSIX") WHERE place IS NOT NULL`},
+	{"task_by_wake", `((journal + 0), wake, seq, id COLLATE "POSIX") WHERE wake IS NOT NULL`},
 }
 
 // missingParts selects each index of the outcomes with each partition that lacks it.

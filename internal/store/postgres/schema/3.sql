@@ -18,6 +18,18 @@ CREATE TABLE reparto.note (
 ) WITH (fillfactor = 70, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 20000, autovacuum_vacuum_cost_delay = 0);
 ALTER TABLE reparto.outcome ADD note_names text[], ADD note_bodies bytea[];
 
+-- The index entry of a cold task, and the counts of these tasks (package pgcold).
+ALTER TABLE reparto.task ADD shelf bytea, ADD place bigint, ADD seq bigint, ADD wake bigint, ADD bytes bigint;
+ALTER TABLE reparto.journal ADD counted bigint; -- the last epoch whose holder has kept both right
+CREATE TABLE reparto.shelf (
+	journal  int,
+	shelf    bytea,
+	tasks    bigint NOT NULL,
+	bytes    bigint NOT NULL,
+	last_seq bigint NOT NULL,
+	PRIMARY KEY (journal, shelf)
+) WITH (fillfactor = 50);
+
 -- skip returns the position in a record after some fields: v is a varint, s a string, f 8 bytes.
 CREATE FUNCTION reparto.skip(r bytea, pos int, fields text) RETURNS int LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
@@ -136,6 +148,9 @@ BEGIN
 	IF small THEN
 		UPDATE reparto.task t SET enqueued = reparto.record_time(t.record, false);
 		CREATE INDEX task_by_enqueued ON reparto.task (enqueued, id COLLATE "POSIX");
+		CREATE INDEX task_warm ON reparto.task ((journal + 0), id COLLATE "POSIX") WHERE wake IS NULL;
+		CREATE INDEX task_by_shelf ON reparto.task ((journal + 0), shelf, place, seq, id COLLATE "POSIX") WHERE place IS NOT NULL;
+		CREATE INDEX task_by_wake ON reparto.task ((journal + 0), wake, seq, id COLLATE "POSIX") WHERE wake IS NOT NULL;
 		UPDATE reparto.meta SET indexed = true;
 	END IF;
 END $$;

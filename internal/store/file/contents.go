@@ -1,0 +1,57 @@
+package file
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/record"
+	"reparto/internal/store/segment"
+)
+
+// Contents returns the payloads and metadata of tasks, up to about maxBytes. It leaves out damaged
+// ones, which Get reports. It blocks for the disk.
+func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) ([]task.Content, error) {
+	ids = slices.Sorted(slices.Values(ids)) // an iterator finds the next key faster than any other
+	return reading(ctx, s, func(in *instance) (found []task.Content, err error) {
+		it, err := in.view.NewIter(&pebble.IterOptions{LowerBound: []byte(contentPrefix), UpperBound: after(contentPrefix)})
+		if err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, it.Close()) }()
+		var d record.Decoder
+		var key []byte
+		found = make([]task.Content, 0, len(ids))
+		for _, id := range ids {
+			if maxBytes <= 0 || ctx.Err() != nil {
+				break
+			}
+			key = appendKey(key[:0], contentPrefix, id)
+			value, there := seek(it, key)
+			var t task.Task
+			if _, apart := segment.ParseRef(value); apart {
+				there, err = in.body(key, func(v []byte) error { return d.Content(v, &t) })
+			} else if there {
+				err = d.Content(value, &t)
+			}
+			if there && err == nil {
+				found = append(found, task.Content{ID: id, Payload: t.Payload, Metadata: t.Metadata})
+				maxBytes -= found[len(found)-1].Bytes()
+			}
+			err = nil
+		}
+		return found, nil
+	})
+}
+
+// seek returns the value of a key, which is valid until the iterator moves. If the key is not
+// there, check it.Error.
+func seek(it *pebble.Iterator, key []byte) (value []byte, there bool) {
+	if !it.SeekGE(key) || string(it.Key()) != string(key) {
+		return nil, false
+	}
+	return it.Value(), it.Error() == nil
+}

@@ -1,0 +1,75 @@
+package pgcold
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/record"
+)
+
+// lockRecount is the class of the advisory lock under which a journal is counted.
+const lockRecount = 1919250560
+
+// Shelves counts the cold tasks of the journals. If an older balancer has held one, it first repairs
+// that, which takes a step for each of its cold tasks.
+func Shelves(ctx context.Context, db *pgxpool.Pool, journals []int32) ([]task.ShelfCount, error) {
+	rows, err := db.Query(ctx, "SELECT id FROM reparto.journal WHERE id = ANY($1) AND counted IS DISTINCT FROM epoch", journals)
+	if err != nil {
+		return nil, err
+	}
+	uncounted, err := pgx.CollectRows(rows, pgx.RowTo[int32])
+	if err != nil {
+		return nil, err
+	}
+	for _, journal := range uncounted {
+		if err := recount(ctx, db, journal); err != nil {
+			return nil, err
+		}
+	}
+	rows, err = db.Query(ctx, `SELECT shelf, sum(tasks)::bigint, sum(bytes)::bigint, max(last_seq) FROM reparto.shelf
+WHERE journal = ANY($1) AND tasks > 0 GROUP BY shelf`, journals)
+	if err != nil {
+		return nil, err
+	}
+	var d record.Decoder
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c task.ShelfCount, err error) {
+		var name []byte
+		var lastSeq int64
+		if err = row.Scan(&name, &c.Tasks, &c.Bytes, &lastSeq); err == nil {
+			c.Shelf, err = d.Shelf(name)
+		}
+		c.LastSeq = uint64(lastSeq)
+		return c, err
+	})
+}
+
+// recount makes the tasks warm that have left the state in which they became cold, and corrects the
+// counts by a difference, so that writes can go on meanwhile.
+func recount(ctx context.Context, db *pgxpool.Pool, journal int32) error {
+	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "SET LOCAL statement_timeout = 0"); err != nil {
+			return err
+		}
+		var b pgx.Batch
+		b.Queue("SELECT pg_advisory_xact_lock($1, $2)", lockRecount, journal)
+		b.Queue(`UPDATE reparto.task SET shelf = NULL, place = NULL, seq = NULL, wake = NULL, bytes = NULL
+WHERE journal + 0 = $1 AND wake IS NOT NULL AND state <> CASE WHEN place IS NULL THEN $2::smallint ELSE $3::smallint END`,
+			journal, int16(task.Scheduled), int16(task.Queued))
+		b.Queue(`INSERT INTO reparto.shelf AS s SELECT $1::int, shelf, sum(tasks), sum(bytes), max(seq) FROM (
+	SELECT shelf, 1 AS tasks, bytes, seq FROM reparto.task WHERE journal + 0 = $1 AND wake IS NOT NULL
+	UNION ALL SELECT shelf, -tasks, -bytes, last_seq FROM reparto.shelf WHERE journal = $1) x GROUP BY shelf`+addToCounts, journal)
+		b.Queue("UPDATE reparto.journal SET counted = epoch WHERE id = $1", journal)
+		return tx.SendBatch(ctx, &b).Close()
+	})
+}
+
+// CountTasks stores the number of unfinished tasks in each journal of the holder $1 without reading
+// the cold ones, and deletes the counts that are not needed.
+const CountTasks = `WITH unused AS (DELETE FROM reparto.shelf WHERE ctid = ANY(ARRAY(
+	SELECT ctid FROM reparto.shelf s WHERE tasks = 0 AND journal IN (SELECT id FROM reparto.journal WHERE holder = $1)
+		OR NOT EXISTS (SELECT FROM reparto.journal j WHERE j.id = s.journal) FOR UPDATE SKIP LOCKED)))
+UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal + 0 = j.id AND wake IS NULL)
+	+ (SELECT coalesce(sum(tasks), 0) FROM reparto.shelf s WHERE s.journal = j.id) WHERE holder = $1`

@@ -85,6 +85,7 @@ var table = []Header{
 	{"After", Durable, setAfter},
 	{"After-Options", Durable, setAfterOptions},
 	{"Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.Retention, v) }},
+	{"Failed-Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.FailedRetention, v) }},
 }
 
 func orAdvise(err error, advice string) error {

@@ -28,21 +28,23 @@ type bulkData struct {
 	Conditions              []named
 	Matched                 int64
 	Sentence, Confirm, Back string
+	Nothing, Next           string  // if no task was found
 	Hidden                  []named // fields of the form
 }
 
 func (p *page) dryRun() (any, error) {
 	f := p.filter()
 	do := p.r.FormValue("do")
-	matched, _, more, err := p.bulk(do, f, true)
+	matched, _, rest, err := p.bulk(do, f, true)
 	if err != nil {
 		return nil, err
 	}
 	count := p.number(matched)
-	if more {
+	if rest != "" {
 		count = fmt.Sprintf(p.T["AtLeast"], count)
 	}
 	d := &bulkData{Conditions: p.conditions(f), Matched: matched, Back: "/console/tasks?" + f.query().Encode()}
+	d.Nothing, d.Next = p.nothing(rest, "NothingToChange"), p.next(rest)
 	switch do {
 	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
@@ -53,6 +55,9 @@ func (p *page) dryRun() (any, error) {
 	}
 	query := f.query()
 	query.Set("do", do)
+	if token := p.r.FormValue("page"); token != "" {
+		query.Set("page", token)
+	}
 	if f.To == "" { // tasks that arrive after the count are not changed
 		query.Set("to", time.Now().UTC().Format(time.RFC3339Nano))
 	}
@@ -64,13 +69,12 @@ func (p *page) dryRun() (any, error) {
 
 func (p *page) changeAll() (next string, err error) {
 	f, do := p.filter(), p.r.PostFormValue("do")
-	_, changed, more, err := p.bulk(do, f, false)
-	query := url.Values{"function": {f.Function}}
-	if more {
-		query = f.query()
-		query.Set("more", "1")
+	_, changed, rest, err := p.bulk(do, f, false)
+	next = "/console/tasks?" + url.Values{"function": {f.Function}}.Encode()
+	if rest != "" {
+		next = withParameter(withParameter(bulkPath(do, f), "page", rest), "more", "1")
 	}
-	return withNotice("/console/tasks?"+query.Encode(), noticeOf[do], changed), err
+	return withNotice(next, noticeOf[do], changed), err
 }
 
 // Limits of a change of many tasks.
@@ -79,18 +83,18 @@ const (
 	dryRunTime = time.Second
 )
 
-// bulk changes or counts all tasks that match. more is true if time was up before all were
-// found.
-func (p *page) bulk(do string, f *filter, dry bool) (matched, changed int64, more bool, err error) {
+// bulk changes or counts all tasks that match, from the request's page on. If time was up before
+// all were found, rest is the page token for the others.
+func (p *page) bulk(do string, f *filter, dry bool) (matched, changed int64, rest string, err error) {
 	selected, err := f.wire()
 	if err != nil {
-		return 0, 0, false, err
+		return 0, 0, "", err
 	}
 	limit := bulkTime
 	if dry {
 		limit = dryRunTime
 	}
-	for start, token := time.Now(), ""; ; {
+	for start, token := time.Now(), p.r.FormValue("page"); ; {
 		var resp interface {
 			GetMatched() int64
 			GetChanged() int64
@@ -107,20 +111,20 @@ func (p *page) bulk(do string, f *filter, dry bool) (matched, changed int64, mor
 			err = status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
 		}
 		if err != nil {
-			return matched, changed, false, err
+			return matched, changed, "", err
 		}
 		matched, changed, token = matched+resp.GetMatched(), changed+resp.GetChanged(), resp.GetNextPageToken()
 		if token == "" || time.Since(start) > limit {
-			return matched, changed, token != "", nil
+			return matched, changed, token, nil
 		}
 	}
 }
 
 // failuresData is the data of the template "failures".
 type failuresData struct {
-	Groups       []failureRow
-	Others, Next string
-	Changes      bool
+	Groups                []failureRow
+	Others, Next, Nothing string
+	Changes               bool
 }
 
 type failureRow struct {
@@ -138,7 +142,7 @@ func (p *page) failures() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &failuresData{Next: p.next(resp.NextPageToken), Changes: p.May.Administer || p.May.Submit}
+	d := &failuresData{Next: p.next(resp.NextPageToken), Nothing: p.nothing(resp.NextPageToken, "NoFailures"), Changes: p.May.Administer || p.May.Submit}
 	others := resp.OtherTasks
 	for i, g := range resp.Reasons {
 		if i >= 100 {

@@ -16,7 +16,7 @@ import (
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's
 // address, so it can be shared as a link.
-type filter struct{ ID, State, Function, Reason, Owner, Worker, From, To, Metadata string }
+type filter struct{ ID, State, Function, Key, Reason, Owner, Worker, From, To, Metadata string }
 
 // parameters are the names of the filter's fields in forms and addresses, and in words.
 func (f *filter) parameters() []struct {
@@ -28,7 +28,7 @@ func (f *filter) parameters() []struct {
 		value      *string
 	}{
 		{"id", "IDBegins", &f.ID}, {"state", "State", &f.State}, {"function", "Function", &f.Function}, {"reason", "Reason", &f.Reason},
-		{"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
+		{"key", "Key", &f.Key}, {"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
 		{"metadata", "Metadata", &f.Metadata},
 	}
 }
@@ -48,6 +48,7 @@ func (p *page) checkQuery() error {
 	for _, field := range new(filter).parameters() {
 		known = append(known, field.name)
 	}
+	known = append(known, "order")
 	for name := range p.r.URL.Query() {
 		if !slices.Contains(known, name) {
 			return status.Errorf(codes.InvalidArgument, "this page has no parameter %q%s", short(name, 50), parse.Suggestion(name, known))
@@ -95,7 +96,7 @@ func parseTime(s string) (*timestamppb.Timestamp, error) {
 func (f *filter) wire() (to *pb.TaskFilter, err error) {
 	to = &pb.TaskFilter{
 		State: pb.TaskState(pb.TaskState_value["TASK_STATE_"+f.State]), Function: f.Function, Owner: f.Owner, WorkerId: f.Worker,
-		Reason: f.Reason, IdPrefix: f.ID,
+		Key: f.Key, Reason: f.Reason, IdPrefix: f.ID,
 	}
 	if f.State != "" && to.State == 0 { // which would select all
 		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))

@@ -21,43 +21,61 @@ const (
 
 // tasksData is the data of the template "tasks".
 type tasksData struct {
-	Filter              *filter
-	States              []option
-	Tasks               []taskRow
-	Next                string
-	Changes             bool // the caller may change tasks
-	RetryAll, CancelAll string
+	Filter                         *filter
+	States, Orders                 []option
+	Note, Nothing, Stopped         string // above the tasks, in their place, and below them
+	Keys, Finished                 bool   // the table has these columns
+	Tasks                          []taskRow
+	Next                           string
+	Changes                        bool // the caller may change tasks
+	RetryAll, CancelAll, DeleteAll string
 }
 
 type taskRow struct {
-	ID, Function, Reason, Message string
-	State                         stateData
-	Enqueued                      template.HTML
+	ID, Function, Key, Reason, Message string
+	State                              stateData
+	Enqueued, Finished                 template.HTML
 }
 
 func (p *page) listTasks() (any, error) {
 	f := p.filter()
-	d := &tasksData{Filter: f, States: p.stateOptions(f.State), Changes: p.May.Administer || p.May.Submit}
-	d.RetryAll, d.CancelAll = bulkPath("retry", f), bulkPath("cancel", f)
+	d := &tasksData{Filter: f, States: p.stateOptions(f.State), Orders: p.orderOptions(), Changes: p.May.Administer || p.May.Submit}
+	d.RetryAll, d.CancelAll, d.DeleteAll = bulkPath("retry", f), bulkPath("cancel", f), bulkPath("delete", f)
 	selected, err := f.wire()
+	if err != nil {
+		return nil, err
+	}
+	order, err := p.order(selected.State)
 	if err != nil {
 		return nil, err
 	}
 	token := p.r.FormValue("page")
 	for start := time.Now(); ; {
-		resp, err := p.tasks.ListTasks(p.r.Context(), &pb.ListTasksRequest{Filter: selected, PageSize: int32(tasksPerPage - len(d.Tasks)), PageToken: token})
+		resp, err := p.tasks.ListTasks(p.r.Context(), &pb.ListTasksRequest{Filter: selected, PageSize: int32(tasksPerPage - len(d.Tasks)), PageToken: token, Order: order})
+		if status.Code(err) == codes.FailedPrecondition && token == "" && order != pb.TaskOrder_TASK_ORDER_ID && p.r.FormValue("order") == "" { // NOT_INDEXED
+			order, d.Note = pb.TaskOrder_TASK_ORDER_ID, p.T["NotIndexed"]
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
 		for _, t := range resp.Tasks {
+			d.Keys = d.Keys || t.Key != ""
 			d.Tasks = append(d.Tasks, taskRow{
+				Key: t.Key, Finished: moment(t.FinishTime),
 				ID: t.TaskId, Function: t.Function, State: p.stateOf(t.State, t.Waiting), Enqueued: moment(t.EnqueueTime),
 				Reason: short(t.Failure.GetReason(), 128), Message: short(t.Failure.GetMessage(), 200),
 			})
 		}
 		token = resp.NextPageToken
 		if token == "" || len(d.Tasks) >= tasksPerPage || time.Since(start) > searchTime {
-			d.Next = p.next(token)
+			d.Next, d.Nothing, d.Finished = p.next(token), p.nothing(token, "NoTasks"), order == pb.TaskOrder_TASK_ORDER_FINISHED
+			if d.Next != "" && d.Note != "" {
+				d.Next = withParameter(d.Next, "order", "id")
+			}
+			if d.Next != "" && len(d.Tasks) > 0 && len(d.Tasks) < tasksPerPage {
+				d.Stopped = p.T["SearchStopped"]
+			}
 			return d, nil
 		}
 	}
@@ -99,13 +117,16 @@ var noticeOf = map[string]string{"retry": "HasRetried", "cancel": "HasCancelled"
 
 // withNotice returns a path of the Console with a notice for the page to show.
 func withNotice(path, notice string, n int64) string {
+	return withParameter(withParameter(path, "notice", notice), "n", strconv.FormatInt(n, 10))
+}
+
+func withParameter(path, name, value string) string {
 	u, err := url.Parse(path)
 	if err != nil { // back has parsed it
 		return "/console/"
 	}
 	query := u.Query()
-	query.Set("notice", notice)
-	query.Set("n", strconv.FormatInt(n, 10))
+	query.Set(name, value)
 	u.RawQuery = query.Encode()
 	return u.String()
 }

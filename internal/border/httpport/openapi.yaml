@@ -37,6 +37,7 @@ paths:
         - {name: Reparto-TTL, in: header, schema: {type: string}, description: "How long the task may take in all, from when it may run; instead of Reparto-Timeout. Needs Prefer."}
         - {name: Reparto-Expire-At, in: header, schema: {type: string}, description: "When the task expires; instead of Reparto-TTL. Needs Prefer."}
         - {name: Reparto-Retention, in: header, schema: {type: string}, description: "How long the outcome is kept. Needs Prefer."}
+        - {name: Reparto-Failed-Retention, in: header, schema: {type: string}, description: "How long it is kept if the task fails or expires. Needs Prefer."}
       requestBody:
         content: {"*/*": {schema: {type: string, format: binary}}}
       responses:
@@ -53,6 +54,7 @@ paths:
       parameters:
         - {name: state, in: query, schema: {type: string, enum: [scheduled, queued, running, succeeded, failed, cancelled, expired]}}
         - {name: function, in: query, schema: {type: string}}
+        - {name: key, in: query, schema: {type: string}}
         - {name: owner, in: query, schema: {type: string}, description: "The principal that enqueued the task."}
         - {name: worker_id, in: query, schema: {type: string}, description: "The worker of the last attempt."}
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
@@ -61,11 +63,12 @@ paths:
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
         - {name: enqueued_before, in: query, schema: {type: string, format: date-time}, description: "Enqueued before this time."}
         - {name: metadata, in: query, schema: {type: array, items: {type: string}}, description: "KEY=VALUE among the metadata."}
+        - {name: order, in: query, schema: {type: string, enum: [id, enqueued, finished], default: id}, description: "The highest or latest comes first. finished lists only finished tasks."}
         - {name: page_size, in: query, schema: {type: integer}}
         - {name: page_token, in: query, schema: {type: string}, description: next_page_token of the previous page.}
       responses:
         "200":
-          description: A page.
+          description: A page. Even an empty one may have a next.
           content:
             application/json:
               schema:
@@ -117,6 +120,13 @@ paths:
       summary: Run a failed, cancelled or expired task again.
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/delete:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    post:
+      summary: Delete a finished task.
+      responses:
+        "204": {description: The task is deleted.}
         default: {$ref: "#/components/responses/Error"}
   /v1/openapi.yaml:
     get:

@@ -94,6 +94,7 @@ var waitParameter = option[time.Duration]{"wait", func(to *time.Duration, v stri
 var listParameters = []option[pb.ListTasksRequest]{
 	{"state", func(l *pb.ListTasksRequest, v string) error { return setState(&l.Filter.State, v) }},
 	{"function", func(l *pb.ListTasksRequest, v string) error { l.Filter.Function = v; return nil }},
+	{"key", func(l *pb.ListTasksRequest, v string) error { l.Filter.Key = v; return nil }},
 	{"owner", func(l *pb.ListTasksRequest, v string) error { l.Filter.Owner = v; return nil }},
 	{"worker_id", func(l *pb.ListTasksRequest, v string) error { l.Filter.WorkerId = v; return nil }},
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
@@ -105,6 +106,7 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"enqueued_before", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.EnqueuedBefore, withPlus(v))
 	}},
+	{"order", func(l *pb.ListTasksRequest, v string) error { return setOrder(&l.Order, v) }},
 	{"page_size", func(l *pb.ListTasksRequest, v string) error { return taskheader.SetInt(&l.PageSize, v) }},
 	{"page_token", func(l *pb.ListTasksRequest, v string) error { l.PageToken = v; return nil }},
 }
@@ -138,6 +140,15 @@ func withPlus(value string) string {
 }
 
 const statePrefix = "TASK_STATE_"
+
+func setOrder(to *pb.TaskOrder, value string) error {
+	const prefix = "TASK_ORDER_"
+	n, ok := pb.TaskOrder_value[prefix+strings.TrimPrefix(strings.ToUpper(value), prefix)]
+	if *to = pb.TaskOrder(n); !ok {
+		return errors.New("give enqueued, finished or id")
+	}
+	return nil
+}
 
 func setState(to *pb.TaskState, value string) error {
 	n, ok := pb.TaskState_value[statePrefix+strings.TrimPrefix(strings.ToUpper(value), statePrefix)]

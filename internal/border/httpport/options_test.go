@@ -70,14 +70,14 @@ func TestTaskOf_EachHeader_SetsItsField(t *testing.T) {
 	r := httptest.NewRequest("POST", "/", nil)
 	for name, value := range map[string]string{
 		"Priority": "02", "Key": "k", "Max-Attempts": "010", "Attempt-Timeout": "1m 30s", "Delay": "1d", "Run-At": "1970-01-02", "Backoff": "5",
-		"Backoff-Multiplier": "1.5", "Backoff-Max": "1 min", "Backoff-Jitter": "0.5", "TTL": "2h", "Expire-At": "1970-01-01 01:00:07+01:00", "Retention": "1w",
+		"Backoff-Multiplier": "1.5", "Backoff-Max": "1 min", "Backoff-Jitter": "0.5", "TTL": "2h", "Expire-At": "1970-01-01 01:00:07+01:00", "Retention": "1w", "Failed-Retention": "2w",
 	} {
 		r.Header.Set(headerPrefix+name, value)
 	}
 	want := &pb.EnqueueTask{}
 	if err := prototext.Unmarshal([]byte(`priority: 2 key: "k" max_attempts: 10 attempt_timeout {seconds: 90} delay {seconds: 86400} run_at {seconds: 86400}
 		backoff {initial {seconds: 5} multiplier: 1.5 maximum {seconds: 60} jitter: 0.5} time_to_live {seconds: 7200} expire_time {seconds: 7}
-		retention {seconds: 604800}`), want); err != nil {
+		retention {seconds: 604800} failed_retention {seconds: 1209600}`), want); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := taskOf(r, true); err != nil || !proto.Equal(&got.EnqueueTask, want) {
@@ -102,7 +102,7 @@ func TestList_EachFilter_Selects(t *testing.T) {
 	for _, c := range [][3]string{
 		{"state", "FAILED", "queued"}, {"function", "sum", "echo"}, {"owner", "", "shop"}, {"worker_id", "w1", "w2"}, {"reason", "NOT_A_NUMBER", "X"},
 		{"id_prefix", "order", "x"}, {"enqueued_from", "2020-01-01T00:00:00+01:00", "2200-01-01"}, {"enqueued_before", "2200-01-01+00:00Z", "2020-01-01"},
-		{"metadata", "room=a=b", "room=c"}, {"waiting", "false", "true"},
+		{"metadata", "room=a=b", "room=c"}, {"waiting", "false", "true"}, {"key", "", "k"},
 	} {
 		tried = append(tried, c[0])
 		for i, value := range c[1:] {
@@ -148,5 +148,22 @@ func TestProtect_OriginsAndHosts_AreComparedInNormalForm(t *testing.T) {
 	got = p.do("OPTIONS", "/v1/functions/sum", "", "Origin: https://app.example", "Access-Control-Request-Method: POST", "Access-Control-Request-Headers: reparto-delay")
 	if got.header.Get("Access-Control-Allow-Headers") != "reparto-delay" {
 		t.Errorf("the preflight: %d %v", got.code, got.header)
+	}
+}
+
+func TestTasks_OrderAndDelete_TakeEffect(t *testing.T) {
+	p := open(t, api.Options{}, Options{})
+	for _, id := range []string{"task-b", "task-a"} {
+		p.do("POST", "/v1/functions/sum", "1", "Prefer: wait=60", "Idempotency-Key: "+id)
+	}
+	for query, first := range map[string]string{"": "task-b", "&order=id": "task-b", "&order=enqueued": "task-a", "&order=FINISHED": "task-a", "&order=newest": "give enqueued"} {
+		if got := p.do("GET", "/v1/tasks?page_size=1"+query, ""); !strings.Contains(got.body, first) {
+			t.Errorf("%s: %d %s; want %s", query, got.code, got.body, first)
+		}
+	}
+	for _, want := range []int{204, 404} {
+		if got := p.do("POST", "/v1/tasks/task-a/delete", ""); got.code != want {
+			t.Errorf("delete: %d %s; want %d", got.code, got.body, want)
+		}
 	}
 }

@@ -37,6 +37,7 @@ func (b *Border) plain() map[string]route {
 		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
 		"POST /v1/tasks/{id}/cancel":       {handle: b.cancelTask},
 		"POST /v1/tasks/{id}/retry":        {handle: b.retryTask},
+		"POST /v1/tasks/{id}/delete":       {handle: b.deleteTask},
 		"GET /v1/openapi.yaml":             {handle: describe},
 	}
 }
@@ -164,6 +165,14 @@ func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeTask(w, http.StatusOK, resp.GetTask())
+}
+
+func (b *Border) deleteTask(w http.ResponseWriter, r *http.Request) error {
+	_, err := do[*pb.DeleteTaskResponse](r.Context(), b, r, pb.TaskService_DeleteTask_FullMethodName, &pb.DeleteTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))})
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
 }
 
 func (b *Border) listTasks(w http.ResponseWriter, r *http.Request) error {

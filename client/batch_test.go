@@ -228,6 +228,7 @@ func TestEnqueue_DrainingBalancer_RepeatsRefusedTasksOnly(t *testing.T) {
 }
 
 func TestEnqueue_RequestFails_ErrorSaysWhatIsKnown(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, reason string
 		answer       error

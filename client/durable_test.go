@@ -57,6 +57,7 @@ func TestWait_TaskEnds_ReturnsOutcome(t *testing.T) {
 // context does. If the balancer answers at once that the task is not finished, Wait
 // pauses before it asks again.
 func TestWait_NoBalancer_OutlastsConnectTimeout(t *testing.T) {
+	t.Parallel()
 	k := newFakeDurable(t)
 	k.wait = func(n int) (*pb.WaitTaskResponse, error) {
 		switch {
@@ -91,6 +92,7 @@ func TestWait_ShortContext_DoesNotRepeatCalls(t *testing.T) {
 
 // The balancer may notice a call's time limit before the client does.
 func TestWait_BalancerNoticesDeadlineFirst_ReturnsContextError(t *testing.T) {
+	t.Parallel()
 	k := newFakeDurable(t)
 	k.wait = func(int) (*pb.WaitTaskResponse, error) { return nil, status.Error(codes.DeadlineExceeded, "") }
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

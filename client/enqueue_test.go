@@ -68,7 +68,8 @@ func startReal(t *testing.T) *real {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	wg.Go(func() {
+	var working sync.WaitGroup
+	working.Go(func() {
 		_ = worker.Run(ctx, r.conn, worker.Handlers{
 			"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil },
 			"bad": func(context.Context, worker.Task) ([]byte, error) {
@@ -78,6 +79,7 @@ func startReal(t *testing.T) *real {
 	})
 	t.Cleanup(func() {
 		cancel()
+		working.Wait() // without its balancer, it would wait for an answer
 		s.Close()
 		d.Close()
 		wg.Wait()

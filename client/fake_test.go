@@ -15,9 +15,14 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
+
+	"reparto/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // testTimeout limits every wait in a test; it passes only if the test fails.
 const testTimeout = time.Minute

@@ -116,6 +116,7 @@ func (h halfOpen) Read(p []byte) (int, error) {
 // On a half-open connection, Submit and SubmitFunc return at the task's own time limit
 // instead of waiting for the keepalive to fail.
 func TestTimeout_HalfOpenConnection_Expires(t *testing.T) {
+	t.Parallel()
 	b := echoing(t)
 	var dead atomic.Bool
 	conn, err := grpc.NewClient("passthrough:///halfopen", grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -54,6 +54,7 @@ func TestSubmit_StoppingBalancerRefuses_WaitsForTheNext(t *testing.T) {
 
 // A stopping balancer may take long to end the stream.
 func TestSubmit_RefusedOnLingeringStream_KeepsConnectTimeout(t *testing.T) {
+	t.Parallel()
 	b := newBalancer(t)
 	c := newTestClient(t, b, WithConnectTimeout(2*time.Second))
 	done := submitting(t.Context(), c, Task{Function: "f"})

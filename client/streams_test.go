@@ -124,6 +124,7 @@ func answering(t *testing.T, b *balancer, first func(*stream, *pb.SubmitStreamRe
 
 // Resubmitting an idempotent task must end at some point.
 func TestStream_BreaksRepeatedly_FailsTasks(t *testing.T) {
+	t.Parallel()
 	for name, first := range map[string]func(*stream, *pb.SubmitStreamRequest){
 		"torn": func(s *stream, _ *pb.SubmitStreamRequest) { s.end <- status.Error(codes.Unavailable, "torn") },
 		"refused": func(s *stream, f *pb.SubmitStreamRequest) {

@@ -132,6 +132,7 @@ func TestCancel_BeforeSending_SendsNothing(t *testing.T) {
 }
 
 func TestCancel_AfterSending_ReachesBalancer(t *testing.T) {
+	t.Parallel()
 	b := newBalancer(t)
 	c := newTestClient(t, b)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // enough time to send the task

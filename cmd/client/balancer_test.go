@@ -45,7 +45,10 @@ func startBalancer(t *testing.T, handlers worker.Handlers) *balancer {
 		wg.Wait()
 		conn.Close()
 	})
-	t.Cleanup(b.stop)
+	t.Cleanup(func() {
+		wg.Wait() // the worker leaves first: without its balancer, it would wait for an answer
+		b.stop()
+	})
 	return b
 }
 

@@ -13,6 +13,7 @@ import (
 )
 
 func TestStore_CopyToPostgresAndBack_IsTheSame(t *testing.T) {
+	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	first, second := filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")
 	s := openStore(t, first)
@@ -46,6 +47,7 @@ func TestStore_CopyToPostgresAndBack_IsTheSame(t *testing.T) {
 }
 
 func TestStore_CopyFails_BalancersRefuseDatabaseUntilItSucceeds(t *testing.T) {
+	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	f, err := postgres.Create(t.Context(), url, postgres.Options{Node: "copy"}) // as a killed copy leaves it
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 )
 
 func TestDoctor_HealthyBalancer_ReportsNoFault(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, nil)
 	b.want(t, 0, `3\n`, "submit", "sum", "1,2") // the worker is connected
 	said := b.want(t, 0, `ok    connect             127.0.0.1:.*\nskip  tls .*\nok    http2 .*\nok    idle-worker .*`, "doctor", "--idle", "50ms")

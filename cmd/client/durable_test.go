@@ -176,6 +176,7 @@ func TestPause_HelpTellsOfThePrefetch(t *testing.T) {
 
 // The list of a hundred large workers exceeds gRPC's default limit for received messages.
 func TestWorkers_MoreThanAMessage_AreListed(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, nil)
 	conn, err := grpc.NewClient(b.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

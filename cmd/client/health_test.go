@@ -10,6 +10,7 @@ import (
 )
 
 func TestHealth_EachState_HasItsExitCode(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, nil)
 	ask := func(args ...string) (int, string) {
 		var out bytes.Buffer

@@ -39,6 +39,7 @@ func TestHintNoWorker_OfferedFunction_IsSilent(t *testing.T) {
 }
 
 func TestWaitingCommands_NoWorkerForFunction_PrintHintAndWhatGoesOn(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, nil)
 	b.want(t, cli.OK, "one\n", "enqueue", "--id", "one", "smu", "1,2")
 	const hint = "no worker offers the function smu yet, so its tasks wait: start a worker for it; 'client functions' lists those on offer\n"

@@ -10,6 +10,7 @@ import (
 )
 
 func TestTaskCommands_IDsFromStandardInput_AreTakenInOrder(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, nil)
 	var numbers, want strings.Builder
 	for i := range 3000 { // beyond one batch of enqueue

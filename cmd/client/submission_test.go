@@ -17,6 +17,7 @@ import (
 )
 
 func TestSubmit_LostConnection_Ends(t *testing.T) {
+	t.Parallel()
 	b := startBalancer(t, nil)
 	in, feed := io.Pipe()
 	out := &signalling{first: make(chan struct{})}

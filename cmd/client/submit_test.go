@@ -14,10 +14,14 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // submit runs `client submit` with flags and arguments.
 func submit(t *testing.T, b *balancer, stdin string, args ...string) (code int, stdout, stderr string) {

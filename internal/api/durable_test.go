@@ -102,6 +102,7 @@ func TestCancelAndRetryTask_StoredTask_ChangeItsState(t *testing.T) {
 }
 
 func TestWaitTask_TimeoutPasses_ReturnsTaskAsItIs(t *testing.T) {
+	t.Parallel()
 	h, k := serveShelf(t, dispatch.Options{})
 	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
 	r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(time.Millisecond)})

@@ -148,6 +148,7 @@ func TestSubmit_Text_ReturnsText(t *testing.T) {
 }
 
 func TestSubmit_TimeoutPasses_TaskExpires(t *testing.T) {
+	t.Parallel()
 	h := serve(t, dispatch.Options{}, api.Options{})
 	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Millisecond)})
 	if m := wants(t, err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "QUEUED" {

@@ -36,6 +36,7 @@ type attack struct {
 // TestAnswers_OfAnotherSession_CountOnlyFromSamePrincipal: a worker's stream breaks
 // during a task, and other sessions answer the task with the worker's token.
 func TestAnswers_OfAnotherSession_CountOnlyFromSamePrincipal(t *testing.T) {
+	t.Parallel()
 	w := newTown(t, textBoth)
 	columns := []struct{ kind, function, is string }{
 		{"worker", "sum", "the principal that had the attempt"},

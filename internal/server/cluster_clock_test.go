@@ -15,6 +15,7 @@ import (
 // The test writes the records of a balancer whose clock is an hour ahead or behind. That is
 // all that others see of a balancer's clock.
 func TestCluster_ClocksAnHourApart_AdoptedTasksRunAtOnce(t *testing.T) {
+	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	b := namedBalancer(t, "b", Options{Store: url})
 	b.work(worker.Handlers{"f": quick}, 1)

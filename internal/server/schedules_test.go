@@ -60,6 +60,7 @@ func (w *town) scheduleCalls() []row {
 }
 
 func TestSchedule_OwnerLosesARight_SkipsItsRuns(t *testing.T) {
+	t.Parallel()
 	token, hash := auth.NewToken()
 	entry := func(rights string) string { return fmt.Sprintf("  - {name: owner, tokens: [%s], %s}\n", hash, rights) }
 	full := entry("submit: [sum], schedule: [mine]")

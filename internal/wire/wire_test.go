@@ -16,6 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
+
+	"reparto/internal/test/testkit"
 )
 
 // kinds has a constructor for each kind of message.
@@ -320,7 +322,7 @@ func TestUnmarshal_DamagedMessages_MatchesLibrary(t *testing.T) {
 		for i := range min(len(whole), 300) {
 			compareWithLibrary(t, m, whole[:i])
 			changed := slices.Clone(whole)
-			for _, bit := range []byte{1, 2, 7, 8, 0x80} {
+			for _, bit := range testkit.Scale([]byte{0x81}, []byte{1, 2, 7, 8, 0x80}) {
 				changed[i] = whole[i] ^ bit
 				compareWithLibrary(t, m, changed)
 			}

@@ -170,6 +170,7 @@ func TestWork_PrincipalGone_IsRefused(t *testing.T) {
 }
 
 func TestListFunctions_LostAttempts_AreCounted(t *testing.T) {
+	t.Parallel()
 	h := serve(t, dispatch.Options{}, api.Options{})
 	ctx, cancel := context.WithCancel(h.ctx)
 	defer cancel()

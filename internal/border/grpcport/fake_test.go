@@ -22,7 +22,10 @@ import (
 	"reparto/internal/test/testkit/apitest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // Limits of the contract that are not options of the Server.
 const (

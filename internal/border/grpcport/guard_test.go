@@ -55,6 +55,7 @@ func TestTasks_OfAnotherPrincipal_AreNotFound(t *testing.T) {
 // TestRegister_WorkerIDOfAnotherPrincipal_IsRefused: a worker cannot replace the session of another principal's
 // worker.
 func TestRegister_WorkerIDOfAnotherPrincipal_IsRefused(t *testing.T) {
+	t.Parallel()
 	d, as := apitest.Principals(t, map[string]string{"farm": `work: ["*"]`, "thief": `work: ["*"]`})
 	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
 	register := func(name string) error {
@@ -105,6 +106,7 @@ func TestSubmitStream_ForbiddenTask_IsRefusedAlone(t *testing.T) {
 // TestStreams_ExpiredToken_End: a stream ends when its credentials expire, even if the
 // directory does not change.
 func TestStreams_ExpiredToken_End(t *testing.T) {
+	t.Parallel()
 	token, hash := auth.NewToken()
 	file := filepath.Join(t.TempDir(), "auth.yaml")
 	yaml := fmt.Sprintf("principals:\n  - {name: p, tokens: [{hash: %q, expires: %s}], submit: ['*']}\n",

@@ -82,6 +82,7 @@ func (w *rawWorker) run(tasks int) {
 // interrupts the worker's other tasks. After the worker has reconnected, the task with
 // the oversize result fails and the others finish normally.
 func TestWork_OversizeResult_FailsItsTaskAlone(t *testing.T) {
+	t.Parallel()
 	for what, c := range map[string]struct {
 		slots    int32
 		tasks    int

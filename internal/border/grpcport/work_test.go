@@ -213,6 +213,7 @@ func TestWork_StreamBreaks_TasksMove(t *testing.T) {
 }
 
 func TestWork_Heartbeats_KeepSession(t *testing.T) {
+	t.Parallel()
 	h := serve(t, dispatch.Options{Heartbeat: time.Second}, api.Options{})
 	w := h.worker("w1", 1, "f")
 	for range 2 { // no other frames are sent in either direction
@@ -289,6 +290,7 @@ func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
 // TestWork_MaxPayload_RoutesAndFails: a worker gets no payload above its limit, and the
 // client receives the reason.
 func TestWork_MaxPayload_RoutesAndFails(t *testing.T) {
+	t.Parallel()
 	for text, reason := range map[bool]string{true: task.ReasonPayloadTooLargeForText, false: task.ReasonPayloadTooLargeForWorker} {
 		h := serve(t, dispatch.Options{ClaimWindow: time.Millisecond}, api.Options{})
 		small := h.register(&pb.Register{WorkerId: "small", Functions: []string{"f"}, Slots: 1, MaxPayloadBytes: 3, Text: text})

@@ -10,6 +10,7 @@ import (
 )
 
 func TestListen_OnePort_LeavesTheOtherClosed(t *testing.T) {
+	t.Parallel()
 	a, err := Listen(Options{WorkerAddress: "localhost:0"})
 	if err != nil {
 		t.Fatal(err)
@@ -31,6 +32,7 @@ func TestListen_OnePort_LeavesTheOtherClosed(t *testing.T) {
 }
 
 func TestClose_NotServed_FreesThePorts(t *testing.T) {
+	t.Parallel()
 	a, err := Listen(Options{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
@@ -41,6 +43,7 @@ func TestClose_NotServed_FreesThePorts(t *testing.T) {
 }
 
 func TestDrain_RunningTask_Finishes(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	doer, busy, idle, unregistered := h.worker("worker_1"), h.client(), h.client(), h.dial(h.a.WorkerAddr())
 	busy.send("TASK|t1|1\n")
@@ -67,6 +70,7 @@ func TestDrain_RunningTask_Finishes(t *testing.T) {
 }
 
 func TestDrain_Timeout_AnswersAndDisconnects(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{DrainTimeout: 100 * time.Millisecond})
 	w, c := h.worker("worker_1"), h.client()
 	c.send("TASK|t1|1\nTASK|t2|1\n")
@@ -93,6 +97,7 @@ func TestDrain_Timeout_AnswersAndDisconnects(t *testing.T) {
 }
 
 func TestClient_NoBalancer_GetsAnError(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{DrainTimeout: 200 * time.Millisecond, ConnectTimeout: 200 * time.Millisecond})
 	c, w := h.client(), h.worker("worker_1") // the worker is acknowledged without a balancer
 	_ = h.conn.Close()

@@ -15,6 +15,7 @@ import (
 )
 
 func TestClient_OneTask_GetsItsResult(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -26,6 +27,7 @@ func TestClient_OneTask_GetsItsResult(t *testing.T) {
 }
 
 func TestClient_HalfClose_GetsItsResult(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(sum)
 	for _, line := range []string{"TASK|t1|1,2,3\n", "TASK|t1|1,2,3"} {
@@ -41,6 +43,7 @@ func TestClient_HalfClose_GetsItsResult(t *testing.T) {
 }
 
 func TestClient_HalfCloseWithoutWorker_GetsItsResultLater(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	c := h.client()
 	c.send("TASK|t1|1,2,3\nTASK|t2|4\n")
@@ -53,6 +56,7 @@ func TestClient_HalfCloseWithoutWorker_GetsItsResultLater(t *testing.T) {
 }
 
 func TestClient_SeveralLinesInOneSegment_AreSeveralTasks(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{ResultGap: 500 * time.Millisecond})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -71,6 +75,7 @@ func TestClient_SeveralLinesInOneSegment_AreSeveralTasks(t *testing.T) {
 }
 
 func TestClient_EqualIDs_GetTheirOwnResults(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{ResultGap: 50 * time.Millisecond})
 	release := make(chan struct{})
 	h.grpcWorker(func(ctx context.Context, t worker.Task) ([]byte, error) {
@@ -89,6 +94,7 @@ func TestClient_EqualIDs_GetTheirOwnResults(t *testing.T) {
 }
 
 func TestClient_DataWithBars_IsUnchanged(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -100,6 +106,7 @@ func TestClient_DataWithBars_IsUnchanged(t *testing.T) {
 }
 
 func TestClient_MalformedLines_AreSkipped(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -121,6 +128,7 @@ func TestClient_MalformedLines_AreSkipped(t *testing.T) {
 }
 
 func TestClient_Disconnected_CancelsItsTasks(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	started, cancelled := make(chan struct{}, 2), make(chan struct{}, 2)
 	h.grpcWorker(func(ctx context.Context, t worker.Task) ([]byte, error) {
@@ -140,6 +148,7 @@ func TestClient_Disconnected_CancelsItsTasks(t *testing.T) {
 }
 
 func TestClient_ClosedBothSides_IsNoticed(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	cancelled := make(chan struct{})
 	h.grpcWorker(func(ctx context.Context, t worker.Task) ([]byte, error) {
@@ -159,6 +168,7 @@ func TestClient_ClosedBothSides_IsNoticed(t *testing.T) {
 // A client that has closed its connection looks like one that still reads, until
 // it has been sent something. The reset may be late, so several clients try.
 func TestClient_ClosedBeforeItsResult_ResultIsUndelivered(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{AckGap: -1})
 	w := h.worker("worker_1")
 	for range 100 {
@@ -178,6 +188,7 @@ func TestClient_ClosedBeforeItsResult_ResultIsUndelivered(t *testing.T) {
 }
 
 func TestClient_ResultTooLong_GetsAnError(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(func(_ context.Context, t worker.Task) ([]byte, error) {
 		switch string(t.Payload) {
@@ -203,6 +214,7 @@ func TestClient_ResultTooLong_GetsAnError(t *testing.T) {
 }
 
 func TestClient_TaskTimeout_GetsAnError(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{TaskTimeout: 50 * time.Millisecond}) // and there is no worker
 	c := h.client()
 	c.send("TASK|t1|1\n")
@@ -213,6 +225,7 @@ func TestClient_TaskTimeout_GetsAnError(t *testing.T) {
 }
 
 func TestClient_ManyAtOnce_AllConnect(t *testing.T) {
+	t.Parallel()
 	const clients, tasks = 200, 5
 	h := open(t, Options{})
 	h.grpcWorker(sum)

@@ -19,6 +19,7 @@ func parseFlags(t *testing.T, args ...string) (Options, error) {
 }
 
 func TestFlags_Defaults_AreThoseOfOptions(t *testing.T) {
+	t.Parallel()
 	o, err := parseFlags(t)
 	if err != nil {
 		t.Fatal(err)
@@ -38,6 +39,7 @@ func TestFlags_Defaults_AreThoseOfOptions(t *testing.T) {
 }
 
 func TestFlags_ZeroOrInvalid_AreConvertedOrRefused(t *testing.T) {
+	t.Parallel()
 	o, err := parseFlags(t, "--legacy-ack-gap", "0", "--legacy-result-gap", "0", "--legacy-keepalive", "0", "--legacy-report-interval", "0",
 		"--legacy-worker-max-message", "0", "--legacy-client-max-message", "0")
 	if err != nil || o.ReportInterval >= 0 || o.AckGap >= 0 || o.ResultGap >= 0 || o.KeepAlive >= 0 || o.WorkerMaxMessage >= 0 || o.ClientMaxMessage >= 0 {

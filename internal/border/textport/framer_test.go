@@ -38,6 +38,7 @@ func cutUp(input string, limit int, sizes []byte) (lines []string, rest string, 
 }
 
 func TestFramer_LineOverLimit_Fails(t *testing.T) {
+	t.Parallel()
 	for _, sizes := range [][]byte{nil, {0}, {6}, {99}} {
 		at := strings.Repeat("x", 100)
 		if lines, rest, err := cutUp(at+"\n"+at+"\n"+at, 100, sizes); err != nil || len(lines) != 2 || rest != at {
@@ -52,6 +53,7 @@ func TestFramer_LineOverLimit_Fails(t *testing.T) {
 }
 
 func TestFramer_LargeBuffer_IsReleased(t *testing.T) {
+	t.Parallel()
 	f := framer{max: 1 << 20}
 	long := strings.Repeat("x", 200_000) + "\n"
 	for len(long) > 0 {

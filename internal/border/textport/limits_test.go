@@ -43,6 +43,7 @@ func (h *stack) wantTooLarge(payload, says string) {
 }
 
 func TestOldWorker_LongTask_RunsAtTheGRPCWorkerBesideIt(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.oldWorker("worker_1")
 	h.oldWorker("worker_2")
@@ -63,6 +64,7 @@ func TestOldWorker_LongTask_RunsAtTheGRPCWorkerBesideIt(t *testing.T) {
 }
 
 func TestOldWorkersAlone_LongTask_FailsWithTheReason(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	for i := range 3 {
 		h.oldWorker(fmt.Sprint("worker_", i))
@@ -86,6 +88,7 @@ func TestOldWorkersAlone_LongTask_FailsWithTheReason(t *testing.T) {
 }
 
 func TestOldWorker_AtTheEdge(t *testing.T) {
+	t.Parallel()
 	payload := func(n int) string { return strings.Repeat("0", n-4) + ",1,2" } // n bytes
 	const sum = "3"
 	const overhead = len("ASSIGN_TASK|task_0000cafe|\n")
@@ -93,6 +96,7 @@ func TestOldWorker_AtTheEdge(t *testing.T) {
 		option, most int // maximum length of a line; 0: any
 	}{"default": {0, 1024}, "raised": {2048, 2048}, "off": {-1, 0}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			h := open(t, Options{WorkerMaxMessage: x.option})
 			lines := make(chan string, 10)
 			w := h.worker("worker_1")
@@ -152,6 +156,7 @@ func (p *peer) obeyWhole(size int, lines chan<- string) {
 }
 
 func TestOldWorker_AckLongerThanItReads_IsNotSent(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w := h.dial(h.a.WorkerAddr())
 	w.send("REGISTER|" + strings.Repeat("i", 1020) + "\n")
@@ -165,6 +170,7 @@ func TestOldWorker_AckLongerThanItReads_IsNotSent(t *testing.T) {
 
 // A balancer that does not support limits may assign any task.
 func TestAssign_LineOverTheLimit_IsAnsweredHere(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	s := &workerSession{a: h.a}
 	var got Answer
@@ -175,6 +181,7 @@ func TestAssign_LineOverTheLimit_IsAnsweredHere(t *testing.T) {
 }
 
 func TestOldClient_LongResult_IsAnError(t *testing.T) {
+	t.Parallel()
 	for name, x := range map[string]struct{ option, most int }{"default": {0, 1024}, "raised": {1500, 1500}} {
 		t.Run(name, func(t *testing.T) {
 			h := open(t, Options{ClientMaxMessage: x.option})

@@ -22,10 +22,14 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // maxWait is the time limit for events that must happen.
 const maxWait = time.Minute

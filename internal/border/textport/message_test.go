@@ -8,6 +8,7 @@ import (
 )
 
 func TestParse_EachLine_IsAMessageOrAnError(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string]struct {
 		v        verb
 		id, data string
@@ -41,6 +42,7 @@ func TestParse_EachLine_IsAMessageOrAnError(t *testing.T) {
 }
 
 func TestSelfContained_UnterminatedMessage_IsRecognised(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string]bool{
 		"TASK|t1|1": true, "TASK|t1|": true, "REGISTER|w": true, "TASK_RESULT|t1|x": true,
 		"TASK|t1": false, "TASK": false, "TASK||1": false, "REGISTER|": false, "REGISTER": false, "TASK|t1|\xc3": false,
@@ -52,6 +54,7 @@ func TestSelfContained_UnterminatedMessage_IsRecognised(t *testing.T) {
 }
 
 func TestOneLine_LineEnding_IsRemoved(t *testing.T) {
+	t.Parallel()
 	for in, want := range map[string]string{"": "", "a": "a", "a\n": "a", "a\r\n\r\n": "a", " a ": " a ", "a\tb|c": "a\tb|c"} {
 		if got, err := oneLine([]byte(in)); string(got) != want || err != nil {
 			t.Errorf("%q: got %q, %v", in, got, err)

@@ -8,6 +8,7 @@ import (
 )
 
 func TestNames_AnyID_IsValidForTheBalancer(t *testing.T) {
+	t.Parallel()
 	for _, own := range []string{"", "task_0000cafe", "ñ \x00|@", strings.Repeat("x", 1000)} {
 		id := taskID("0123abcd", 1<<63, 1<<63, []byte(own))
 		if err := task.CheckID(id); err != nil {
@@ -31,6 +32,7 @@ func TestNames_AnyID_IsValidForTheBalancer(t *testing.T) {
 }
 
 func TestNames_TaskID_ContainsTheClientsID(t *testing.T) {
+	t.Parallel()
 	for _, own := range []string{"", "task_0000cafe", "a.b.c", "....", strings.Repeat("x", 90)} {
 		if got, ok := ownID(taskID("0123abcd", 7, 3, []byte(own))); got != own || !ok {
 			t.Errorf("%q: got %q, %t", own, got, ok)
@@ -49,6 +51,7 @@ func TestNames_TaskID_ContainsTheClientsID(t *testing.T) {
 }
 
 func TestLoggable_ControlCharacters_AreEscaped(t *testing.T) {
+	t.Parallel()
 	for in, want := range map[string]string{
 		"plain ñ": "plain ñ", "a\x1b[2Jb": `a\x1b[2Jb`, "\r\n\t\x00": `\r\n\t\x00`, "\xff": `\xff`, "\u202e": `\u202e`,
 		strings.Repeat("x", 200): strings.Repeat("x", 200), strings.Repeat("x", 201): strings.Repeat("x", 200) + "…",

@@ -7,6 +7,7 @@ import (
 )
 
 func TestOptions_Zero_HaveDefaults(t *testing.T) {
+	t.Parallel()
 	o, err := Options{ClientAddress: "localhost:8888"}.validate()
 	if err != nil {
 		t.Fatal(err)
@@ -18,6 +19,7 @@ func TestOptions_Zero_HaveDefaults(t *testing.T) {
 }
 
 func TestOptions_EachLimit_IsChecked(t *testing.T) {
+	t.Parallel()
 	const ms = time.Millisecond
 	base := Options{WorkerAddress: "localhost:8889"}
 	for name, x := range map[string]struct {

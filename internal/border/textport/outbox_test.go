@@ -15,6 +15,7 @@ import (
 )
 
 func TestOutbox_Limits_BoundTasksAndBytes(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newOutbox(&Options{MaxInFlight: 3, MaxInFlightBytes: 100})
 		ctx := t.Context()
@@ -55,6 +56,7 @@ func TestOutbox_Limits_BoundTasksAndBytes(t *testing.T) {
 }
 
 func TestOutbox_OneTaskAtATime_HasNoGap(t *testing.T) {
+	t.Parallel()
 	b := newOutbox(&Options{MaxInFlight: 3, MaxInFlightBytes: 100})
 	b.reserve(t.Context(), 1)
 	b.put(reply{size: 1})
@@ -72,6 +74,7 @@ func TestOutbox_OneTaskAtATime_HasNoGap(t *testing.T) {
 }
 
 func TestPace_Results_KeepTheGap(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		waited := func(p *pace, pipelined bool) time.Duration {
 			began := time.Now()
@@ -95,6 +98,7 @@ func TestPace_Results_KeepTheGap(t *testing.T) {
 }
 
 func TestClient_MoreTasksThanMaxInFlight_AllGetResults(t *testing.T) {
+	t.Parallel()
 	const tasks = 3000
 	h := open(t, Options{MaxInFlight: 10, ResultGap: -1})
 	var mu sync.Mutex
@@ -114,6 +118,7 @@ func TestClient_MoreTasksThanMaxInFlight_AllGetResults(t *testing.T) {
 }
 
 func TestClient_ManyTasks_HaveNoGap(t *testing.T) {
+	t.Parallel()
 	// With a pause of ResultGap for each result this would take 100 s, far longer than
 	// maxWait.
 	h := open(t, Options{ResultGap: 5 * time.Millisecond})
@@ -154,6 +159,7 @@ func (h *stack) pipeline(tasks int) {
 }
 
 func TestClient_DoesNotRead_IsDisconnected(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{WriteTimeout: 100 * time.Millisecond, MaxInFlight: 64, ClientMaxMessage: -1})
 	h.grpcWorker(func(_ context.Context, t worker.Task) ([]byte, error) { return make([]byte, 1<<20), nil })
 	c, other := h.client(), h.client()

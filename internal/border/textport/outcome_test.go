@@ -12,6 +12,7 @@ import (
 )
 
 func TestErrorText_Failure_BeginsWithError(t *testing.T) {
+	t.Parallel()
 	for want, err := range map[string]error{
 		"no":                                   &client.TaskError{Reason: "HANDLER_ERROR", Message: "no"},
 		"a b":                                  &client.TaskError{Message: "a\r\n\nb\n"},
@@ -28,6 +29,7 @@ func TestErrorText_Failure_BeginsWithError(t *testing.T) {
 }
 
 func TestErrorText_ErrorOfTheAdapter_IsPlain(t *testing.T) {
+	t.Parallel()
 	const stopping = "the text adapter is shutting down"
 	for _, err := range []error{context.Canceled, &client.Error{Reason: "CONTEXT_ENDED", Message: "no outcome"}} {
 		if got := errorText(err); got != stopping {
@@ -40,6 +42,7 @@ func TestErrorText_ErrorOfTheAdapter_IsPlain(t *testing.T) {
 }
 
 func TestFailure_ErrorResult_IsRecognised(t *testing.T) {
+	t.Parallel()
 	for data, want := range map[string]struct {
 		message string
 		failed  bool
@@ -51,6 +54,7 @@ func TestFailure_ErrorResult_IsRecognised(t *testing.T) {
 }
 
 func TestAppendReply_AtTheLimit_FitsOrSaysWhy(t *testing.T) {
+	t.Parallel()
 	const id, limit = "task_0000cafe", 1024
 	room := limit - resultLen(id)
 	for name, c := range map[string]struct {

@@ -38,6 +38,7 @@ func (h *stack) reportedPeers() map[report.Kind]report.Peer {
 }
 
 func TestReport_TextPeers_ReachTheBalancer(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{ID: "web1", ReportInterval: 5 * time.Millisecond})
 	h.worker("worker_1").obey(textSum)
 	c := h.client()
@@ -67,6 +68,7 @@ func TestReport_TextPeers_ReachTheBalancer(t *testing.T) {
 // The last report contains all events since the previous one, and the reports of
 // another run are added.
 func TestReport_Stop_SendsALastOne(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{ID: "web1"})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -105,6 +107,7 @@ func TestReport_Stop_SendsALastOne(t *testing.T) {
 }
 
 func TestReport_TurnedOff_SendsNothing(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{ReportInterval: -1})
 	c := h.client()
 	h.counts(func(n Counters) bool { return n.OpenClients == 1 })
@@ -138,6 +141,7 @@ func (d *rejectingConn) asked() int { d.mu.Lock(); defer d.mu.Unlock(); return d
 
 // Repeated failures are logged once, and so is the first success after them.
 func TestReport_Failures_AreLoggedOnce(t *testing.T) {
+	t.Parallel()
 	log := new(logBuffer)
 	a, err := Listen(Options{ClientAddress: "127.0.0.1:0", ReportInterval: time.Millisecond, Log: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
@@ -173,6 +177,7 @@ func TestReport_Failures_AreLoggedOnce(t *testing.T) {
 
 // A balancer that does not answer delays the adapter's end only briefly.
 func TestReport_HangingBalancer_DelaysTheEndBriefly(t *testing.T) {
+	t.Parallel()
 	a, err := Listen(Options{ClientAddress: "127.0.0.1:0", ReportInterval: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
@@ -208,6 +213,7 @@ func (h hanging) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ 
 }
 
 func TestReport_DefaultID_HasMachineAndPorts(t *testing.T) {
+	t.Parallel()
 	var ids []string
 	for _, o := range []Options{
 		{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0"}, {ClientAddress: "127.0.0.1:0"}, {WorkerAddress: "127.0.0.1:0", ID: "web1"},

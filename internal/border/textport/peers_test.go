@@ -41,6 +41,7 @@ func shown(t *peerTable) string {
 }
 
 func TestPeers_Connections_AreCounted(t *testing.T) {
+	t.Parallel()
 	p, now := newTable(10)
 	one, again := p.from("10.0.0.1"), p.from("::ffff:10.0.0.1") // the same address as IPv4 and as IPv6
 	w := p.enter(report.Worker, &net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"}, &net.TCPAddr{IP: net.IPv6zero, Port: 8889})
@@ -67,6 +68,7 @@ func TestPeers_Connections_AreCounted(t *testing.T) {
 }
 
 func TestPeers_Full_RemovesTheOldest(t *testing.T) {
+	t.Parallel()
 	const most = 4
 	p, now := newTable(most)
 	var entries []*peerEntry
@@ -121,6 +123,7 @@ func TestPeers_Full_RemovesTheOldest(t *testing.T) {
 // Time passes while the table is read, but no peer may have been seen after the time of
 // the report: the balancer would reject that.
 func TestPeers_BusyPeer_IsNotSeenInTheFuture(t *testing.T) {
+	t.Parallel()
 	p, now := newTable(10)
 	p.now = func() time.Time { now.pass(time.Microsecond); return now.now }
 	e := p.from("10.0.0.1")
@@ -133,6 +136,7 @@ func TestPeers_BusyPeer_IsNotSeenInTheFuture(t *testing.T) {
 }
 
 func TestPeers_TenThousand_AreKept(t *testing.T) {
+	t.Parallel()
 	o, err := Options{ClientAddress: "localhost:8888"}.validate()
 	if err != nil {
 		t.Fatal(err)
@@ -190,6 +194,7 @@ func BenchmarkConnect(b *testing.B) {
 
 // The balancer accepts only IP addresses and short names of ports in a report.
 func TestPeers_UnixSocket_IsReportedAsThisMachine(t *testing.T) {
+	t.Parallel()
 	socket := &net.UnixAddr{Net: "unix", Name: "/run/" + strings.Repeat("d", 80) + "/text clients"}
 	table := newPeerTable(1)
 	table.enter(report.Client, &net.UnixAddr{Net: "unix"}, socket)

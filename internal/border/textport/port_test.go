@@ -7,6 +7,7 @@ import (
 )
 
 func TestListen_PortInUse_Fails(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -23,6 +24,7 @@ func TestListen_PortInUse_Fails(t *testing.T) {
 }
 
 func TestPort_MaxConnections_ClosesFurtherOnes(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{MaxConnections: 2})
 	h.grpcWorker(sum)
 	one, two := h.client(), h.client()

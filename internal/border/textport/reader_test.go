@@ -16,6 +16,7 @@ import (
 )
 
 func TestReader_AnyLineEnding_EndsAMessage(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(sum)
 	for name, line := range map[string]string{
@@ -34,6 +35,7 @@ func TestReader_AnyLineEnding_EndsAMessage(t *testing.T) {
 }
 
 func TestReader_LateLineFeed_IsNoMessage(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -46,6 +48,7 @@ func TestReader_LateLineFeed_IsNoMessage(t *testing.T) {
 }
 
 func TestReader_LineInSegments_IsOneMessage(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{Quiet: time.Second}) // longer than any pause between two segments
 	h.grpcWorker(sum)
 	for _, end := range []string{"\n", ""} {
@@ -62,6 +65,7 @@ func TestReader_LineInSegments_IsOneMessage(t *testing.T) {
 }
 
 func TestReader_PauseWithinMessage_DoesNotEndIt(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{Quiet: 10 * time.Millisecond})
 	h.grpcWorker(sum)
 	c := h.client()
@@ -79,6 +83,7 @@ func (p *peer) wantSilenceUnlessLast(piece string) {
 }
 
 func TestReader_LongMessage_IsWhole(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{MaxLine: 200_000, ClientMaxMessage: -1})
 	h.grpcWorker(func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil })
 	c := h.client()
@@ -93,6 +98,7 @@ func TestReader_LongMessage_IsWhole(t *testing.T) {
 }
 
 func TestReader_OverlongLine_EndsOnlyItsConnection(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{MaxLine: 1000})
 	h.grpcWorker(sum)
 	other := h.client()
@@ -107,6 +113,7 @@ func TestReader_OverlongLine_EndsOnlyItsConnection(t *testing.T) {
 }
 
 func TestReader_SlowMessage_EndsOnlyItsConnection(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{MessageTimeout: 150 * time.Millisecond, Quiet: maxWait}) // no peer is silent for so long
 	h.grpcWorker(sum)
 	other, silent, dribbles := h.client(), h.client(), h.client()
@@ -151,6 +158,7 @@ func (c *scripted) Read(b []byte) (int, error) {
 }
 
 func TestReader_DataAtTheTimeout_IsStillRead(t *testing.T) {
+	t.Parallel()
 	o, err := Options{ClientAddress: ":0"}.validate()
 	if err != nil {
 		t.Fatal(err)

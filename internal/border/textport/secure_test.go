@@ -33,6 +33,7 @@ func (h *stack) overTLS(addr net.Addr, trust *x509.CertPool) *peer {
 }
 
 func TestTLS_OldPrograms_Work(t *testing.T) {
+	t.Parallel()
 	h, trust := openTLS(t, Options{})
 	w := h.overTLS(h.a.WorkerAddr(), trust)
 	w.send("REGISTER|w1") // no line feed: the message is complete once the peer is silent
@@ -59,6 +60,7 @@ func TestTLS_OldPrograms_Work(t *testing.T) {
 }
 
 func TestTLS_HalfClosedClientVanishes_IsNoticed(t *testing.T) {
+	t.Parallel()
 	h, trust := openTLS(t, Options{})
 	c := h.overTLS(h.a.ClientAddr(), trust)
 	c.send("TASK|t1|1\n") // there is no worker
@@ -71,6 +73,7 @@ func TestTLS_HalfClosedClientVanishes_IsNoticed(t *testing.T) {
 }
 
 func TestTLS_NoCloseNotify_CountsAsLeft(t *testing.T) {
+	t.Parallel()
 	h, trust := openTLS(t, Options{})
 	w := h.overTLS(h.a.WorkerAddr(), trust)
 	w.send("REGISTER|w1\n")
@@ -83,6 +86,7 @@ func TestTLS_NoCloseNotify_CountsAsLeft(t *testing.T) {
 }
 
 func TestTLS_UnfinishedHandshake_TimesOut(t *testing.T) {
+	t.Parallel()
 	const limit = 2 * time.Second // applies to well-behaved peers too
 	h, trust := openTLS(t, Options{HandshakeTimeout: limit})
 	began := time.Now()
@@ -110,6 +114,7 @@ func TestTLS_UnfinishedHandshake_TimesOut(t *testing.T) {
 }
 
 func TestTLS_PlaintextPeer_IsRefused(t *testing.T) {
+	t.Parallel()
 	h, _ := openTLS(t, Options{})
 	c := h.client()
 	c.send("TASK|t1|1,2,3,4,5\n")
@@ -120,6 +125,7 @@ func TestTLS_PlaintextPeer_IsRefused(t *testing.T) {
 }
 
 func TestTLS_Stop_EndsHandshakes(t *testing.T) {
+	t.Parallel()
 	h, _ := openTLS(t, Options{HandshakeTimeout: maxWait, DrainTimeout: maxWait})
 	c := h.client()
 	h.counts(func(n Counters) bool { return n.OpenClients == 1 })

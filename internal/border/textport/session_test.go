@@ -32,6 +32,7 @@ func (h *stack) listed() []*pb.Worker {
 }
 
 func TestWorker_TextClient_GetsItsResult(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.worker("worker_1").obey(textSum)
 	c := h.client()
@@ -45,6 +46,7 @@ func TestWorker_TextClient_GetsItsResult(t *testing.T) {
 }
 
 func TestWorker_TextTask_HasTheClientsID(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w, c := h.worker("worker_1"), h.client()
 	c.send("TASK|täsk 1|a|b\n")
@@ -54,6 +56,7 @@ func TestWorker_TextTask_HasTheClientsID(t *testing.T) {
 }
 
 func TestWorker_VeryLongID_IsShortened(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{ClientMaxMessage: -1})
 	w, c := h.worker("worker_1"), h.client()
 	id := strings.Repeat("i", maxTextIDMetadata+1)
@@ -73,6 +76,7 @@ func TestWorker_VeryLongID_IsShortened(t *testing.T) {
 }
 
 func TestWorker_GRPCClient_GetsItsResult(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	h.worker("worker_1").obey(textSum)
 	if got, err := h.submit(t.Context(), "1,2,3\n", nil); got != "6" || err != nil {
@@ -96,6 +100,7 @@ func TestWorker_GRPCClient_GetsItsResult(t *testing.T) {
 }
 
 func TestWorker_AnyLineEnding_IsAccepted(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	for _, end := range []string{"\n", "\r\n", ""} {
 		w, c := h.dial(h.a.WorkerAddr()), h.client()
@@ -111,6 +116,7 @@ func TestWorker_AnyLineEnding_IsAccepted(t *testing.T) {
 }
 
 func TestWorker_FirstAssignment_ComesAfterTheAckGap(t *testing.T) {
+	t.Parallel()
 	const gap = 500 * time.Millisecond
 	h := open(t, Options{AckGap: gap})
 	c := h.client()
@@ -132,6 +138,7 @@ func TestWorker_FirstAssignment_ComesAfterTheAckGap(t *testing.T) {
 }
 
 func TestWorker_SeveralTasks_GetsOneAtATime(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w, c := h.worker("worker_1"), h.client()
 	c.send("TASK|t1|1\nTASK|t1|2\n")
@@ -147,6 +154,7 @@ func TestWorker_SeveralTasks_GetsOneAtATime(t *testing.T) {
 }
 
 func TestWorker_EqualIDs_BothWork(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w1, w2, c := h.worker("worker_1"), h.worker("worker_1"), h.client()
 	until(t, "both in the rotation", func() bool { return len(h.listed()) == 2 })
@@ -166,6 +174,7 @@ func TestWorker_EqualIDs_BothWork(t *testing.T) {
 }
 
 func TestWorker_LostDuringTask_AnotherOneRunsIt(t *testing.T) {
+	t.Parallel()
 	for name, die := range map[string]func(*peer){"reset": (*peer).reset, "close": func(p *peer) { _ = p.Close() }} {
 		t.Run(name, func(t *testing.T) {
 			h := open(t, Options{})
@@ -188,6 +197,7 @@ func TestWorker_LostDuringTask_AnotherOneRunsIt(t *testing.T) {
 }
 
 func TestWorker_VanishedWhileIdle_GetsNoTask(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w := h.worker("worker_1")
 	until(t, "joining", func() bool { return len(h.listed()) == 1 })
@@ -197,6 +207,7 @@ func TestWorker_VanishedWhileIdle_GetsNoTask(t *testing.T) {
 }
 
 func TestWorker_VanishesDuringAckGap_LosesNoTask(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{AckGap: time.Hour})
 	w := h.worker("worker_1")
 	_ = w.Close()
@@ -204,6 +215,7 @@ func TestWorker_VanishesDuringAckGap_LosesNoTask(t *testing.T) {
 }
 
 func TestWorker_ResultBeforeClose_Counts(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	for range 20 {
 		w, c := h.worker("worker_1"), h.client()
@@ -218,6 +230,7 @@ func TestWorker_ResultBeforeClose_Counts(t *testing.T) {
 }
 
 func TestWorker_MalformedLines_AreSkipped(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w, c := h.worker("worker_1"), h.client()
 	late := []string{"REGISTER|worker_2", "TASK|t1|1", "nonsense", "TASK_RESULT|t1"}
@@ -238,6 +251,7 @@ func TestWorker_MalformedLines_AreSkipped(t *testing.T) {
 
 // The old balancer closed the connection of a worker that did not begin with REGISTER.
 func TestWorker_FirstLineIsNoRegistration_IsDisconnected(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	lines := []string{"TASK_RESULT|t1|1", "hello", "REGISTER", "REGISTER|a|b", "TASK|t1|1"}
 	for _, line := range lines {
@@ -254,6 +268,7 @@ func TestWorker_FirstLineIsNoRegistration_IsDisconnected(t *testing.T) {
 }
 
 func TestWorker_CancelledTask_KeepsItsSlot(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w, c1, c2 := h.worker("worker_1"), h.client(), h.client()
 	c1.send("TASK|t1|1\n")
@@ -269,6 +284,7 @@ func TestWorker_CancelledTask_KeepsItsSlot(t *testing.T) {
 }
 
 func TestWorker_TaskTimeout_Disconnects(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{WorkerTaskTimeout: 100 * time.Millisecond})
 	w, c := h.worker("worker_1"), h.client()
 	c.send("TASK|t1|1,2\n")
@@ -280,6 +296,7 @@ func TestWorker_TaskTimeout_Disconnects(t *testing.T) {
 }
 
 func TestWorker_OverlongOrSlowLine_Disconnects(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{MaxLine: 100, MessageTimeout: 100 * time.Millisecond, Quiet: 20 * time.Millisecond})
 	c := h.client()
 	w := h.worker("worker_1")
@@ -297,6 +314,7 @@ func TestWorker_OverlongOrSlowLine_Disconnects(t *testing.T) {
 }
 
 func TestWorker_ManyClientsAndWorkers_AllGetResults(t *testing.T) {
+	t.Parallel()
 	const workers, clients, tasks = 20, 64, 20
 	h := open(t, Options{AckGap: -1})
 	for range workers {
@@ -323,6 +341,7 @@ func TestWorker_ManyClientsAndWorkers_AllGetResults(t *testing.T) {
 }
 
 func TestWorker_Replaced_IsDisconnected(t *testing.T) {
+	t.Parallel()
 	h := open(t, Options{})
 	w := h.worker("worker_1")
 	until(t, "joining", func() bool { return len(h.listed()) == 1 })

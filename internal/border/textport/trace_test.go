@@ -41,6 +41,7 @@ func (b *looped) Work(_ context.Context, _ Worker, assign func(context.Context, 
 // trace contains only the reason of a failure, because the message may quote the
 // payload.
 func TestTraced_TextTask_IsOneTrace(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		answer Answer
 		status string

@@ -40,7 +40,7 @@ func printing(lines ...string) []string { return append([]string{os.Args[0], "pr
 
 func TestExam_GoSDK_PassesEveryRow(t *testing.T) {
 	testkit.Slow(t)
-	report, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{})
+	report, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{Parallel: 8})
 	if err != nil || report.Count(Passed) != len(allRows) {
 		t.Fatalf("%v\n%s", err, report.Text())
 	}

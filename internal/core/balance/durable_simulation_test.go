@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"runtime/debug"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
 )
 
 // TestDurableSimulation_RandomFaults_KeepsPromises runs schedules with durable tasks, delays, priorities, retries,
@@ -20,11 +22,7 @@ func TestDurableSimulation_RandomFaults_KeepsPromises(t *testing.T) {
 		simulateDurable(t, *seedFlag)
 		return
 	}
-	n := *schedulesFlag
-	if testing.Short() {
-		n /= 10
-	}
-	first := rand.Uint64()
+	n, first := cmp.Or(*schedulesFlag, testkit.Scale(300, 3000)), testkit.Scale(1, rand.Uint64())
 	for i := range n {
 		simulateDurable(t, first+uint64(i))
 	}

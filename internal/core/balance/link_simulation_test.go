@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
 )
 
 // network is two or three balancers, joined by links that lose, repeat and reorder
@@ -62,11 +63,8 @@ func (w *network) sortedKeys(m map[string]*Session) []string { return slices.Sor
 func TestLink_MessagesLostRepeatedAndReordered_EachTaskEndsOnce(t *testing.T) {
 	seeds := []uint64{*seedFlag}
 	if *seedFlag == 0 {
-		seeds = make([]uint64, *schedulesFlag/10)
-		if testing.Short() {
-			seeds = seeds[:len(seeds)/10]
-		}
-		first := rand.Uint64()
+		seeds = make([]uint64, cmp.Or(*schedulesFlag, testkit.Scale(300, 3000))/10)
+		first := testkit.Scale(1, rand.Uint64())
 		for i := range seeds {
 			seeds[i] = first + uint64(i)
 		}

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -10,11 +11,12 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
 )
 
 var (
 	seedFlag      = flag.Uint64("seed", 0, "run the simulation with this seed alone")
-	schedulesFlag = flag.Int("schedules", 3000, "how many schedules the simulation runs")
+	schedulesFlag = flag.Int("schedules", 0, "how many schedules the simulation runs; 0 takes the default")
 )
 
 // TestSimulation_RandomSteps_KeepsInvariants runs thousands of random schedules of facts against the model, which
@@ -24,11 +26,7 @@ func TestSimulation_RandomSteps_KeepsInvariants(t *testing.T) {
 		simulate(t, *seedFlag)
 		return
 	}
-	n := *schedulesFlag
-	if testing.Short() {
-		n /= 10
-	}
-	first := rand.Uint64()
+	n, first := cmp.Or(*schedulesFlag, testkit.Scale(300, 3000)), testkit.Scale(1, rand.Uint64())
 	for i := range n {
 		simulate(t, first+uint64(i))
 	}

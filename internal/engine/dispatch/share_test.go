@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/test/testkit"
 )
 
 // Clients that submit one task at a time keep their share of the slots beside a backlog
 // of durable tasks. docs/benchmarks.md has the results.
 func TestSubmitShare_BesideABacklog_KeepsItsRate(t *testing.T) {
-	const slots, span = 16, 20 * time.Second
+	const slots = 16
+	span := testkit.Scale(5*time.Second, 20*time.Second)
 	rate := func(clients, backlog, share int) float64 {
 		done := 0
 		synctest.Test(t, func(t *testing.T) {

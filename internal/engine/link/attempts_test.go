@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -14,13 +15,14 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
 // TestAttempts_AnythingFails_MatchTheWorkers compares the records of durable tasks with the
 // attempts that workers have run, while links, workers and balancers fail. It is the kill
 // matrix of internal/test/e2e in simulated time, so it reaches rarer orders of events.
 func TestAttempts_AnythingFails_MatchTheWorkers(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range cmp.Or(*seeds, testkit.Scale[uint64](5, 20)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { simulate(t, seed) })
 		})

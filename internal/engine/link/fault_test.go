@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -15,17 +16,18 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
 // TestTasks_LinksFail_HaveOneOutcomeEach: messages are lost, repeated and delayed, and
 // connections are cut, at any moment. The tasks notice nothing but delay.
 func TestTasks_LinksFail_HaveOneOutcomeEach(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range cmp.Or(*seeds, testkit.Scale[uint64](5, 20)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { failAtRandom(t, seed) }) })
 	}
 }
 
-var seeds = flag.Uint64("seeds", 20, "how many random schedules of faults to run")
+var seeds = flag.Uint64("seeds", 0, "how many random schedules of faults to run; 0 takes the default")
 
 // oneLoss makes a task fail that has lost a worker once.
 var oneLoss = balance.Options{MaxLost: 1}

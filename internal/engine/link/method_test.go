@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -78,7 +79,7 @@ func TestMethod_LostAtAPeer_IsNotRepeated(t *testing.T) {
 }
 
 func TestMethod_LinksFail_RunsAtMostOnce(t *testing.T) {
-	for seed := range *seeds / 4 {
+	for seed := range cmp.Or(*seeds, 20) / 4 {
 		synctest.Test(t, func(t *testing.T) {
 			const calls = 200
 			n, c, r, o := newNetwork(), newClient(), rand.New(rand.NewPCG(seed, 0)), Options{Grace: 2 * time.Second}

@@ -20,6 +20,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
 var diskDays = flag.Int("disk-days", 4, "days that the kill tests simulate on the file store")
@@ -108,9 +109,9 @@ func killAtEveryWrite(t *testing.T, days int, store dispatch.Store, live lifetim
 	}
 }
 
-func TestStep_KilledAtEveryWriteForAYear_EnqueuesEachTickOnce(t *testing.T) {
+func TestStep_KilledAtEveryWriteForLong_EnqueuesEachTickOnce(t *testing.T) {
 	store := memory.New()
-	killAtEveryWrite(t, 365, store, func(now time.Time, after bool) (dispatch.Store, bool) {
+	killAtEveryWrite(t, testkit.Scale(30, 365), store, func(now time.Time, after bool) (dispatch.Store, bool) {
 		return store, liveUntilWrite(t, store, now, after)
 	})
 }

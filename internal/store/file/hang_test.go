@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,12 +18,14 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 // hangs makes a file system with a disk that stops answering.
 type hangs struct {
 	mu   sync.Mutex
 	gate chan struct{}
+	hung atomic.Bool // an operation has met the gate
 }
 
 func (h *hangs) wrap(fs vfs.FS) vfs.FS {
@@ -31,6 +34,7 @@ func (h *hangs) wrap(fs vfs.FS) vfs.FS {
 		gate := h.gate
 		h.mu.Unlock()
 		if gate != nil && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+			h.hung.Store(true)
 			<-gate
 		}
 		return nil
@@ -69,9 +73,7 @@ func TestClose_DiskHangs_Returns(t *testing.T) {
 				_, err := s.Write(context.Background(), []task.Change{storetest.New(queued("t"))})
 				wrote <- err
 			}()
-			for len(s.writing) > 0 { // until the write has the token
-				time.Sleep(time.Millisecond)
-			}
+			testkit.Eventually(t, "the write waits for the disk", func() bool { return len(s.writing) == 0 && h.hung.Load() })
 		}
 		if err := s.Close(); err == nil || !strings.Contains(err.Error(), "has not answered for 50ms") {
 			t.Fatalf("close: %v", err)

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/segment"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func isSync(op errorfs.Op) bool {
@@ -32,12 +33,12 @@ func crash(mem *vfs.MemFS, percent int, seed uint64) *vfs.MemFS {
 // TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot runs a store on the disk that the last
 // power failure has left. The power fails at a random operation, also while the store is opened.
 func TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot(t *testing.T) {
-	chance := rand.New(rand.NewPCG(rand.Uint64(), 1))
+	chance := rand.New(rand.NewPCG(testkit.Scale(1, rand.Uint64()), 1))
 	mem, stored := vfs.NewCrashableMem(), map[string]*task.Record{}
 	if err := open(t, "data", mem).Close(); err != nil {
 		t.Fatal(err)
 	}
-	for life := range 150 {
+	for life := range testkit.Scale(30, 150) {
 		var after atomic.Pointer[vfs.MemFS]
 		var left atomic.Int64
 		left.Store(1 + chance.Int64N(150))

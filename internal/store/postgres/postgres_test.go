@@ -12,10 +12,14 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(4)
+	goleak.VerifyTestMain(m)
+}
 
 var createTables sync.Once
 

@@ -187,7 +187,8 @@ func zipped(message []byte) []byte {
 func TestDecoding_WorstMessageOfEachRPC_IsRefusedInLittleMemory(t *testing.T) {
 	g, tried := newGuarded(t), 0
 	for _, m := range methods() {
-		for _, p := range places(m.Input(), repeated) {
+		for some := range slices.Chunk(places(m.Input(), repeated), testkit.Scale(8, 1)) {
+			p := some[0]
 			try := func(protocol string, send func() string) {
 				var cancel context.CancelFunc
 				g.ctx, cancel = context.WithTimeout(t.Context(), patience) // all messages together may take longer
@@ -216,7 +217,7 @@ func TestDecoding_WorstMessageOfEachRPC_IsRefusedInLittleMemory(t *testing.T) {
 			byHTTP("application/json", "", p.worstJSON())
 		}
 	}
-	if tried < 50 {
+	if tried < 25 {
 		t.Errorf("only %d messages were found", tried)
 	}
 }

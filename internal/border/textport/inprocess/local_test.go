@@ -177,6 +177,7 @@ func TestTextClient_BalancerLimit_GetsError(t *testing.T) {
 // client's line limit.
 func TestOldWorkerInTheProcess_LongTask_FailsOrRunsElsewhere(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	h := open(t, dispatch.Options{ClaimWindow: time.Millisecond}, textport.Options{})
 	c, w := h.client(), h.worker("w1")
 	fits := strings.Repeat("9", 997)
@@ -229,6 +230,7 @@ func TestAdapter_Stops_RunningTasksFinish(t *testing.T) {
 // TestTextWorker_OnlyHeartbeats_StaysConnected: a worker's session survives while only heartbeats are exchanged,
 // and a slow worker keeps its task.
 func TestTextWorker_OnlyHeartbeats_StaysConnected(t *testing.T) {
+	t.Parallel()
 	const beat = 250 * time.Millisecond // three silent intervals end a session; a busy machine may cause shorter ones
 	h := open(t, dispatch.Options{Heartbeat: beat}, textport.Options{})
 	c, w := h.client(), h.worker("w1")

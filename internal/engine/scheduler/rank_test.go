@@ -71,7 +71,7 @@ func (m *team) pass(d time.Duration) (runs []int) {
 	return runs
 }
 
-func TestRun_SixteenBalancers_ReadNoMoreThanTwo(t *testing.T) {
+func TestRun_SixteenBalancers_ReadAboutAsMuchAsTwo(t *testing.T) {
 	calls := map[int]int64{}
 	for _, balancers := range []int{2, 16} {
 		synctest.Test(t, func(t *testing.T) {
@@ -87,8 +87,9 @@ func TestRun_SixteenBalancers_ReadNoMoreThanTwo(t *testing.T) {
 			calls[balancers] = m.calls.Load()
 		})
 	}
-	// Each balancer lists the schedules twice in that time.
-	if t.Log(calls); calls[16] > calls[2]+14*2 {
+	// A tick takes five to seven reads, as its steps happen to merge. One more at each balancer would
+	// triple them.
+	if t.Log(calls); calls[16] > calls[2]*3/2 {
 		t.Errorf("reads by the number of balancers: %v", calls)
 	}
 }

@@ -95,7 +95,9 @@ func (b *Backend) ExplainTask(ctx context.Context, id string) (*dispatch.Explana
 	select {
 	case m := <-answers:
 		if m.Answer != nil && m.Answer.Record != nil {
+			stored := x.Record.Journal // the holder's memory has none for its new tasks
 			x = m.Answer.restore()
+			x.Record.Journal = stored
 		}
 		return x, nil
 	case <-limit.C:

@@ -250,6 +250,7 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.DurationVar(&o.API.RememberMethods, "rpc-remember", defaults.API.RememberMethods, "how long calls to a method still wait for a worker after the last one has left; 0: not at all")
 	f.IntVar(&o.RPC.MaxDescriptorBytes, "rpc-descriptor-bytes", defaults.RPC.MaxDescriptorBytes, "bytes of workers' descriptors that are kept for reflection; 0: none")
 	f.IntVar(&o.Dispatch.Balance.MaxMeasured, "metrics-functions", defaults.Dispatch.Balance.MaxMeasured, "how many functions have metrics of their own; the others share _other")
+	f.IntVar(&o.MeasuredSchedules, "metrics-schedules", defaults.MeasuredSchedules, "how many schedules have metrics of their own; the others share _other")
 	f.StringVar(&o.Auth, "auth", "", "YAML file with the rights of each principal (see docs/operate/auth.md), read again when it changes; without it, everyone may do everything")
 	f.StringVar(&o.LegacyPrincipal, "legacy-principal", defaults.LegacyPrincipal, "with --auth: the principal that the text ports act for")
 	f.DurationVar(&o.DrainTimeout, "drain-timeout", defaults.DrainTimeout, "how long running tasks may take after SIGTERM; those that survive a restart are not waited for")

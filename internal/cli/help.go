@@ -76,7 +76,7 @@ var flagGroups = []flagGroup{
 	},
 	{"Limits", words("memory max-queued-tasks max-payload max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
 	{"Text protocol", words("legacy-clients legacy-workers legacy-function legacy-tls"), words("legacy-* text-peers-for")},
-	{"Output", words("output log log-level"), words("log-rate metrics-functions")},
+	{"Output", words("output log log-level"), words("log-rate metrics-functions metrics-schedules")},
 	{"Configuration", words("config print-config"), nil},
 	// TLS flags belong to Connection if the command has --balancer, else to Security.
 	{"Security", words("auth tls-cert tls-key insecure"), words("tls-*")},

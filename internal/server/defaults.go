@@ -10,6 +10,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/link"
 	"reparto/internal/engine/payloads"
+	"reparto/internal/server/metrics"
 	"reparto/internal/store/file"
 	"reparto/internal/store/postgres"
 )
@@ -31,7 +32,8 @@ func DefaultOptions() Options {
 		RPC:      grpcport.DefaultOptions(),
 		Legacy:   textport.DefaultOptions(),
 
-		LegacyPrincipal: defaultLegacyPrincipal,
-		DrainTimeout:    defaultDrainTimeout,
+		MeasuredSchedules: metrics.DefaultMaxSchedules,
+		LegacyPrincipal:   defaultLegacyPrincipal,
+		DrainTimeout:      defaultDrainTimeout,
 	}
 }

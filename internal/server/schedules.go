@@ -33,7 +33,7 @@ func ReadSchedules(ctx context.Context, path string) ([]byte, error) {
 // openSchedules passes the file of schedules to the scheduler.
 func (s *Server) openSchedules(ctx context.Context) (err error) {
 	if s.metrics != nil {
-		s.metrics.WatchSchedules(s.services.Scheduler().Stats)
+		s.metrics.WatchSchedules(s.services.Scheduler().Stats, s.o.MeasuredSchedules)
 	}
 	switch {
 	case s.o.Schedules != "":

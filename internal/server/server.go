@@ -66,6 +66,8 @@ type Options struct {
 	Functions string
 	// Schedules is the path of a file with schedules; see internal/server/schedulefile. Default: none.
 	Schedules string
+	// MeasuredSchedules is how many schedules have metrics of their own. Default: 100.
+	MeasuredSchedules int
 	// LegacyPrincipal is the principal of the text ports. Default: "text".
 	LegacyPrincipal string
 	// HTTP configures the port for metrics and health. Default: no port.

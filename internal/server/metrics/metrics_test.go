@@ -4,6 +4,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +47,7 @@ func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	m.Watch(all{}, all{})
 	m.WatchText(func() textport.Counters { return textport.Counters{} })
 	m.WatchLink(func() Link { return Link{} })
-	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} })
+	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} }, 0)
 	m.WatchBlobs(func() payloads.Counts { return payloads.Counts{} })
 	m.HTTPRequest("GET /v1/tasks", 200, time.Second)
 	m.WatchCluster(Cluster{

@@ -52,6 +52,9 @@ func useInstalledName(root *cobra.Command, program string) {
 // beginning of an indented line, or after a variable, a pipe, $( or a quote. A URL such as
 // amqp://localhost is no command line.
 func renameCommand(text, old, name string) string {
+	if !strings.Contains(text, old) { // most texts; each start would compile thousands of expressions
+		return text
+	}
 	called := regexp.MustCompile(`(?m)(^ +(?:[A-Z_]+=\S+ )?|\| |\$\(|['"])` + regexp.QuoteMeta(old) + `(\W|$)`)
 	return called.ReplaceAllStringFunc(text, func(call string) string {
 		if strings.HasSuffix(call, ":") {

@@ -10,6 +10,7 @@ import (
 )
 
 func TestStoreMigrate_EmptyDatabase_CreatesTheTablesOnce(t *testing.T) {
+	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	for _, c := range []struct {
 		args []string

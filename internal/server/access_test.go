@@ -31,7 +31,10 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // kinds are the kinds of callers, which are the columns of the table.
 var kinds = []struct{ name, is string }{

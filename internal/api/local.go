@@ -202,6 +202,10 @@ func (k *localCall) Done(finished []dispatch.Finished) {
 		return
 	}
 	k.end()
+	if err := finished[0].Err; err != nil {
+		k.refuse(finished[0].TaskID, Refuse(err))
+		return
+	}
 	k.done(c.l.s.outcome(&Answer{TaskID: finished[0].TaskID, Outcome: finished[0].Outcome}))
 }
 

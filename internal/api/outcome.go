@@ -33,7 +33,7 @@ func (s *Tasks) Fill(to *pb.StreamOutcome, a *Answer) {
 		a.Err = NoVerdict(&a.Outcome)
 	}
 	if a.Err == nil && a.Outcome.Blob != nil { // another client submitted the task, too
-		a.Err = errIsBlob
+		a.Err = Refuse(errIsBlob)
 	}
 	if a.Err != nil {
 		to.Error = FrameError(a.Err)

@@ -19,13 +19,14 @@ type call struct {
 	done  chan struct{} // holds a token once id and outcome are set
 	id    string
 	o     task.Outcome
+	err   error
 }
 
 func newCall() any { return &call{done: make(chan struct{}, 1)} }
 
 // Done implements dispatch.Waiter.
 func (c *call) Done(finished []dispatch.Finished) {
-	c.id, c.o = finished[0].TaskID, finished[0].Outcome
+	c.id, c.o, c.err = finished[0].TaskID, finished[0].Outcome, finished[0].Err
 	c.done <- struct{}{}
 }
 
@@ -114,6 +115,9 @@ func (s *Tasks) submitAndWait(ctx context.Context, c *call, linger time.Duration
 		}
 		return status.FromContextError(ctx.Err()).Err()
 	}
+	if c.err != nil {
+		return failed(ctx, s.log.log, c.err)
+	}
 	if r := NoVerdict(&c.o); r != nil {
 		return r
 	}
@@ -134,7 +138,7 @@ func admit(ctx context.Context, now time.Time, t *task.Task) error {
 
 func (s *Tasks) release(c *call) {
 	c.batch[0] = dispatch.Submission{}
-	c.id, c.o = "", task.Outcome{}
+	c.id, c.o, c.err = "", task.Outcome{}, nil
 	s.calls.Put(c)
 }
 

@@ -372,7 +372,11 @@ func (c *clientStream) Done(finished []dispatch.Finished) {
 	for i := range finished {
 		d := &finished[i]
 		if f := c.flights.Find(d.Number); f != nil && !c.ended {
-			c.put(api.Answer{Number: d.Number, TaskID: d.TaskID, Outcome: d.Outcome, Text: f.text})
+			err := api.Refuse(d.Err)
+			if err != nil {
+				c.s.Refusals.Task(c.stream.Context(), err, 1)
+			}
+			c.put(api.Answer{Number: d.Number, TaskID: d.TaskID, Outcome: d.Outcome, Text: f.text, Err: err})
 			c.arrive(d.Number, f)
 		}
 	}

@@ -47,18 +47,18 @@ func (b *Backend) WaitTask(ctx context.Context, id string) (*task.Record, error)
 // must is true, and returns nil otherwise.
 func (b *Backend) read(ctx context.Context, id string, must bool) (*task.Record, error) {
 	select {
-	case b.c.reads <- struct{}{}:
+	case b.c.waits.reads <- struct{}{}:
 	default:
 		if !must {
 			return nil, nil
 		}
 		select {
-		case b.c.reads <- struct{}{}:
+		case b.c.waits.reads <- struct{}{}:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
-	defer func() { <-b.c.reads }()
+	defer func() { <-b.c.waits.reads }()
 	return b.Task(ctx, id)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"reparto/internal/core/task"
@@ -72,10 +73,15 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 		return next, err
 	}
 	c.renewed = began
+	first := c.own == 0
 	c.seen(journals)
 	adopt, next := c.rule.observe(time.Now(), journals)
 	c.mu.Unlock()
 	c.lease.renew(ctx, began.Add(c.opt.Lease))
+	if first {
+		c.local.SetJournals(c.Journals())
+	}
+	c.homes.Beaten()
 	wake(c.features.beat)
 	if c.local.Info().Draining { // adopted tasks would wait here until it has ended
 		return time.Time{}, nil
@@ -108,7 +114,7 @@ func (c *Cluster) adopting(j task.JournalInfo) {
 	} else {
 		c.counts.AdoptedSilent++
 	}
-	wake(c.adopted)
+	wake(c.loader.ready)
 }
 
 // seen records the journals that a beat returned. The caller holds c.mu.
@@ -134,13 +140,19 @@ func (c *Cluster) seen(journals []task.JournalInfo) {
 		}
 		if _, known := c.held[j.ID]; !known { // the first ones were loaded by dispatch.Open
 			c.held[j.ID] = first
-			wake(c.adopted) // the answer to an Adopt may have been lost
+			wake(c.loader.ready) // the answer to an Adopt may have been lost
 		}
 	}
 }
 
 // retryPause is the wait before a failed step is tried again.
 const retryPause = 500 * time.Millisecond
+
+// loader holds what runAdoptions is asked to do.
+type loader struct {
+	ready chan struct{} // wakes it
+	again atomic.Bool   // the journals of this balancer must be loaded again
+}
 
 // runAdoptions loads the tasks of adopted journals.
 func (c *Cluster) runAdoptions(ctx context.Context) error {
@@ -149,14 +161,14 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-c.adopted:
+		case <-c.loader.ready:
 		}
 		for _, id := range c.toLoad() {
 			began := time.Now()
 			if n := c.expectedTasks(id); n > 0 && !failed[id] {
 				c.local.MakeRoom(n)
 			}
-			tasks, err := c.local.Adopt(ctx, id)
+			tasks, err := c.loadJournal(ctx, id)
 			if err == nil {
 				delete(failed, id)
 				c.loaded(id, tasks, time.Since(began))
@@ -173,7 +185,7 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 				pause(ctx, c.opt.Lease)
 			}
 			pause(ctx, retryPause)
-			wake(c.adopted)
+			wake(c.loader.ready)
 		}
 	}
 }
@@ -182,7 +194,7 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 func (c *Cluster) toLoad() (ids []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	again := c.reload.Swap(false)
+	again := c.loader.again.Swap(false)
 	for id, loaded := range c.held {
 		if again {
 			c.held[id], loaded = false, false

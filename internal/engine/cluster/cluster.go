@@ -17,12 +17,12 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/cluster/feed"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/home"
 	"reparto/internal/wire/feature"
 )
 
@@ -86,6 +86,7 @@ type Cluster struct {
 	store Store
 	log   *slog.Logger
 	local *dispatch.Dispatcher // set by Join
+	homes *home.Router         // set by Join
 
 	health    health
 	lease     lease
@@ -96,10 +97,8 @@ type Cluster struct {
 	questions questions
 	features  features
 	ranks     ranks
-	adopted   chan struct{} // wakes runAdoptions
+	loader    loader
 	newcomer  chan struct{} // wakes runBeats
-	reads     chan struct{} // holds a value for each call that reads an awaited task
-	reload    atomic.Bool   // the journals of this balancer must be loaded again
 
 	mu       sync.Mutex // guards what follows
 	rule     adoptionRule
@@ -134,10 +133,10 @@ func New(s Store, o Options) (*Cluster, error) {
 		return nil, fmt.Errorf("lease %v, answer limit %v: want at least 1s and 0", o.Lease, o.AnswerLimit)
 	}
 	return &Cluster{
-		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{}, adopted: make(chan struct{}, 1),
+		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{},
 		newcomer:  make(chan struct{}, 1),
-		reads:     make(chan struct{}, maxReads),
-		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1)},
+		loader:    loader{ready: make(chan struct{}, 1)},
+		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1), reads: make(chan struct{}, maxReads)},
 		watches:   watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
 		follows:   follows{tasks: map[string]*followed{}, ready: make(chan struct{}, 1)},
 		questions: questions{handlers: map[string]handler{}, open: map[uint64]chan<- *message{}},
@@ -168,7 +167,9 @@ func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
 	tellWorkers.serve(c, c.ranks.receive)
 	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
-	return &Backend{d, c}
+	b := &Backend{d, c}
+	c.joinHomes(b)
+	return b
 }
 
 // Run renews the journals of this balancer, adopts those of others, and answers messages,
@@ -178,7 +179,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
-		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures, c.runRanks, c.feed.Run,
+		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures, c.runHomes, c.runRanks, c.feed.Run,
 	} {
 		running.Go(func() {
 			if err := run(ctx); errors.Is(err, task.ErrFenced) {
@@ -200,8 +201,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 
 // Reload loads the journals of this balancer again; see dispatch.Options.Reload.
 func (c *Cluster) Reload() {
-	c.reload.Store(true)
-	wake(c.adopted)
+	c.loader.again.Store(true)
+	wake(c.loader.ready)
 }
 
 // Release gives the journals of this balancer back. Call it after closing the

@@ -11,7 +11,8 @@ import (
 	"reparto/internal/engine/dispatch"
 )
 
-// The kinds of messages. Their numbers are stored: never reuse one.
+// The kinds of messages. Their numbers are stored: never reuse one, nor that of
+// task.CallbackStored.
 const (
 	cancelTask        task.MessageKind = iota + 1 // message: cancel the task ID
 	lateResult                                    // message: Result is the answer of a worker
@@ -66,6 +67,9 @@ func (c *Cluster) runMail(ctx context.Context) error {
 		case err != nil:
 			in.Settings = true // they may have changed meanwhile
 			pause(ctx, retryPause)
+		}
+		if in.Settings || in.Swapped {
+			c.homes.Changed()
 		}
 		if (in.Settings || in.Swapped) && c.opt.OnSettings != nil {
 			c.opt.OnSettings()
@@ -127,6 +131,9 @@ func (c *Cluster) handleAll(ctx context.Context, messages []task.Message) (handl
 
 // handle returns an error if the message must be handled again.
 func (c *Cluster) handle(ctx context.Context, received *task.Message) error {
+	if received.Kind == task.CallbackStored {
+		return c.local.TakeCallback(ctx, string(received.Body))
+	}
 	var m message
 	err := json.Unmarshal(received.Body, &m)
 	if err == nil && received.Kind == lateResult && m.Result == nil {

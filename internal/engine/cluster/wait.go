@@ -15,6 +15,7 @@ import (
 // report is lost with its sender.
 type waits struct {
 	ready chan struct{} // wakes runWaits: added is not empty
+	reads chan struct{} // holds a value for each call that reads an awaited task
 
 	mu    sync.Mutex // guards what follows
 	tasks map[string]*wait

@@ -31,6 +31,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	d.mu.Lock()
 	began := d.now()
 	adoption := d.state.Adopt(began.Add(d.opt.ClaimWindow))
+	loaded := d.beginLoading(journal)
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
@@ -42,6 +43,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 		if err != nil {
 			return tasks, err
 		}
+		page = slices.DeleteFunc(page, l.setAside)
 		d.MakeRoom(len(page))
 		for part := range slices.Chunk(page, adoptStep) {
 			d.mu.Lock()
@@ -62,7 +64,11 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	if left > 0 {
 		return tasks, &SharedIDError{left}
 	}
-	return tasks, nil
+	if err := d.takeCallbacks(ctx, &l); err != nil {
+		return tasks, err
+	}
+	loaded()
+	return tasks + len(l.unnumbered), nil
 }
 
 // MakeRoom allocates memory for n more tasks, while all other work goes on. Adopt is faster

@@ -9,7 +9,7 @@ import (
 // addCallbacks queues the callbacks of changes that are on disk. The caller holds d.mu.
 func (d *Dispatcher) addCallbacks(changes []task.Change) {
 	for i := range changes {
-		if c := changes[i].Callback; c != nil {
+		if c := changes[i].Callback; c != nil && !c.Unnumbered() {
 			d.addCallback(c)
 		}
 	}
@@ -29,7 +29,7 @@ type unsureCallbacks map[string]string
 
 func (u *unsureCallbacks) add(failed []task.Change) {
 	for i := range failed {
-		if c := &failed[i]; c.Callback != nil {
+		if c := &failed[i]; c.Callback != nil && !c.Callback.Unnumbered() {
 			if *u == nil {
 				*u = unsureCallbacks{}
 			}

@@ -114,6 +114,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	extra := len(d.committer.extra)
 	changes = append(changes, d.committer.extra...)
 	changes = d.state.Changes(changes)
+	d.addressCallbacks(changes)
 	checks = checks || d.health.err != nil
 	if g == nil && len(changes) == 0 && !checks {
 		d.mu.Unlock()
@@ -183,7 +184,7 @@ func (d *Dispatcher) writeSucceeded(g *group) {
 	}
 	if (d.state.TakeMissing() || d.health.reload) && d.opt.Reload != nil {
 		d.health.reload = false
-		d.opt.Reload()
+		d.reload()
 	}
 	d.checkFull()
 	d.settle()

@@ -63,6 +63,8 @@ type Dispatcher struct {
 	reader    reader
 	limits    limitSources
 	foreign   foreignResults
+	homes     homes
+	relay     relay
 	trails    *trails // nil without a Tracer
 }
 
@@ -88,11 +90,13 @@ func Open(o Options) (*Dispatcher, error) {
 		committer: newCommitter(&o),
 		reader:    newReader(),
 		foreign:   foreignResults{ready: make(chan struct{}, 1)},
+		homes:     newHomes(),
 		trails:    newTrails(o.Tracer),
 
 		notices: newNotices(),
 	}
 	d.opt.Balance = d.state.Options()
+	d.relay = newRelay(d.reader.ctx, d)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
 		d.reader.cancel()

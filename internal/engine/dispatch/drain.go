@@ -45,6 +45,9 @@ func (p *phase) becomeIdle() {
 // durable task get the outcome of a task that never ran, so that they join it again.
 func (d *Dispatcher) Drain(ctx context.Context) error {
 	d.beginDrain()
+	if err := d.awaitRelay(ctx); err != nil {
+		return err
+	}
 	if err := d.awaitTasks(ctx); err != nil {
 		return err
 	}
@@ -65,6 +68,7 @@ func (d *Dispatcher) beginDrain() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.phase.draining = true
+	d.relay.drain()
 	d.state.Shutdown(d.now())
 	for ses := range d.sessions.live {
 		d.state.Drain(ses.core)
@@ -119,11 +123,10 @@ func (d *Dispatcher) occupied() (all []*session) {
 // dismissJoined answers the waiters of the tasks that remain after a drain. These tasks are
 // durable, so all their waiters have joined. The caller holds d.mu.
 func (d *Dispatcher) dismissJoined() {
-	o := task.Outcome{State: task.Cancelled, Failure: &task.Failure{Reason: task.CancelShutdown, Message: ErrDraining.Error()}}
-	now := d.now()
+	o, now := shutdown(0), d.now()
 	for _, j := range slices.Clone(d.joined) { // Done changes d.joined
 		if state, _ := d.state.Where(j.ref); j.index >= 0 && !state.Terminal() { // else its outcome is being written
-			j.Done([]Finished{{j.number, j.taskID, o}})
+			j.Done([]Finished{{Number: j.number, TaskID: j.taskID, Outcome: o}})
 			d.abandon(now, j, ticket(j.ref, j.number), task.CancelShutdown)
 		}
 	}

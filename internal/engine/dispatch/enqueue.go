@@ -176,7 +176,7 @@ func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
 		}
 		b.Task.Deadline = d.deadline(b.Task.Deadline)
 		before := d.state.Accepted()
-		ref, err := d.state.Submit(now, &b.Task)
+		ref, err := d.submitDurable(now, &b.Task)
 		if err != nil {
 			b.Err = err
 			continue

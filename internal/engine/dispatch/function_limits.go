@@ -35,6 +35,7 @@ func (d *Dispatcher) applyLimits(name string) {
 		l = d.limits.stored[name]
 	}
 	d.state.LimitFunction(d.now(), name, l)
+	d.needHome(name, &l)
 	d.limits.lined.set(name, &l)
 }
 

@@ -80,7 +80,7 @@ func (d *Dispatcher) expireJoined(now time.Time) {
 		j := d.joined[0]
 		state, _ := d.state.Where(j.ref)
 		o := task.Outcome{State: task.Expired, WasRunning: state == task.Running}
-		j.Done([]Finished{{j.number, j.taskID, o}})
+		j.Done([]Finished{{Number: j.number, TaskID: j.taskID, Outcome: o}})
 		reason := task.CancelDeadline
 		if j.waiter == (absentClient{}) {
 			reason = task.CancelClientGone

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"reparto/internal/core/task"
@@ -30,7 +31,7 @@ func (d *Dispatcher) load() error {
 		if err != nil {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
-		d.restore(page, &l)
+		d.restore(slices.DeleteFunc(page, l.setAside), &l)
 		if p.After, p.Reuse = next, page; next == "" {
 			break
 		}
@@ -44,9 +45,16 @@ func (d *Dispatcher) load() error {
 			paused++
 		}
 	}
+	if d.shared() {
+		d.homes.stored = task.Homes(settings)
+		d.applyHomes()
+	}
 	d.checkFull()
 	d.state.Take()
 	d.mu.Unlock()
+	if err := d.takeCallbacks(d.reader.ctx, &l); err != nil {
+		return fmt.Errorf("load: %w", err)
+	}
 	if l.tasks > 0 || paused > 0 {
 		d.log.Info("durable tasks loaded", "store", d.opt.StoreName, "tasks", l.tasks, "paused", paused, "took", d.now().Sub(l.began))
 	}
@@ -69,6 +77,7 @@ type loading struct {
 	// How many tasks were restored, how many of them have reserved function names, and
 	// how many were past their deadline.
 	tasks, reserved, late int
+	unnumbered            []string // IDs of callbacks; see setAside
 }
 
 // restore adds a page of stored tasks to the state.

@@ -88,7 +88,7 @@ func (l *brokenLines) add(d *Dispatcher, b *Enqueuing) {
 		*l = brokenLines{}
 	}
 	err := b.Err
-	if _, store := errors.AsType[*StoreError](err); !store && !overLimit(err) && !errors.Is(err, ErrDraining) {
+	if _, store := errors.AsType[*StoreError](err); !store && !overLimit(err) && !errors.Is(err, ErrDraining) && !errors.Is(err, ErrNotHome) {
 		earlier := &EarlierRefusedError{}
 		if err = earlier; b.Task.OwnID {
 			earlier.TaskID = b.Task.ID

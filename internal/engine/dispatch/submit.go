@@ -21,6 +21,9 @@ type Finished struct {
 	Number  uint64
 	TaskID  string
 	Outcome task.Outcome
+	// Err replaces Outcome if the home of the function has refused the task. It is an error of
+	// Enqueuing.
+	Err error
 }
 
 // Submission is one task of a batch. The waiter chooses Number. Submit sets Ticket, or
@@ -77,9 +80,14 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 	d.ids.assignIDs(batch, started)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.now()
+	now, homes := d.now(), d.Homes()
+	d.relay.requests++
 	for i := range batch {
 		b := &batch[i]
+		if _, has := homes[b.Task.Function]; has && b.Task.Foreign == 0 {
+			d.relayTask(w, b)
+			continue
+		}
 		b.Task.Deadline = d.deadline(b.Task.Deadline)
 		if b.OnlyIfFree && b.Bidder == 0 && !d.state.Fits(&b.Task) {
 			b.Err = ErrNoFreeSlot
@@ -140,6 +148,10 @@ func (d *Dispatcher) Abandon(w Waiter, tickets ...Ticket) {
 
 // abandon removes one waiter from a task. The caller holds d.mu.
 func (d *Dispatcher) abandon(now time.Time, w Waiter, t Ticket, reason string) {
+	if t.Task == relayedTicket {
+		d.relay.abandon(relayWaiter{w, t.Number}, false)
+		return
+	}
 	at := d.state.Waiter(t.ref())
 	if at == nil {
 		return
@@ -188,5 +200,5 @@ func (d *Dispatcher) finish(e *balance.Effect) {
 		}
 		w, *at = *at, balance.Waiter{}
 	}
-	d.delivery.addOutcome(w.Receiver.(Waiter), Finished{w.Number, e.TaskID, e.Outcome})
+	d.delivery.addOutcome(w.Receiver.(Waiter), Finished{Number: w.Number, TaskID: e.TaskID, Outcome: e.Outcome})
 }

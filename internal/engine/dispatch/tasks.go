@@ -87,6 +87,15 @@ func (d *Dispatcher) ListTasks(ctx context.Context, q task.Query) (page []task.R
 // CancelTask cancels a durable task and returns it once that is on disk. A task that
 // already has its outcome is returned unchanged.
 func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, error) {
+	return d.cancelTask(ctx, id, true)
+}
+
+// CancelWaiting is like CancelTask, but returns a running task unchanged.
+func (d *Dispatcher) CancelWaiting(ctx context.Context, id string) (*task.Record, error) {
+	return d.cancelTask(ctx, id, false)
+}
+
+func (d *Dispatcher) cancelTask(ctx context.Context, id string, evenRunning bool) (*task.Record, error) {
 	d.mu.Lock()
 	ref, ok := d.state.Find(id)
 	if !ok {
@@ -96,6 +105,12 @@ func (d *Dispatcher) CancelTask(ctx context.Context, id string) (*task.Record, e
 	if d.health.err != nil {
 		defer d.mu.Unlock()
 		return nil, &StoreError{d.health.err}
+	}
+	if !evenRunning {
+		if r := d.state.Record(ref); r.State == task.Running {
+			d.mu.Unlock()
+			return r, nil
+		}
 	}
 	d.state.Cancel(d.now(), ref, task.ReasonCancelled)
 	d.settle()
@@ -146,6 +161,11 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 		d.mu.Unlock()
 		return nil, ErrTaskNotFound
 	}
+	home, hasHome := d.Homes()[r.Function]
+	if hasHome && !home.Here {
+		d.mu.Unlock()
+		return nil, ErrNotHome
+	}
 	if err := d.state.MayRevive(r); err != nil {
 		d.mu.Unlock()
 		return nil, err
@@ -154,7 +174,7 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 	delete(d.committer.unrecorded, id)
 	if !d.state.Knows(id) { // otherwise another call was faster
 		now := d.now()
-		d.state.Revive(now, r)
+		d.state.SetJournal(d.state.Revive(now, r), home.Journal)
 		if d.trails != nil {
 			d.trails.follow(&r.Task, time.Now())
 		}

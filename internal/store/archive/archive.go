@@ -80,6 +80,9 @@ func each(ctx context.Context, from Source, f func(task.Change) error) error {
 		return err
 	}
 	for i := range settings {
+		if settings[i].Kind == task.Home { // it names a journal, and a copy has others
+			continue
+		}
 		if err := f(task.Change{Setting: &settings[i]}); err != nil {
 			return err
 		}

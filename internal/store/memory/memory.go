@@ -103,7 +103,7 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			s.remember(c)
 			s.setNotes(c)
 			if c.Callback != nil {
-				s.remember(&task.Change{Record: c.Callback, New: true})
+				s.rememberCallback(c.Callback)
 			}
 		}
 	}
@@ -164,6 +164,17 @@ func (s *Store) remember(c *task.Change) {
 	if delete(s.cold, r.ID); c.Cold != nil {
 		s.cold[r.ID] = *c.Cold
 	}
+}
+
+// rememberCallback stores the callback of an outcome. The caller holds s.mu.
+func (s *Store) rememberCallback(r *task.Record) {
+	if r.Unnumbered() {
+		if s.tasks[r.ID] != nil {
+			return
+		}
+		s.send(task.Message{Journal: r.Journal.ID, Kind: task.CallbackStored, Body: []byte(r.ID)})
+	}
+	s.remember(&task.Change{Record: r, New: true})
 }
 
 // set replaces or deletes a setting. The caller holds s.mu.

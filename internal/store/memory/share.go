@@ -138,18 +138,23 @@ func (s *Store) Send(ctx context.Context, messages []task.Message) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range messages {
-		j := s.journals[m.Journal]
-		if j == nil {
-			continue
-		}
-		s.lastMail++
-		m.ID, m.Body = s.lastMail, slices.Clone(m.Body)
-		j.mail = append(j.mail, m)
-		if j.holder != nil {
-			j.holder.notify(func(*inbox) {})
-		}
+		s.send(m)
 	}
 	return nil
+}
+
+// send stores a message, unless its journal does not exist. The caller holds s.mu.
+func (s *Store) send(m task.Message) {
+	j := s.journals[m.Journal]
+	if j == nil {
+		return
+	}
+	s.lastMail++
+	m.ID, m.Body = s.lastMail, slices.Clone(m.Body)
+	j.mail = append(j.mail, m)
+	if j.holder != nil {
+		j.holder.notify(func(*inbox) {})
+	}
 }
 
 // Receive returns the messages of this Store's journals, and waits if there are none and

@@ -86,11 +86,12 @@ func (s *Store) dropEmpty(ctx context.Context, all []task.JournalInfo) []task.Jo
 	return slices.DeleteFunc(all, func(j task.JournalInfo) bool { return slices.Contains(dropped, j.ID) })
 }
 
-// deleteJournals deletes those of the journals that have neither tasks nor mail, and returns
-// them. No Write may run meanwhile.
+// deleteJournals deletes those of the journals that have neither tasks nor mail and are no
+// homes, and returns them. No Write may run meanwhile.
 func (s *Store) deleteJournals(ctx context.Context, ids []int32) ([]uint32, error) {
 	const empty = ` FROM reparto.journal j WHERE id = ANY($1) AND holder = $2
-	AND NOT EXISTS (SELECT FROM reparto.task t WHERE t.journal = j.id) AND NOT EXISTS (SELECT FROM reparto.mail m WHERE m.journal = j.id)`
+	AND NOT EXISTS (SELECT FROM reparto.task t WHERE t.journal = j.id) AND NOT EXISTS (SELECT FROM reparto.mail m WHERE m.journal = j.id)
+	AND NOT EXISTS (SELECT FROM reparto.setting h WHERE h.kind = 4 AND h.body = j.id::text::bytea)` // see task.Home
 	var found []uint32
 	var beats []int64
 	if err := s.session.QueryRow(ctx, "SELECT array_agg(id), array_agg(beat)"+empty, ids, s.holder).Scan(&found, &beats); err != nil || len(found) == 0 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/core/task"
 )
@@ -105,7 +106,14 @@ func (s *Store) receive(ctx context.Context) (in task.Inbox, err error) {
 		known[listening] = true
 		in.Settings = true
 	}
+	expired, cancel := context.WithCancel(ctx)
+	cancel()
 	for {
+		// Those that arrived during queries are buffered. While mail keeps coming, the wait below
+		// is never reached.
+		for n, err := conn.WaitForNotification(expired); err == nil; n, err = conn.WaitForNotification(expired) {
+			s.note(&in, n)
+		}
 		if in.Messages, err = s.mail(ctx, conn); err != nil {
 			return in, err
 		}
@@ -118,12 +126,18 @@ func (s *Store) receive(ctx context.Context) (in task.Inbox, err error) {
 		cancel()
 		switch {
 		case err == nil:
-			kind, sender, _ := strings.Cut(n.Payload, " ")
-			in.Settings = kind == settingsChanged && sender != fmt.Sprint(s.holder)
-			in.Swapped = kind == swapAnnounced && sender != fmt.Sprint(s.holder)
+			s.note(&in, n)
 		case ctx.Err() != nil || conn.IsClosed():
 			return in, err
 		}
+	}
+}
+
+// note adds what a notification of another balancer reports to in.
+func (s *Store) note(in *task.Inbox, n *pgconn.Notification) {
+	if kind, sender, _ := strings.Cut(n.Payload, " "); sender != fmt.Sprint(s.holder) {
+		in.Settings = in.Settings || kind == settingsChanged
+		in.Swapped = in.Swapped || kind == swapAnnounced
 	}
 }
 

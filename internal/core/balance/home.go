@@ -1,0 +1,60 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Hold stops assigning the tasks of a function while some of them are still being loaded, or
+// ends that. It is independent of Pause.
+func (s *State) Hold(now time.Time, name string, held bool) {
+	if s.functions[name] == nil && !held {
+		return
+	}
+	f := s.function(name)
+	f.held = held
+	s.assignWaiting(now, f)
+	s.dropIfUnused(f)
+}
+
+// Presence returns how many unfinished tasks a function has, and how many sessions offer it.
+func (s *State) Presence(name string) (tasks, sessions int) {
+	if f := s.functions[name]; f != nil {
+		return f.tasks, f.sessions
+	}
+	return 0, 0
+}
+
+// SubmitToHome is Submit for a durable task that is stored in the given journal. It accepts the
+// task also after Shutdown, since no other balancer may.
+func (s *State) SubmitToHome(now time.Time, t *task.Task, journal uint32) (Ref, error) {
+	draining, before := s.draining, s.Accepted()
+	s.draining = false
+	ref, err := s.Submit(now, t)
+	s.draining = draining
+	if err == nil && s.Accepted() != before {
+		s.SetJournal(ref, journal)
+	}
+	return ref, err
+}
+
+// SetJournal chooses the journal of a durable task that was submitted or revived since the last
+// call of Changes.
+func (s *State) SetJournal(ref Ref, journal uint32) {
+	if e := s.tasks.get(ref); e != nil {
+		e.d.journal = task.Journal{ID: journal}
+	}
+}
+
+// NumberCallback is AddCallback for an unnumbered one. The callback follows all tasks that are in
+// the tables, and its Seq is among the next changes.
+func (s *State) NumberCallback(now time.Time, stored *task.Record) bool {
+	r := *stored
+	r.Seq = s.tasks.nextSeq()
+	if !s.AddCallback(now, &r) {
+		return false
+	}
+	s.changes.touch(s.tasks.byID[r.ID])
+	return true
+}

@@ -1,0 +1,138 @@
+package dispatch
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+)
+
+// relayClient is a Waiter that submits tasks of a function with strict order.
+type relayClient struct {
+	t        *testing.T
+	d        *Dispatcher
+	finished chan Finished
+}
+
+func (c *relayClient) Done(all []Finished) {
+	for _, f := range all {
+		c.finished <- f
+	}
+}
+
+func withRelay(t *testing.T, limits balance.Options, test func(t *testing.T, c *relayClient)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		d, err := Open(Options{Store: memory.New(), Balance: limits, FileLimits: map[string]task.FunctionLimits{
+			"f": {KeyOrder: task.StrictOrder}, "g": {Scope: task.ScopeCluster},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		test(t, &relayClient{t, d, make(chan Finished, 10)})
+	})
+}
+
+// submit submits a task whose ID the client has chosen.
+func (c *relayClient) submit(number uint64, id string, change ...func(*task.Task)) Submission {
+	one := task.Task{ID: id, OwnID: true, Function: "f", Deadline: time.Now().Add(time.Minute), MaxAttempts: 1}
+	for _, f := range change {
+		f(&one)
+	}
+	one.Fingerprint = one.Content()
+	batch := []Submission{{Number: number, Task: one}}
+	c.d.Submit(c, batch)
+	synctest.Wait()
+	return batch[0]
+}
+
+func (c *relayClient) expect(id string, want task.State) {
+	c.t.Helper()
+	synctest.Wait()
+	if r, err := c.d.Task(c.t.Context(), id); err != nil || r.State != want {
+		c.t.Fatalf("task %s: %+v, %v, want %v", id, r, err, want)
+	}
+}
+
+func TestRelay_OneBalancer_StoresOnlyTasksInLines(t *testing.T) {
+	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+		c.submit(1, "lined")
+		c.submit(2, "limited", func(t *task.Task) { t.Function = "g" })
+		if !c.d.Holds("lined") || c.d.Holds("limited") {
+			t.Errorf("durable: %v and %v, want only the task in a line", c.d.Holds("lined"), c.d.Holds("limited"))
+		}
+	})
+}
+
+func TestRelay_TimeLimitPasses_ReportsExpired(t *testing.T) {
+	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+		began := time.Now()
+		c.submit(7, "t")
+		if f := <-c.finished; f.Number != 7 || f.TaskID != "t" || f.Outcome.State != task.Expired || time.Since(began) != time.Minute {
+			t.Errorf("%+v after %v", f, time.Since(began))
+		}
+	})
+}
+
+func TestRelay_ClientLeaves_CancelsUntilItSubmitsAgain(t *testing.T) {
+	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+		c.d.Abandon(c, c.submit(1, "t").Ticket)
+		c.expect("t", task.Cancelled)
+		c.submit(1, "t")
+		if c.expect("t", task.Queued); len(c.finished) > 0 {
+			t.Errorf("the client has got %+v", <-c.finished)
+		}
+	})
+}
+
+func TestRelay_OthersMayStillWait_TaskGoesOn(t *testing.T) {
+	withRelay(t, balance.Options{}, func(_ *testing.T, c *relayClient) {
+		c.d.Linger(c, time.Second, c.submit(1, "lingers").Ticket)
+		c.expect("lingers", task.Queued)
+		keyed := func(t *task.Task) { t.Key = "k" }
+		first := c.submit(2, "joined", keyed)
+		c.submit(3, "joined", keyed)
+		c.d.Abandon(c, first.Ticket)
+		c.expect("joined", task.Queued)
+	})
+}
+
+func TestRelay_Refused_ReportsWhy(t *testing.T) {
+	withRelay(t, balance.Options{MaxQueuedTasks: 2}, func(t *testing.T, c *relayClient) {
+		c.submit(1, "t")
+		c.submit(2, "t", func(t *task.Task) { t.Owner = "another" })
+		if f := <-c.finished; f.Number != 2 || !errors.Is(f.Err, ErrIDConflict) {
+			t.Errorf("the ID of another task: %+v", f)
+		}
+		c.expect("t", task.Queued)
+		c.submit(3, "fast", func(t *task.Task) { t.FailFast = true })
+		if f := <-c.finished; !errors.Is(f.Err, ErrNoWorker) {
+			t.Errorf("failing fast: %+v", f)
+		}
+		c.submit(4, "second")
+		if _, full := errors.AsType[*QueueFullError](c.submit(5, "third").Err); !full {
+			t.Error("the relay takes more tasks than may be queued")
+		}
+	})
+}
+
+func TestRelay_Drain_LeavesATaskThatItsClientWillJoin(t *testing.T) {
+	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+		c.submit(1, "t")
+		if err := c.d.Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if o := (<-c.finished).Outcome; o.Failure.Reason != task.CancelShutdown || o.Attempt != 0 {
+			t.Errorf("%+v", o)
+		}
+		c.expect("t", task.Queued)
+		if err := c.submit(2, "late").Err; !errors.Is(err, ErrDraining) {
+			t.Errorf("a new task: %v", err)
+		}
+	})
+}

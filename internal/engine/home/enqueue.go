@@ -1,0 +1,154 @@
+package home
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"reparto/internal/engine/dispatch"
+)
+
+// retryPause is the wait before a call is repeated because a home was being claimed or moved.
+const retryPause = 25 * time.Millisecond
+
+// Enqueue is like the dispatcher's, but stores each task at the home of its function. If that does
+// not answer within Options.AnswerLimit, the task gets a *dispatch.StoreError, and may still be
+// stored.
+func (r *Router) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
+	homes := r.local.Homes()
+	local := !slices.ContainsFunc(batch, func(b dispatch.Enqueuing) bool { return !isLocal(homes, b.Task.Function) })
+	if local {
+		r.local.Enqueue(ctx, batch)
+	}
+	var open []*dispatch.Enqueuing
+	for i := range batch {
+		if b := &batch[i]; !local && b.Err == nil || errors.Is(b.Err, dispatch.ErrNotHome) {
+			open = append(open, b)
+		}
+	}
+	if len(open) == 0 {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
+	defer cancel()
+	for {
+		r.distribute(ctx, limited, open)
+		open = slices.DeleteFunc(open, func(b *dispatch.Enqueuing) bool { return !errors.Is(b.Err, dispatch.ErrNotHome) })
+		if len(open) == 0 {
+			return
+		}
+		if err := r.awaitChange(ctx, limited); err != nil {
+			for _, b := range open {
+				b.Err = err
+			}
+			return
+		}
+	}
+}
+
+func isLocal(homes map[string]dispatch.Home, function string) bool {
+	h, has := homes[function]
+	return !has || h.Here
+}
+
+// distribute enqueues tasks at all their homes at once. It waits for other balancers until limited
+// ends, and for this one until ctx does.
+func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqueuing) {
+	homes := r.local.Homes()
+	var local []*dispatch.Enqueuing
+	foreign := map[uint32][]*dispatch.Enqueuing{}
+	for _, b := range tasks {
+		b.Err = nil
+		switch journal := homes[b.Task.Function].Journal; {
+		case isLocal(homes, b.Task.Function):
+			local = append(local, b)
+		case journal == 0 || r.peers.LastBeat().Own == 0: // without a journal, no answer could arrive
+			b.Err = dispatch.ErrNotHome
+		default:
+			foreign[journal] = append(foreign[journal], b)
+		}
+	}
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	for journal, tasks := range foreign {
+		sending.Go(func() { r.forward(ctx, limited, journal, tasks) })
+	}
+	if len(local) == 0 {
+		return
+	}
+	batch := make([]dispatch.Enqueuing, len(local))
+	for i, b := range local {
+		batch[i] = *b
+	}
+	r.local.Enqueue(ctx, batch)
+	for i, b := range local {
+		*b = batch[i]
+	}
+}
+
+// forward enqueues tasks at the holder of a journal.
+func (r *Router) forward(ctx, limited context.Context, journal uint32, tasks []*dispatch.Enqueuing) {
+	p := &parcel{ctx: limited, done: make(chan struct{}), tasks: make([]newTask, len(tasks))}
+	for i, b := range tasks {
+		t := newTask{Task: b.Task, Swap: b.Swap}
+		if !t.Task.OwnID && t.Swap == nil { // a message may be handled twice
+			dispatch.MakeRepeatable(&t.Task)
+			b.Task.ID = t.Task.ID
+		}
+		if i == 0 || b.Request != tasks[i-1].Request {
+			t.BeginsRequest = true
+		}
+		p.tasks[i], p.bytes = t, p.bytes+t.Task.Bytes()
+	}
+	r.outbox.add(journal, p)
+	err := errNoAnswer
+	select {
+	case <-p.done:
+		err = p.err
+	case <-limited.Done():
+	}
+	for i, b := range tasks {
+		if err != nil {
+			b.Err = r.unanswered(ctx, b.Task.Function, journal, err)
+			continue
+		}
+		v := &p.verdicts[i]
+		b.Existed, b.State, b.RunAt, b.Err = v.Existed && (b.Task.OwnID || b.Swap != nil), v.State, v.RunAt, v.Refusal.err()
+	}
+}
+
+var errNoAnswer = errors.New("it has not answered in time")
+
+// unanswered returns the error for a call that the home of a function has not answered.
+func (r *Router) unanswered(ctx context.Context, function string, journal uint32, why error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	holder := fmt.Sprintf("the holder of journal %d", journal)
+	for _, j := range r.peers.LastBeat().Journals {
+		if j.ID == journal {
+			holder = "balancer " + j.HolderName
+		}
+	}
+	return &dispatch.StoreError{Cause: fmt.Errorf("%s is the home of function %s: %w; the call may still take effect", holder, function, why)}
+}
+
+// awaitChange pauses before a call is repeated that got dispatch.ErrNotHome. If that is of no use,
+// it returns the error for the call.
+func (r *Router) awaitChange(ctx, limited context.Context) error {
+	r.Changed()
+	switch info := r.local.Info(); {
+	case info.Draining:
+		return dispatch.ErrDraining
+	case info.StoreError != nil:
+		return &dispatch.StoreError{Cause: info.StoreError}
+	case pause(limited, retryPause):
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	}
+	return &dispatch.StoreError{Cause: errors.New("the home of the function is being claimed, or is moving to another balancer")}
+}

@@ -1,0 +1,169 @@
+package home
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// Requests and answers are encoded by gob, which keeps strings that are not UTF-8, such as
+// fingerprints. It matches fields by their names, between different versions: so only add fields
+// to the types here and to those in them.
+
+// request is a message to a home. One field is set.
+type request struct {
+	Tasks   []newTask // enqueue these; the answer has a verdict for each
+	Retry   string    // retry this task; the answer has one verdict
+	Cancel  string    // cancel this task unless it runs; the answer has one verdict
+	Refresh bool      // apply the stored limits and homes; the answer has none
+}
+
+// newTask is the input of a dispatch.Enqueuing.
+type newTask struct {
+	Task          task.Task
+	Swap          *task.Swap
+	BeginsRequest bool // it came in another request than the task before it
+}
+
+// verdict is the output of a dispatch.Enqueuing.
+type verdict struct {
+	Existed bool
+	State   task.State
+	RunAt   time.Time
+	Refusal *refusal
+}
+
+// Handle carries out the request of another balancer, and returns the answer. It sends no task on:
+// if a home has moved, the sender looks for it.
+func (r *Router) Handle(ctx context.Context, encoded []byte) ([]byte, error) {
+	var q request
+	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&q); err != nil {
+		return nil, fmt.Errorf("it can't read the request: %w", err)
+	}
+	var verdicts []verdict
+	switch {
+	case q.Refresh:
+		if err := r.refresh(ctx); err != nil {
+			return nil, err
+		}
+	case q.Retry != "":
+		_, err := r.local.RetryTask(ctx, q.Retry)
+		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
+	case q.Cancel != "":
+		_, err := r.local.CancelWaiting(ctx, q.Cancel)
+		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
+	default:
+		verdicts = r.enqueueForPeer(ctx, q.Tasks)
+	}
+	return encode(verdicts)
+}
+
+func (r *Router) enqueueForPeer(ctx context.Context, tasks []newTask) []verdict {
+	batch, number := make([]dispatch.Enqueuing, len(tasks)), 0
+	for i := range tasks {
+		t := &tasks[i]
+		if t.BeginsRequest {
+			number++
+		}
+		batch[i] = dispatch.Enqueuing{Task: t.Task, Swap: t.Swap, Request: number}
+	}
+	r.local.Enqueue(ctx, batch)
+	verdicts := make([]verdict, len(batch))
+	for i := range batch {
+		b := &batch[i]
+		verdicts[i] = verdict{Existed: b.Existed, State: b.State, RunAt: b.RunAt, Refusal: r.refusalOf(b.Err)}
+	}
+	return verdicts
+}
+
+// ask sends a request whose answer has so many verdicts.
+func (r *Router) ask(ctx context.Context, journal uint32, q request, expected int) (verdicts []verdict, err error) {
+	message, err := encode(q)
+	if err == nil {
+		message, err = r.peers.Ask(ctx, journal, message)
+	}
+	if err == nil {
+		err = gob.NewDecoder(bytes.NewReader(message)).Decode(&verdicts)
+	}
+	if err == nil && len(verdicts) != expected {
+		err = fmt.Errorf("it has answered for %d tasks of %d", len(verdicts), expected)
+	}
+	return verdicts, err
+}
+
+func encode(v any) ([]byte, error) {
+	var b bytes.Buffer
+	err := gob.NewEncoder(&b).Encode(v)
+	return b.Bytes(), err
+}
+
+// refusal is an error of the dispatcher in a message. If only Text is set, it is that of a
+// *dispatch.StoreError.
+type refusal struct {
+	Text     string
+	Sentinel string // a key of sentinels
+	Full     *dispatch.QueueFullError
+	Limit    *dispatch.LimitError
+	Refused  *dispatch.RefusedError
+	Earlier  *dispatch.EarlierRefusedError
+}
+
+var sentinels = map[string]error{
+	"not home":     dispatch.ErrNotHome,
+	"conflict":     dispatch.ErrIDConflict,
+	"no worker":    dispatch.ErrNoWorker,
+	"not found":    dispatch.ErrTaskNotFound,
+	"not finished": dispatch.ErrNotFinished,
+}
+
+// refusalOf converts an error, which may be nil.
+func (r *Router) refusalOf(err error) *refusal {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, dispatch.ErrDraining) || errors.Is(err, dispatch.ErrClosed) { // the journal is about to move
+		err = dispatch.ErrNotHome
+	}
+	if errors.Is(err, dispatch.ErrNotHome) { // perhaps this balancer has yet to learn of its claim
+		r.Changed()
+	}
+	to := &refusal{Text: err.Error()}
+	if store, ok := errors.AsType[*dispatch.StoreError](err); ok {
+		to.Text = store.Cause.Error()
+	}
+	for name, sentinel := range sentinels {
+		if errors.Is(err, sentinel) {
+			to.Sentinel = name
+		}
+	}
+	to.Full, _ = errors.AsType[*dispatch.QueueFullError](err)
+	to.Limit, _ = errors.AsType[*dispatch.LimitError](err)
+	to.Refused, _ = errors.AsType[*dispatch.RefusedError](err)
+	to.Earlier, _ = errors.AsType[*dispatch.EarlierRefusedError](err)
+	return to
+}
+
+// err returns the error that f stands for; nil if f is nil.
+func (f *refusal) err() error {
+	switch {
+	case f == nil:
+		return nil
+	case sentinels[f.Sentinel] != nil:
+		return sentinels[f.Sentinel]
+	case f.Full != nil:
+		return f.Full
+	case f.Limit != nil:
+		return f.Limit
+	case f.Refused != nil:
+		return f.Refused
+	case f.Earlier != nil:
+		return f.Earlier
+	}
+	return &dispatch.StoreError{Cause: errors.New("at the home of the function: " + f.Text)}
+}

@@ -1,0 +1,97 @@
+package home
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// outbox holds tasks for other balancers. One message to each journal is under way at a time. The
+// tasks that arrive meanwhile share the next one, so the cost of a message falls as the load rises.
+type outbox struct {
+	ready chan struct{} // wakes runOutbox: idle is not empty
+
+	mu     sync.Mutex           // guards what follows
+	queues map[uint32][]*parcel // by journal; present while a sender runs or is due
+	idle   []uint32             // the journals whose senders must be started
+}
+
+// parcel is the tasks of one call for one journal.
+type parcel struct {
+	ctx   context.Context // ends when the caller has stopped waiting
+	tasks []newTask
+	bytes int
+
+	done     chan struct{} // closed when the fields below are set
+	verdicts []verdict
+	err      error
+}
+
+// messageBytes is the size of tasks from which a message takes no further parcel.
+const messageBytes = 4 << 20
+
+func (o *outbox) add(journal uint32, p *parcel) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	queue, sending := o.queues[journal]
+	if o.queues[journal] = append(queue, p); !sending {
+		o.idle = append(o.idle, journal)
+		wake(o.ready)
+	}
+}
+
+// take returns the parcels for the next message. If there are none, the sender must end.
+func (o *outbox) take(journal uint32) []*parcel {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	queue, n := slices.DeleteFunc(o.queues[journal], func(p *parcel) bool { return p.ctx.Err() != nil }), 0
+	for bytes := 0; n < len(queue) && bytes < messageBytes; n++ {
+		bytes += queue[n].bytes
+	}
+	if o.queues[journal] = slices.Clone(queue[n:]); n == 0 {
+		delete(o.queues, journal)
+	}
+	return queue[:n]
+}
+
+func (o *outbox) takeIdle() (journals []uint32) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	journals, o.idle = o.idle, nil
+	return journals
+}
+
+// runOutbox starts a sender for each journal that has parcels, until ctx ends.
+func (r *Router) runOutbox(ctx context.Context) {
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.outbox.ready:
+		}
+		for _, journal := range r.outbox.takeIdle() {
+			senders.Go(func() {
+				for all := r.outbox.take(journal); len(all) > 0; all = r.outbox.take(journal) {
+					r.send(ctx, journal, all)
+				}
+			})
+		}
+	}
+}
+
+// send sends parcels in one message, and passes on the answer.
+func (r *Router) send(ctx context.Context, journal uint32, all []*parcel) {
+	var q request
+	for _, p := range all {
+		q.Tasks = append(q.Tasks, p.tasks...)
+	}
+	verdicts, err := r.ask(ctx, journal, q, len(q.Tasks))
+	for _, p := range all {
+		if p.err = err; err == nil {
+			p.verdicts, verdicts = verdicts[:len(p.tasks)], verdicts[len(p.tasks):]
+		}
+		close(p.done)
+	}
+}

@@ -1,0 +1,61 @@
+package home
+
+import (
+	"context"
+	"errors"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// RetryTask is like the dispatcher's, but queues the task at the home of its function.
+func (r *Router) RetryTask(ctx context.Context, id string) (*task.Record, error) {
+	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
+	defer cancel()
+	for {
+		t, err := r.local.RetryTask(ctx, id)
+		if errors.Is(err, dispatch.ErrNotHome) {
+			t, err = r.retryElsewhere(ctx, limited, id)
+		}
+		if !errors.Is(err, dispatch.ErrNotHome) {
+			return t, err
+		}
+		if err := r.awaitChange(ctx, limited); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (r *Router) retryElsewhere(ctx, limited context.Context, id string) (*task.Record, error) {
+	t, err := r.local.Task(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	journal := r.local.Homes()[t.Function].Journal
+	if journal == 0 || r.peers.LastBeat().Own == 0 {
+		return nil, dispatch.ErrNotHome
+	}
+	return r.change(ctx, limited, journal, t, request{Retry: id})
+}
+
+// CancelWaiting is like the dispatcher's, but also for a task of another balancer.
+func (r *Router) CancelWaiting(ctx context.Context, id string) (*task.Record, error) {
+	t, err := r.local.CancelWaiting(ctx, id)
+	if err != nil || t.State.Terminal() || t.State == task.Running {
+		return t, err
+	}
+	return r.change(ctx, ctx, t.Journal.ID, t, request{Cancel: id})
+}
+
+// change sends a request about a task to the holder of a journal, waits for the answer until
+// limited ends, and returns the task as it is then.
+func (r *Router) change(ctx, limited context.Context, journal uint32, t *task.Record, q request) (*task.Record, error) {
+	verdicts, err := r.ask(limited, journal, q, 1)
+	if err != nil {
+		return nil, r.unanswered(ctx, t.Function, journal, err)
+	}
+	if err := verdicts[0].Refusal.err(); err != nil {
+		return nil, err
+	}
+	return r.local.Task(ctx, t.ID)
+}

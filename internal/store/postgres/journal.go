@@ -128,7 +128,7 @@ func (s *Store) journalInfo(row pgx.CollectableRow) (j task.JournalInfo, err err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.held[j.ID]; j.Mine && !known { // the answer to Adopt was lost
-		s.held[j.ID] = j.Epoch
+		s.hold(j.ID, j.Epoch)
 	}
 	return j, nil
 }
@@ -161,10 +161,6 @@ WHERE id = $1 AND epoch = $2 AND beat = $3 RETURNING epoch`,
 		if err == nil && s.upgraded.Load() {
 			_, err = tx.Exec(ctx, pgcold.KeepCounted, []int32{int32(seen.ID)}, s.holder)
 		}
-		if err != nil {
-			return err
-		}
-		_, err = tx.Exec(ctx, notify, s.notification(mailArrived)) // it may have mail
 		return err
 	})
 	if err != nil || epoch == 0 {
@@ -172,7 +168,7 @@ WHERE id = $1 AND epoch = $2 AND beat = $3 RETURNING epoch`,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held[seen.ID] = epoch
+	s.hold(seen.ID, epoch)
 	return true, nil
 }
 

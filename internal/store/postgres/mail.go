@@ -9,24 +9,26 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgmail"
 )
 
-// channel is the name under which all balancers listen. A notification contains its kind
-// and the process that sent it.
+// A notification on the common channel contains its kind and the process that sent it.
 const (
-	channel = "reparto"
-	notify  = "SELECT pg_notify('" + channel + "', $1)"
+	notify = "SELECT pg_notify('" + pgmail.Channel + "', $1)"
 
 	settingsChanged = "settings"
 	swapAnnounced   = "swap"
-	mailArrived     = "mail"
 )
 
 func (s *Store) notification(kind string) string { return fmt.Sprint(kind, " ", s.holder) }
 
-func listen(ctx context.Context, conn *pgx.Conn) error {
-	_, err := conn.PgConn().Exec(ctx, "LISTEN "+channel).ReadAll()
-	return err
+// hold records that this Store holds a journal, and makes Receive listen for its mail. The caller
+// holds s.mu.
+func (s *Store) hold(journal, epoch uint32) {
+	s.held[journal] = epoch
+	if s.stopListening != nil {
+		s.stopListening()
+	}
 }
 
 // Send stores messages for the holders of journals, and wakes them.
@@ -41,24 +43,9 @@ func (s *Store) Send(ctx context.Context, messages []task.Message) error {
 		for ; n < len(messages) && (n == 0 || size+len(messages[n].Body) <= mailBytes); n++ {
 			size += len(messages[n].Body)
 		}
-		err, messages = s.send(ctx, messages[:n]), messages[n:]
+		err, messages = s.reads.SendBatch(ctx, pgmail.Insert(messages[:n])).Close(), messages[n:]
 	}
 	return s.explain(ctx, "send messages", err)
-}
-
-func (s *Store) send(ctx context.Context, messages []task.Message) error {
-	var journals []int32
-	var kinds []int16
-	var bodies [][]byte
-	for _, m := range messages {
-		journals, kinds, bodies = append(journals, int32(m.Journal)), append(kinds, int16(m.Kind)), append(bodies, append([]byte{}, m.Body...))
-	}
-	var b pgx.Batch
-	b.Queue(`INSERT INTO reparto.mail (journal, kind, body)
-SELECT u.journal, u.kind, u.body FROM unnest($1::int[], $2::smallint[], $3::bytea[]) WITH ORDINALITY u (journal, kind, body, n)
-WHERE u.journal IN (SELECT id FROM reparto.journal) ORDER BY n`, journals, kinds, bodies)
-	b.Queue(notify, s.notification(mailArrived))
-	return s.reads.SendBatch(ctx, &b).Close()
 }
 
 // mailPage and mailBytes limit the messages that are sent together, and those of a journal
@@ -80,12 +67,13 @@ func (s *Store) Receive(ctx context.Context) (task.Inbox, error) {
 		return task.Inbox{}, err
 	}
 	defer end()
+	var in task.Inbox // keeps the events of a try that was interrupted
 	for {
 		listening, stop := context.WithCancel(ctx)
 		s.mu.Lock()
 		s.stopListening = stop
 		s.mu.Unlock()
-		in, err := s.receive(listening)
+		in, err = s.receive(listening, in)
 		stopped := listening.Err() != nil && ctx.Err() == nil
 		stop()
 		if err == nil || !stopped {
@@ -94,7 +82,7 @@ func (s *Store) Receive(ctx context.Context) (task.Inbox, error) {
 	}
 }
 
-func (s *Store) receive(ctx context.Context) (in task.Inbox, err error) {
+func (s *Store) receive(ctx context.Context, in task.Inbox) (task.Inbox, error) {
 	pooled, err := s.notifications.Acquire(ctx)
 	if err != nil {
 		return in, err
@@ -156,6 +144,9 @@ func (s *Store) mail(ctx context.Context, conn *pgx.Conn) (messages []task.Messa
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.Lease)
 	defer cancel()
+	if err := pgmail.Listen(ctx, conn, journals); err != nil {
+		return nil, err
+	}
 	rows, err := conn.Query(ctx, selectMail, journals, mailPage, mailBytes)
 	if err != nil {
 		return nil, err

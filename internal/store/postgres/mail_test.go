@@ -3,10 +3,14 @@ package postgres
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgmail"
 	"reparto/internal/store/storetest"
 )
 
@@ -152,5 +156,90 @@ func TestReceive_ConnectionLost_ReportsThatEventsMayBeMissed(t *testing.T) {
 	}
 	if in := received(t, a); !in.Settings {
 		t.Errorf("the next call returns %+v", in)
+	}
+}
+
+// listener returns a connection that listens to a channel.
+func listener(t *testing.T, url, name string) *pgx.Conn {
+	t.Helper()
+	conn, err := pgx.Connect(t.Context(), url)
+	if err == nil {
+		t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(t.Context())) })
+		_, err = conn.Exec(t.Context(), "LISTEN "+name)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}
+
+// notifications counts those that a listener has got so far.
+func notifications(t *testing.T, conn *pgx.Conn, name string) (n int) {
+	t.Helper()
+	if _, err := conn.Exec(t.Context(), "NOTIFY "+name+", 'end'"); err != nil {
+		t.Fatal(err)
+	}
+	for ; ; n++ {
+		got, err := conn.WaitForNotification(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Payload == "end" {
+			return n
+		}
+	}
+}
+
+func TestSend_Message_WakesOnlyItsReceiver(t *testing.T) {
+	url := database(t)
+	a, b, c := open(t, url, "a"), open(t, url, "b"), open(t, url, "c")
+	names := []string{pgmail.Channel, fmt.Sprint(pgmail.Channel, "_", b.own), fmt.Sprint(pgmail.Channel, "_", c.own)}
+	var listeners []*pgx.Conn
+	for _, name := range names {
+		listeners = append(listeners, listener(t, url, name))
+	}
+	wantWoken := func(want ...int) {
+		t.Helper()
+		if err := a.Send(t.Context(), []task.Message{{Journal: b.own}, {Journal: b.own}}); err != nil {
+			t.Fatal(err)
+		}
+		for i, name := range names {
+			if n := notifications(t, listeners[i], name); n != want[i] {
+				t.Errorf("%d notifications on %s, want %d", n, name, want[i])
+			}
+		}
+	}
+	wantWoken(0, 1, 0)
+	execute(t, url, fmt.Sprint("UPDATE reparto.journal SET holder = 7 WHERE id = ", b.own)) // an older balancer
+	wantWoken(1, 1, 0)
+}
+
+func TestReceive_JournalIsAdoptedMeanwhile_ListensToItToo(t *testing.T) {
+	url := database(t)
+	b := open(t, url, "b")
+	a, err := Open(t.Context(), url, Options{Node: "a", Lease: time.Hour}) // so that it never looks by itself
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = a.Close(time.Second) }()
+	received(t, a)
+	for i := range 2 {
+		got := make(chan []task.Message)
+		go func() {
+			var in task.Inbox
+			for err := error(nil); len(in.Messages) == 0 && err == nil; {
+				in, err = a.Receive(t.Context())
+			}
+			got <- in.Messages
+		}()
+		if i == 0 {
+			adopt(t, a, journalOf(t, b, a))
+		}
+		if err := a.Send(t.Context(), []task.Message{{Journal: b.own}}); err != nil {
+			t.Fatal(err)
+		}
+		if messages := <-got; len(messages) != 1 || a.Done(t.Context(), []uint64{messages[0].ID}) != nil {
+			t.Fatalf("got %v", messages)
+		}
 	}
 }

@@ -15,8 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +23,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgmail"
 )
 
 // Options of a Store. The zero Options work, if the database has the tables.
@@ -100,7 +99,7 @@ type Store struct {
 	held   map[uint32]uint32 // epochs of the journals that this Store holds
 	own    uint32            // the journal of new tasks
 	fenced bool              // another balancer has one of them
-	// stopListening interrupts Receive, so that it takes another connection.
+	// stopListening interrupts Receive, so that it takes another connection or other journals.
 	stopListening context.CancelFunc
 }
 
@@ -117,7 +116,7 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		o: o, server: server, holder: 1 + rand.Int64N(math.MaxInt64-1),
+		o: o, server: server, holder: pgmail.NewHolder(),
 		gets: make(chan *get), writing: make(chan struct{}, 1), held: map[uint32]uint32{},
 	}
 	s.life, s.end = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -139,7 +138,7 @@ func (s *Store) open(ctx context.Context) (err error) {
 		{&s.reads, s.o.Connections, nil},
 		{&s.writes, 3, nil}, // one, and others that are still closing
 		{&s.session, 1, s.lockSession},
-		{&s.notifications, 1, listen},
+		{&s.notifications, 1, nil},
 	} {
 		if *p.pool, err = s.newPool(ctx, p.size, p.ready); err != nil {
 			return err

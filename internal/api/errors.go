@@ -203,6 +203,7 @@ var refusalOf = []struct {
 	{dispatch.ErrWorkerNotFound, codes.NotFound, reason.WorkerNotFound, 0},
 	{dispatch.ErrWorkerIDTaken, codes.PermissionDenied, reason.WorkerIDTaken, 0},
 	{dispatch.ErrLimitsInFile, codes.FailedPrecondition, reason.LimitsInFile, 0},
+	{dispatch.ErrColdBacklog, codes.FailedPrecondition, reason.QueueFull, 0},
 	{dispatch.ErrReplaced, codes.Aborted, reason.SessionReplaced, 0},
 	{dispatch.ErrSilent, codes.Aborted, reason.WorkerSilent, retryHint},
 	{dispatch.ErrSendBlocked, codes.Aborted, reason.SendBlocked, retryHint},

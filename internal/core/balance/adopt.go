@@ -23,6 +23,8 @@ type Adoption struct {
 	// Unfit counts the tasks that were left out because memory is full. They must be added again
 	// later.
 	Unfit int
+	// Cooling counts the added tasks that leave memory with their next write. The caller resets it.
+	Cooling int
 }
 
 // mark is a task in a queue, with its rank and number when it was put there.
@@ -93,7 +95,8 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 			continue
 		}
 		e := s.tasks.get(s.Restore(now, r, a.claimUntil))
-		if s.offer(e); e.state == task.Queued && !e.parked() {
+		s.offer(e)
+		if a.Cooling += btoi(e.d.offered); e.state == task.Queued && !e.parked() {
 			a.sort(e)
 			s.assignWaiting(now, e.fn)
 		}

@@ -228,6 +228,7 @@ func (s *State) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limi
 	for i := range page {
 		if i == limit-1 {
 			from = page[i].OnShelf()
+			s.countIfUncounted(sh, &page[i])
 		} else if _, passed := s.load(now, &page[i]); !passed {
 			from = page[i].OnShelf()
 			break
@@ -247,6 +248,13 @@ func (s *State) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limi
 	s.followBig(sh)
 	s.refill(sh)
 	s.assignWaiting(now, sh.fn)
+}
+
+// countIfUncounted keeps a shelf open for a task that was seen on it, even if its count is too low.
+func (s *State) countIfUncounted(sh *shelf, r *task.ColdRecord) {
+	if _, gone := s.cold.read.gone[r.ID]; sh.tasks == 0 && !gone && !s.Knows(r.ID) {
+		s.countCold(sh, 1, r.Cold.Bytes)
+	}
 }
 
 // adaptPage gives a shelf more than its share while workers take its tasks faster than they are read.

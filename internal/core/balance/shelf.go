@@ -100,6 +100,12 @@ func (s *State) UseShelves() { s.cold.enabled = true }
 // Cold returns how many tasks are only in the store.
 func (s *State) Cold() int { return s.cold.tasks }
 
+// HasCold reports whether a function has cold tasks.
+func (s *State) HasCold(function string) bool {
+	f := s.functions[function]
+	return f != nil && len(f.shelves) > 0
+}
+
 // Warm returns how many durable tasks without an outcome on disk are in memory.
 func (s *State) Warm() int { return s.counts.durables - s.cold.tasks }
 

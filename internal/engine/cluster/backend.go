@@ -28,6 +28,9 @@ func (b *Backend) WaitTask(ctx context.Context, id string) (*task.Record, error)
 		if err != nil || r != nil && r.State.Terminal() {
 			return r, err
 		}
+		if first && r != nil && b.recall(ctx, r) {
+			continue
+		}
 		// A holder that has reported a task without an outcome is not asked again.
 		last, again := b.c.waits.wait(ctx, id, r, first)
 		if again {
@@ -41,6 +44,14 @@ func (b *Backend) WaitTask(ctx context.Context, id string) (*task.Record, error)
 		}
 		return r, err
 	}
+}
+
+// recall brings a cold task of this balancer into memory, and reports whether it is there.
+func (b *Backend) recall(ctx context.Context, r *task.Record) bool {
+	if held, _ := b.c.journalState(r.Journal.ID); held {
+		b.Recall(ctx, r.ID)
+	}
+	return b.Holds(r.ID)
 }
 
 // read reads an awaited task. If maxReads calls are reading, it waits for one of them if

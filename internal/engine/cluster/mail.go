@@ -167,6 +167,7 @@ func (c *Cluster) handle(ctx context.Context, received *task.Message) error {
 	case answerExplanation, answerLoad, answerTopic:
 		c.questions.deliver(&m)
 	case watch:
+		c.local.Recall(ctx, m.IDs...)
 		c.watches.add(c.local, m.IDs, m.From)
 	case finished:
 		c.waits.reported(m.IDs)

@@ -20,13 +20,21 @@ func (e *SharedIDError) Error() string {
 	return fmt.Sprintf("%d tasks have the ids of submitted tasks, and must wait for their end", e.Tasks)
 }
 
+// NoRoomError means that tasks could not be adopted yet, because memory is full of tasks that can't
+// become cold. Adopt must be called again.
+type NoRoomError struct{ Tasks, Max int }
+
+func (e *NoRoomError) Error() string {
+	return fmt.Sprintf("%d tasks must wait for room: at most %d durable tasks are in memory (--max-warm-tasks)", e.Tasks, e.Max)
+}
+
 // Adopt loads the tasks of a journal that the store has just given to this balancer, and
 // assigns them like its own. Tasks that were running wait for their workers for the claim
 // window. All other work goes on meanwhile. Adopt skips tasks that this balancer has, so it
 // can also be used for a journal whose tasks the store may have restored.
 //
-// It returns how many tasks were added. After a *StoreError or a *SharedIDError, Adopt
-// must be called again; it then adds only the missing ones.
+// It returns how many tasks were added. After a *StoreError, a *SharedIDError or a *NoRoomError,
+// Adopt must be called again; it then adds only the missing ones.
 func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err error) {
 	d.mu.Lock()
 	began := d.now()
@@ -38,6 +46,9 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 		adoption.End()
 		d.mu.Unlock()
 	}()
+	if _, err := d.readShelves(ctx); err != nil {
+		return 0, err
+	}
 	l, left := loading{began: began}, 0
 	for page, err := range d.pages(ctx, journal) {
 		if err != nil {
@@ -59,7 +70,20 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 			d.mu.Unlock()
 			runtime.Gosched() // else this loop takes the lock again before a waiting call runs
 			tasks, left = tasks+added, left+skipped
+			if err := d.awaitCooling(ctx, adoption, false); err != nil {
+				return tasks, err
+			}
 		}
+		if err := d.awaitCooling(ctx, adoption, true); err != nil {
+			return tasks, err
+		}
+	}
+	cold, err := d.adoptShelves(ctx, began)
+	if tasks += cold; err != nil {
+		return tasks, err
+	}
+	if adoption.Unfit > 0 {
+		return tasks, &NoRoomError{adoption.Unfit, d.Options().Balance.MaxWarmTasks}
 	}
 	if left > 0 {
 		return tasks, &SharedIDError{left}
@@ -69,6 +93,23 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	}
 	loaded()
 	return tasks + len(l.unnumbered), nil
+}
+
+// awaitCooling waits until the adopted tasks that become cold have left memory: at the end of a page,
+// or if the next step might not fit.
+func (d *Dispatcher) awaitCooling(ctx context.Context, a *balance.Adoption, pageEnds bool) error {
+	d.mu.Lock()
+	if pageEnds {
+		a.EndPage()
+	}
+	if a.Cooling == 0 || !pageEnds && d.state.Warm()+adoptStep <= d.opt.Balance.MaxWarmTasks {
+		d.mu.Unlock()
+		return nil
+	}
+	a.Cooling = 0
+	g := d.committer.join()
+	d.mu.Unlock()
+	return g.await(ctx)
 }
 
 // MakeRoom allocates memory for n more tasks, while all other work goes on. Adopt is faster
@@ -127,7 +168,7 @@ func (d *Dispatcher) loadPage(ctx context.Context, p task.Page) (page []task.Rec
 	return page, next, nil
 }
 
-// Holds reports whether this balancer holds an unfinished durable task.
+// Holds reports whether this balancer holds an unfinished durable task in memory; see Recall.
 func (d *Dispatcher) Holds(id string) bool {
 	_, held := d.find(id)
 	return held

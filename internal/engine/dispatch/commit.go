@@ -82,6 +82,7 @@ func (d *Dispatcher) runCommitter() {
 			pause = firstRetry
 			d.follows.written(changes, at)
 			d.findCallbacks()
+			d.recountIfAsked()
 		}
 		clear(changes)
 		if stopping {
@@ -125,12 +126,15 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	}
 	g.swaps.attach(changes)
 	d.committer.writing = g
+	d.beginPage(g)
 	d.mu.Unlock()
 	var verdicts []task.Verdict
 	var err error
 	if len(changes) > 0 || checks {
 		verdicts, err = d.committer.write(changes)
 	}
+	d.committer.page.await()
+	defer d.committer.page.drop()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.committer.writing = nil; d.committer.stopped { // Close no longer waits
@@ -139,7 +143,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	d.health.postponed.rejoin(g)
 	if err != nil {
 		d.committer.unsure.add(changes)
-		d.writeFailed(g, err)
+		d.writeFailed(g, task.NewSeqs(changes), err)
 		return changes, at, err
 	}
 	d.committer.extra = slices.Delete(d.committer.extra, 0, extra)
@@ -158,6 +162,9 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	}
 	d.health.postponed.withhold(g)
 	d.writeSucceeded(g)
+	if d.trails != nil {
+		d.endColdTrails(changes)
+	}
 	d.addCallbacks(changes)
 	return changes, now, nil
 }
@@ -216,7 +223,7 @@ func (d *Dispatcher) checkFull() {
 // writeFailed handles a failed write. It undoes new tasks and assignments, which no client
 // or worker has seen yet, and keeps the rest for the next write: results are neither lost
 // nor acknowledged. The caller holds d.mu.
-func (d *Dispatcher) writeFailed(g *group, err error) {
+func (d *Dispatcher) writeFailed(g *group, seqs map[string]uint64, err error) {
 	if d.health.err == nil {
 		if !errors.Is(err, task.ErrFenced) { // else the balancer ends, and its owner logs why
 			d.log.Error("the store fails; durable tasks are refused and not given out until it works again", "store", d.opt.StoreName, "error", err)
@@ -224,6 +231,7 @@ func (d *Dispatcher) writeFailed(g *group, err error) {
 		d.opt.OnStore(err)
 	}
 	d.health.err = err
+	d.cold.failures++
 	now := d.now()
 	d.state.StoreDown()
 	failed := []*group{g}
@@ -248,7 +256,7 @@ func (d *Dispatcher) writeFailed(g *group, err error) {
 		d.health.reload = d.health.reload || len(refused) > 0
 	} else {
 		for _, id := range refused {
-			d.committer.add(task.Change{Forget: id, Unfinished: true, Swap: g.swaps.reverse(id)})
+			d.committer.add(task.Change{Forget: id, Unfinished: true, Seq: seqs[id], Swap: g.swaps.reverse(id)})
 		}
 	}
 	if len(failed) > 1 {

@@ -21,6 +21,7 @@ type committer struct {
 	stop    chan struct{}
 	running sync.WaitGroup
 	unsure  unsureCallbacks
+	page    payloadPage
 
 	next           *group                  // the group for the next write; nil if there is none
 	writing        *group                  // the group that is being written

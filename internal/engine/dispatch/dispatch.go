@@ -61,6 +61,7 @@ type Dispatcher struct {
 	committer committer
 	health    storeHealth
 	reader    reader
+	cold      coldReader
 	limits    limitSources
 	foreign   foreignResults
 	homes     homes
@@ -68,7 +69,7 @@ type Dispatcher struct {
 	trails    *trails // nil without a Tracer
 }
 
-// Open starts a Dispatcher and loads all unfinished tasks from its store. Call Close to
+// Open starts a Dispatcher and loads the warm tasks from its store. Call Close to
 // stop it.
 func Open(o Options) (*Dispatcher, error) {
 	o, err := o.validate()
@@ -89,6 +90,7 @@ func Open(o Options) (*Dispatcher, error) {
 		sessions:  newSessionTable(),
 		committer: newCommitter(&o),
 		reader:    newReader(),
+		cold:      coldReader{wanted: make(chan struct{}, 1)},
 		foreign:   foreignResults{ready: make(chan struct{}, 1)},
 		homes:     newHomes(),
 		trails:    newTrails(o.Tracer),
@@ -156,6 +158,9 @@ func (d *Dispatcher) settle() {
 		g.effects = append(g.effects, *e)
 	}
 	d.delivery.flush()
+	if d.state.WantsCold() {
+		d.cold.wake()
+	}
 	if d.state.Changed() {
 		d.committer.join()
 	}

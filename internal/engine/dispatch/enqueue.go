@@ -90,6 +90,9 @@ func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) (unfini
 	if len(batch) == 0 {
 		return nil
 	}
+	d.mu.Lock()
+	failures := d.writeFailures()
+	d.mu.Unlock()
 	stored, err := d.loadRecords(ctx, batch)
 	if err != nil && len(batch) > 1 && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 		for i := range batch { // perhaps only one can't be read
@@ -102,7 +105,7 @@ func (d *Dispatcher) findStored(ctx context.Context, batch []*Enqueuing) (unfini
 			continue
 		}
 		r := stored[b.Task.ID]
-		if d.compare(b, r); r != nil && !r.State.Terminal() && sameTask(r, &b.Task) {
+		if d.compare(b, r); r != nil && !r.State.Terminal() && sameTask(r, &b.Task) && !d.joinCold(b, r, failures) {
 			unfinished = append(unfinished, b)
 		}
 	}
@@ -118,15 +121,20 @@ func (d *Dispatcher) findConflicting(ctx context.Context, b *Enqueuing) {
 	case err != nil:
 		b.Err = err
 	case r != nil && !r.State.Terminal() && sameTask(r, &b.Task): // another balancer holds it
-		b.Err, b.Existed, b.State, b.RunAt = nil, true, r.State, time.Time{}
-		if r.State == task.Scheduled {
-			b.RunAt = r.Due
-		}
+		b.join(r)
 	case r != nil && r.State.Terminal():
 		b.Err = nil
 		if d.compare(b, r); b.Err == nil && !b.Existed {
 			b.Err = ErrIDConflict
 		}
+	}
+}
+
+// join sets the result of a task that is stored as r, without an outcome.
+func (b *Enqueuing) join(r *task.Record) {
+	b.Err, b.Existed, b.State, b.RunAt = nil, true, r.State, time.Time{}
+	if r.State == task.Scheduled {
+		b.RunAt = r.Due
 	}
 }
 

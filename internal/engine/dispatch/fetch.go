@@ -229,17 +229,23 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 	}
 	delete(ses.fetching, f.a.Token)
 	a := f.a
-	a.Payload, a.Metadata, a.Fetched = r.Payload, r.Metadata, true
+	a.Payload, a.Metadata = r.Payload, r.Metadata
 	if d.trails != nil {
 		d.traceFetched(ses, &a, f.carry, r)
 	}
-	if a.Blob != nil {
+	d.sendFetched(ses, a)
+	d.settle()
+}
+
+// sendFetched sends an assignment whose payload was read from the store. The caller holds d.mu and
+// must call settle afterwards.
+func (d *Dispatcher) sendFetched(ses *session, a Assignment) {
+	if a.Fetched = true; a.Blob != nil {
 		d.fetchBlob(ses, a)
 		return
 	}
 	ses.unsent.Add(int64(len(a.Payload)))
 	d.putDurable(ses, a)
-	d.settle()
 }
 
 // failFetch returns a task to its queue after a failed read, to wait there for a pause.

@@ -22,6 +22,10 @@ type (
 // ErrLimitsInFile refuses a change of limits that SetFileLimits has set.
 var ErrLimitsInFile = errors.New("the limits of this function come from the balancer's file of --functions; change them there")
 
+// ErrColdBacklog refuses a key order or a debounce for a function with cold tasks, which would not
+// stand in their lines.
+var ErrColdBacklog = errors.New("the function has more waiting tasks than are in memory, and a key order or a debounce needs all of them there; set it when the backlog is gone")
+
 // limitSources holds the limits by function. Those of the file hide the stored ones.
 type limitSources struct {
 	file, stored map[string]task.FunctionLimits
@@ -115,7 +119,9 @@ func (d *Dispatcher) changeLimits(name string, l task.FunctionLimits, changes []
 	if d.health.err != nil {
 		return was, nil, &StoreError{d.health.err}
 	}
-	was = d.limits.stored[name]
+	if was = d.limits.stored[name]; l.Lined() && !was.Lined() && d.state.HasCold(name) {
+		return was, nil, ErrColdBacklog
+	}
 	if d.putLimits(name, l); d.opt.Store == nil {
 		return was, nil, nil
 	}

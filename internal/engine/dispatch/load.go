@@ -26,12 +26,16 @@ func (d *Dispatcher) load() error {
 	d.applyStoredLimits(settings) // first, so that tasks come straight to their lines
 	d.mu.Unlock()
 	l := loading{began: d.now()}
+	if _, err := d.readShelves(d.reader.ctx); err != nil {
+		return fmt.Errorf("load: %w", err)
+	}
 	for p := (task.Page{Limit: loadPage}); ; {
 		page, next, err := d.opt.Store.Load(d.reader.ctx, p)
 		if err != nil {
 			return fmt.Errorf("load: %w", &StoreError{err})
 		}
 		d.restore(slices.DeleteFunc(page, l.setAside), &l)
+		d.coolLoaded()
 		if p.After, p.Reuse = next, page; next == "" {
 			break
 		}
@@ -54,6 +58,9 @@ func (d *Dispatcher) load() error {
 	d.mu.Unlock()
 	if err := d.takeCallbacks(d.reader.ctx, &l); err != nil {
 		return fmt.Errorf("load: %w", err)
+	}
+	if err := d.startCold(&l); err != nil {
+		return err
 	}
 	if l.tasks > 0 || paused > 0 {
 		d.log.Info("durable tasks loaded", "store", d.opt.StoreName, "tasks", l.tasks, "paused", paused, "took", d.now().Sub(l.began))
@@ -87,7 +94,7 @@ func (d *Dispatcher) restore(page []task.Record, l *loading) {
 	claimUntil := l.began.Add(d.opt.ClaimWindow)
 	for i := range page {
 		d.prepare(&page[i], l)
-		d.state.Restore(l.began, &page[i], claimUntil)
+		d.state.Offer(d.state.Restore(l.began, &page[i], claimUntil))
 		l.tasks++
 	}
 }

@@ -26,6 +26,11 @@ type Options struct {
 	DefaultMaxAttempts int
 	// Store stores durable tasks. Without a store, Enqueue rejects all tasks.
 	Store Store
+	// Cold lets a large backlog stay in Store, which it must belong to. Default: all unfinished tasks
+	// are in memory.
+	Cold ColdStore
+	// Contents reads payloads of Store in pages. Default: they are read one by one.
+	Contents Contents
 	// Forward delivers answers to tasks that this balancer does not hold to the balancer
 	// that does, in a store that several balancers share. It returns nil if the workers
 	// need not keep the answers. It may block, and several calls may run concurrently.
@@ -186,7 +191,7 @@ func (o Options) validate() (Options, error) {
 		return o, fmt.Errorf("store limit %v, read limit %v, %d reads at a time: want at least %v, %v and 1", o.StoreLimit, o.ReadLimit, o.MaxReads, minStoreLimit, minStoreLimit)
 	case o.StoreCheck < minStoreLimit:
 		return o, fmt.Errorf("store check %v: want at least %v", o.StoreCheck, minStoreLimit)
-	case o.ClaimWindow < 0 || o.Balance.Aging < 0 || o.Balance.MaxDurableTasks < 0 || o.Balance.MaxResident < 0:
+	case o.ClaimWindow < 0 || o.Balance.Aging < 0 || o.Balance.MaxDurableTasks < 0 || o.Balance.MaxWarmTasks < 0 || o.Balance.MaxResident < 0:
 		return o, errors.New("a duration or a limit is negative")
 	case o.SendLimit < 0 || o.WorkerWait < 0 || o.ReconnectAfter < 0 || o.Balance.Backoff < 0 || o.Balance.MaxBackoff < 0 || o.Balance.KeepFor < 0:
 		return o, errors.New("a duration is negative")

@@ -392,7 +392,9 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	}
 	switch {
 	case e.Task.Absent:
-		d.fetch(ses, a, carry)
+		if !d.sendPaged(ses, a, carry) {
+			d.fetch(ses, a, carry)
+		}
 	case a.Blob != nil:
 		if !e.Durable {
 			ses.reserve()

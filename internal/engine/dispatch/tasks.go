@@ -43,8 +43,13 @@ func (w outcomeWaiter) Done([]Finished) { close(w) }
 // ends.
 func (d *Dispatcher) WaitTask(ctx context.Context, id string) (*task.Record, error) {
 	w := make(outcomeWaiter)
-	d.mu.Lock()
-	ref, ok := d.state.Find(id)
+	ref, ok, err := d.lockTask(ctx, id)
+	if err != nil && ctx.Err() != nil {
+		return d.stored(context.WithoutCancel(ctx), id)
+	}
+	if err != nil {
+		return nil, err
+	}
 	t := ticket(ref, 0)
 	if ok {
 		d.wait(w, t)
@@ -96,8 +101,10 @@ func (d *Dispatcher) CancelWaiting(ctx context.Context, id string) (*task.Record
 }
 
 func (d *Dispatcher) cancelTask(ctx context.Context, id string, evenRunning bool) (*task.Record, error) {
-	d.mu.Lock()
-	ref, ok := d.state.Find(id)
+	ref, ok, err := d.lockTask(ctx, id)
+	if err != nil {
+		return nil, err
+	}
 	if !ok {
 		d.mu.Unlock()
 		return d.stored(ctx, id)
@@ -197,9 +204,11 @@ func orError(err, or error) error {
 
 // ExplainTask reports why a durable task is in its current state.
 func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, error) {
+	ref, ok, err := d.lockTask(ctx, id)
+	if err != nil {
+		return nil, err
+	}
 	now := d.now()
-	d.mu.Lock()
-	ref, ok := d.state.Find(id)
 	var core balance.Explanation
 	if ok {
 		core, ok = d.state.Explain(now, ref)

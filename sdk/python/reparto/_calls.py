@@ -121,8 +121,9 @@ class _Calls:
 
         Args:
             function, payload: As in `submit`.
-            **options: id, delay, run_at, time_to_live, retention, backoff, metadata, key, priority,
-                max_attempts, attempt_timeout, on_finish, after; see `EnqueueOptions`.
+            **options: id, delay, run_at, time_to_live, retention, failed_retention, backoff,
+                metadata, key, priority, max_attempts, attempt_timeout, on_finish, after; see
+                `EnqueueOptions`.
 
         Raises:
             TaskFateUnknown: The connection broke and did not return within the connect timeout.
@@ -251,6 +252,17 @@ class _Calls:
         """
         call, request = self._connect().unary.call, pb.RetryTaskRequest(task_id=id)
         return info_of((await call("TaskService/RetryTask", request, pb.RetryTaskResponse)).task)
+
+    @_keywords.checked
+    async def delete(self, id: str) -> None:
+        """Delete a finished task before its retention has passed. Its ID is then free.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_FINISHED if the task has no outcome. TASK_NOT_FOUND
+                may also mean that the call succeeded, but its first answer was lost.
+        """
+        call, request = self._connect().unary.call, pb.DeleteTaskRequest(task_id=id)
+        await call("TaskService/DeleteTask", request, pb.DeleteTaskResponse)
 
     async def close(self) -> None:
         """Disconnect, which cancels submitted tasks but not enqueued ones.

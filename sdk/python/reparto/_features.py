@@ -10,6 +10,7 @@ _OPTIONS = {
     "after": "the option after",
     "blobs": "a payload in the blob store",
     "callbacks": "the option on_finish",
+    "failed-retention": "the option failed_retention",
     "keys": "the option key",
 }
 
@@ -21,6 +22,7 @@ def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
     callback = isinstance(task, pb.EnqueueTask) and task.HasField("on_finish")
     used = {"blobs": task.payload_ref, "callbacks": callback, "keys": task.key}
     used["after"] = isinstance(task, pb.EnqueueTask) and task.HasField("after")
+    used["failed-retention"] = isinstance(task, pb.EnqueueTask) and task.failed_retention.ByteSize()
     return tuple(feature for feature, value in used.items() if value)
 
 

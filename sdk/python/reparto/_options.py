@@ -90,6 +90,9 @@ class EnqueueOptions(TaskOptions, total=False):
     """The task expires so long after it may first run. Default: the balancer's (7 days)."""
     retention: Duration | None
     """How long the outcome is kept. Default: the balancer's (24 h)."""
+    failed_retention: Duration | None
+    """Replaces `retention` if the task fails or expires. Default: the longer of that and the
+    balancer's --failed-retention."""
     backoff: Backoff | None
     """The waits between attempts. Default: the balancer's."""
     on_finish: Callback | None
@@ -193,6 +196,7 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         attempt_timeout=_duration("attempt_timeout", options.get("attempt_timeout")),
         time_to_live=_duration("time_to_live", options.get("time_to_live")),
         retention=_duration("retention", options.get("retention")),
+        failed_retention=_duration("failed_retention", options.get("failed_retention")),
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
         after=_after.message(options.get("after")),

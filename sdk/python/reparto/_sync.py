@@ -138,6 +138,11 @@ class SyncClient:
         """Queue a failed, cancelled or expired task again; see `Client.retry`."""
         return self._block(lambda: self._client.retry(id))
 
+    @_keywords.checked
+    def delete(self, id: str) -> None:
+        """Delete a finished task; see `Client.delete`."""
+        self._block(lambda: self._client.delete(id))
+
     def close(self) -> None:
         """Disconnect and end the background thread; see `Client.close`."""
         with self._lock:

@@ -67,6 +67,22 @@ async def test_enqueued_task_can_be_cancelled_and_retried(client, worker):
         assert await client.wait("a") == b"x"
 
 
+async def test_only_a_finished_task_is_deleted(client):
+    await client.enqueue("f", id="a", delay="1h")
+    with pytest.raises(NoVerdict, match="TASK_NOT_FINISHED"):
+        await client.delete("a")
+    await client.cancel("a")
+    await client.delete("a")
+    with pytest.raises(NoVerdict, match="TASK_NOT_FOUND"):
+        await client.get("a")
+
+
+async def test_failed_retention_reaches_the_balancer(client):
+    await client.enqueue("f", failed_retention="7d")
+    with pytest.raises(NoVerdict, match="FAILED_RETENTION"):
+        await client.enqueue("f", failed_retention="999d")
+
+
 async def test_key_reaches_the_balancer(client):
     assert (await client.get(await client.enqueue("f", key="k" * 128))).key == "k" * 128
     for options in {}, {"id": "a"}, {"returns": BinaryIO}:
@@ -196,6 +212,9 @@ def test_threads_share_a_sync_client(balancer, worker):
             task_id = client.enqueue("echo", "y", delay="1h")
             assert client.cancel(task_id).state is client.get(task_id).state is State.CANCELLED
             assert client.wait(client.retry(task_id).id) == b"y"
+            client.delete(task_id)
+            with pytest.raises(NoVerdict, match="TASK_NOT_FOUND"):
+                client.get(task_id)
         finally:
             worker.stop()
         working.result()

@@ -68,8 +68,9 @@ async def test_only_the_task_with_the_option_is_refused(fake, info, limits, keys
             client.submit("f", key="k"),
             client.submit("f"),
             client.submit("f", key="k", returns=BinaryIO),
+            client.enqueue("f", failed_retention="7d"),
         )
-    assert refused == [keys, None, callbacks, keys, None, keys]
+    assert refused == [keys, None, callbacks, keys, None, keys, "failed-retention"]
     assert len(balancer.tasks) == 1 + refused.count(None)
 
 

@@ -157,6 +157,27 @@ describe.each(["grpc", "http"] as const)("the client for %s", (port) => {
     expect(await c.get(id)).toMatchObject({ state: "succeeded", finishedAt: expect.any(Date) });
   });
 
+  test("tasks are listed by time and key, and finished ones deleted", async () => {
+    const { c } = await start({ echo });
+    for (const id of ["b", "c", "a"])
+      await c.enqueue("echo", "", { id, key: id === "c" ? "" : "k", delay: "1h", failedRetention: "7d" });
+    const listed = async (options: Parameters<typeof c.list>[0]) => {
+      let ids = "";
+      for await (const { id } of c.list(options)) ids += id;
+      return ids;
+    };
+    expect([await listed({}), await listed({ order: "enqueued" })]).toEqual(["cba", "acb"]);
+    await expect(listed({ order: "newest" as "id" })).rejects.toThrow(RangeError);
+    await expect(c.delete("a")).rejects.toMatchObject({ reason: "TASK_NOT_FINISHED" });
+    await c.cancel("a");
+    expect(await listed({ order: "finished" })).toBe("a");
+    await c.delete("a");
+    expect(await listed({ key: "k" })).toBe("b");
+    await expect(c.enqueue("echo", "", { failedRetention: "999d" })).rejects.toMatchObject({
+      reason: "FAILED_RETENTION",
+    });
+  });
+
   test("without a balancer, calls end with connectTimeout or their signal", async () => {
     const c = client(NOWHERE, port, { connectTimeout: 50 });
     const error = { reason: "NO_CONNECTION", message: expect.stringContaining(NOWHERE) };

@@ -56,6 +56,11 @@ test("an option that the balancer lacks is refused unsent, and its neighbours go
   await Promise.all([
     expect(c.enqueue("f", "", { key: "k" })).rejects.toMatchObject(missing("keys")),
     expect(c.enqueue("f", "", { onFinish: { function: "g" } })).rejects.toMatchObject(missing("callbacks")),
+    expect(c.enqueue("f", "", { failedRetention: "7d" })).rejects.toMatchObject(missing("failed-retention")),
+    expect(c.list({ key: "k" })[Symbol.asyncIterator]().next()).rejects.toMatchObject(missing("key-filter")),
+    expect(c.list({ order: "finished" })[Symbol.asyncIterator]().next()).rejects.toMatchObject(
+      missing("task-order"),
+    ),
     c.enqueue("f", "", { id: "enqueued" }),
     expect(c.run("f", "", { key: "k" })).rejects.toMatchObject(missing("keys")),
     expect(c.submit("f", "", { key: "k" })).rejects.toMatchObject(missing("keys")),

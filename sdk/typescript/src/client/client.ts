@@ -10,7 +10,8 @@ import { Batcher, split } from "./batcher.js";
 import { ANSWER_MS, isTemporary, type Caller, type Policy } from "./caller.js";
 import { enqueueTask, parserOf, payloadOf, streamTask, submitRequest } from "./convert.js";
 import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
-import { infoOf, requireResult, Result, stateOf, type TaskInfo } from "./info.js";
+import { infoOf, requireResult, Result, type TaskInfo } from "./info.js";
+import { listRequest, requireListFeatures } from "./list.js";
 import { checkNames } from "./names.js";
 import type {
   CallOptions,
@@ -189,13 +190,28 @@ export class Client {
     return this.#info("retryTask", id, options);
   }
 
-  /** Yields enqueued tasks by descending ID, which is newest first for default IDs. It fetches pages as needed. */
+  /**
+   * Deletes a finished task before its retention has passed. For any other it rejects with TASK_NOT_FINISHED.
+   * TASK_NOT_FOUND may also mean that the call succeeded, but its first answer was lost.
+   */
+  async delete(id: string, options: CallOptions = {}): Promise<void> {
+    checkNames.call(options);
+    const request = { taskId: string("id", id) };
+    await this.#caller.call({ taskId: id, signal: options.signal, single: true }, (call) =>
+      this.#tasks.deleteTask(request, call),
+    );
+  }
+
+  /** Yields enqueued tasks, by default by descending ID. It fetches pages as needed. */
   async *list(options: ListOptions = {}): AsyncIterable<TaskInfo> {
     checkNames.list(options);
-    const { state, function: name = "", signal } = options;
-    const request = { state: state && stateOf(state), function: string("function", name), pageToken: "" };
+    const { signal } = options;
+    const request = listRequest(options);
     do {
-      const page = await this.#caller.call({ signal }, (call) => this.#tasks.listTasks(request, call));
+      const page = await this.#caller.call({ signal }, async (call) => {
+        await requireListFeatures(request, this.#caller);
+        return this.#tasks.listTasks(request, call);
+      });
       yield* page.tasks.map(infoOf);
       request.pageToken = page.nextPageToken;
     } while (request.pageToken);

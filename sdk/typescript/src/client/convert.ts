@@ -79,6 +79,7 @@ export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTa
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
     timeToLive: duration("timeToLive", options.timeToLive),
     retention: duration("retention", options.retention),
+    failedRetention: duration("failedRetention", options.failedRetention),
     onFinish: onFinish && {
       function: string("onFinish.function", onFinish.function),
       metadata: strings("onFinish.metadata", onFinish.metadata ?? {}),

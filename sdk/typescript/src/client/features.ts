@@ -16,10 +16,21 @@ export interface Demands {
   readonly payloadRef?: string;
   readonly onFinish?: unknown;
   readonly after?: unknown;
+  readonly failedRetention?: unknown;
 }
 
-export function needsFeatures({ key, payloadRef, onFinish, after }: Demands): boolean {
-  return !!(key || payloadRef || onFinish || after);
+export function needsFeatures({ key, payloadRef, onFinish, after, failedRetention }: Demands): boolean {
+  return !!(key || payloadRef || onFinish || after || failedRetention);
+}
+
+/** Returns the error for an option that the balancer at `url` would ignore. */
+export function tooOld(url: string, feature: string, option: string, taskId?: string): NoVerdict {
+  return new NoVerdict(
+    Code.Unimplemented,
+    "FEATURE_MISSING",
+    `the balancer at ${url} is too old for ${option} (feature "${feature}"): update the balancer, or leave it out`,
+    { taskId, metadata: { feature } },
+  );
 }
 
 /** Returns the error for a task that the balancer at `url` would misread. */
@@ -28,13 +39,9 @@ export function missingFeature(
   features: readonly string[],
   url: string,
 ): NoVerdict | undefined {
-  const missing = (feature: string, option: string) =>
-    new NoVerdict(
-      Code.Unimplemented,
-      "FEATURE_MISSING",
-      `the balancer at ${url} is too old for ${option} (feature "${feature}"): update the balancer, or leave it out`,
-      { taskId: task.taskId, metadata: { feature } },
-    );
+  const missing = (feature: string, option: string) => tooOld(url, feature, option, task.taskId);
+  if (task.failedRetention && !features.includes("failed-retention"))
+    return missing("failed-retention", "the option failedRetention");
   if (task.key && !features.includes("keys")) return missing("keys", "the option key");
   if (task.onFinish && !features.includes("callbacks")) return missing("callbacks", "the option onFinish");
   if (task.after && !features.includes("after")) return missing("after", "the option after");

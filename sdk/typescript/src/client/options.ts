@@ -74,6 +74,8 @@ export interface EnqueueOptions extends TaskOptions {
   timeToLive?: Duration;
   /** How long the balancer keeps the outcome. Default: the balancer's (24 hours). */
   retention?: Duration;
+  /** Replaces `retention` if the task fails or expires. Default: that, or the balancer's longer setting. */
+  failedRetention?: Duration;
   /** The waits between attempts. Default: 100 ms, times 2 each time, up to 10 s. `jitter` is 0 to 1. */
   backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
   /**
@@ -123,4 +125,7 @@ export interface RunOptions extends EnqueueOptions, WaitOptions {}
 export interface ListOptions extends CallOptions {
   state?: TaskState;
   function?: string;
+  key?: string;
+  /** The highest or latest comes first. "finished" lists only finished tasks. Default: "id". */
+  order?: "id" | "enqueued" | "finished";
 }

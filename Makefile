@@ -24,7 +24,7 @@ check-%: ## one stage of it, such as check-race (.ci/run lists them)
 # Packages whose tests run whole programs, or measure.
 long = /(gen|internal/(bench|test/(compat|e2e|hostile|interop|proxies)|tools/release))(/|$$)
 
-quick: ## go vet and the short tests, in about half a minute
+quick: ## go vet and the short tests
 	go vet ./...
 	go test -short $$(go list ./... | grep -vE '$(long)')
 

@@ -55,7 +55,9 @@ func TestSearch_TimeRunsOut_NeverSaysNoneAndCanBeContinued(t *testing.T) {
 		}
 		defer d.Close()
 		front := httpport.NewFront(api.New(d, api.Options{}), d.Options().Log)
-		c := New(Options{Connect: func(r *http.Request, _ string) grpc.ClientConnInterface { return front.As(httpport.Caller{Remote: r.RemoteAddr}) }})
+		c := New(Options{Connect: func(r *http.Request, _ string) grpc.ClientConnInterface {
+			return front.As(httpport.Caller{Remote: r.RemoteAddr})
+		}})
 		further := regexp.MustCompile(`href="([^"]*page=[^"]*)"`)
 		for path, found := range map[string]string{
 			"/console/tasks?state=FAILED": "a-failed", "/console/failures": "a-failed", "/console/bulk?do=retry&state=FAILED": words["RetryThem"].en,

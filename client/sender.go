@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -26,6 +27,8 @@ type sender struct {
 	request request
 	tries   int
 	lost    bool // the balancer may have received a try, although no answer came
+	// storeFailed means that a try was refused with STORE_UNAVAILABLE. Its write may yet take effect.
+	storeFailed bool
 }
 
 func (s *sender) run() {
@@ -34,6 +37,7 @@ func (s *sender) run() {
 		if taken = s.c.batches.take(s, taken); len(taken) == 0 {
 			return
 		}
+		s.storeFailed = false
 		s.send(taken, false)
 		clear(taken)
 		clear(s.req.Tasks)
@@ -79,7 +83,8 @@ func (s *sender) fail(k *enqueuing, e *Error) {
 	s.c.batches.mu.Lock()
 	k.unwanted()
 	s.c.batches.mu.Unlock()
-	if s.lost && e.Code != codes.InvalidArgument && e.Code != codes.AlreadyExists {
+	doubtful := s.lost || s.storeFailed && e.Reason != string(reason.StoreUnavailable)
+	if doubtful && e.Code != codes.InvalidArgument && e.Code != codes.AlreadyExists {
 		k.fail(withUnknownFate(e))
 	} else {
 		k.fail(e)
@@ -120,7 +125,7 @@ func (s *sender) tryStream() (again bool, err error) {
 	}
 	s.request.stream.Store(nil)
 	late := !stream.limit.Stop()
-	if resp == nil || late {
+	if resp == nil || late || slices.ContainsFunc(resp.Results, storeFailed) {
 		stream.cancel()
 		s.c.guard.forget()
 	} else {
@@ -180,7 +185,8 @@ func (s *sender) refuse(missing feature.Set) {
 }
 
 // settle settles the tasks that the balancer accepted or rejected. Tasks that it rejected
-// because it is stopping remain for the next try; again is then set, and err is the refusal.
+// because it is stopping, or because its store fails, remain for the next try; again is then set,
+// and err is the refusal.
 func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 	if len(results) != len(s.batch) {
 		s.lost = true
@@ -193,14 +199,19 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		case e == nil:
 			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			stored = append(stored, k)
-		case e.GetMetadata()["dependency_reason"] == string(reason.Draining) && err != nil:
+		case passes(e.GetMetadata()["dependency_reason"]) && err != nil:
 			rest = append(rest, k)
-		case e.GetReason() == string(reason.Draining):
+		case passes(e.GetReason()):
 			err = fromFrame(e, k.wire.TaskId)
 			rest = append(rest, k)
 		default:
 			s.fail(k, fromFrame(e, k.wire.TaskId))
 		}
+	}
+	if slices.ContainsFunc(results, storeFailed) {
+		s.storeFailed = true
+		s.c.failover.StoreFailed()
+		s.c.guard.forget()
 	}
 	s.c.batches.release(stored)
 	clear(stored)
@@ -209,6 +220,15 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		s.fill()
 	}
 	return err != nil, err
+}
+
+// passes reports whether another balancer may accept a task that was refused for this reason.
+func passes(why string) bool {
+	return why == string(reason.Draining) || why == string(reason.StoreUnavailable)
+}
+
+func storeFailed(r *pb.Enqueued) bool {
+	return r.GetError().GetReason() == string(reason.StoreUnavailable)
 }
 
 // storedNothing reports whether the error means that the balancer stored no task of the

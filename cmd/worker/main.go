@@ -13,6 +13,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/functions"
+	"reparto/internal/wire/addresses"
 )
 
 func main() {
@@ -27,6 +28,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 // flags are the command's flags.
 type flags struct {
 	balancers    cli.Peers
+	allAddresses bool
+	resolver     addresses.Resolver // nil: the system's
 	id           string
 	slots        int
 	prefetch     int
@@ -44,6 +47,7 @@ const long = `worker connects to a balancer, offers its functions, and runs the 
 is given, several at once. It opens no port. If the balancer is unreachable, it
 waits and connects again. With several --balancer it serves each of them, with
 --slots tasks at once for each. If one of them refuses it for good, it ends.
+--all-addresses does the same for each address of one name, as it changes.
 
 SIGINT or SIGTERM lets it finish the tasks that it has; a second one ends it at
 once.
@@ -77,6 +81,7 @@ were left unfinished, 2 wrong usage.`
 const examples = `  worker
   worker --balancer balancer.example:9090 --tls-ca ca.pem --slots 8
   worker --balancer one.example:9090 --balancer two.example:9090 --tls
+  worker --balancer balancers.example:9090 --all-addresses --tls
   worker --exec 'rev=rev' --exec 'words=tr -s " " "\n" | wc -l'
   worker --exec 'small=convert - -resize 200x png:-' --slots 2 --label room=gpu
   worker --log classic`
@@ -102,6 +107,7 @@ func newFlags() (*cobra.Command, *flags) {
 	s.SortFlags = false
 	cli.AddConfigFlags(s)
 	f.balancers.AddFlags(s)
+	s.BoolVar(&f.allAddresses, "all-addresses", false, "serve a balancer at each address of the host in --balancer, which is looked up every 5s")
 	s.StringVar(&f.id, "id", "", "the worker's id, which no other worker has (default worker_ and 8 hexadecimal digits)")
 	s.IntVar(&f.slots, "slots", 0, "how many tasks at once, 1 to 65536, for each balancer (default 512, but as many as CPUs with --exec)")
 	s.IntVar(&f.prefetch, "prefetch", 0, "how many more tasks to hold ready; for very short tasks")

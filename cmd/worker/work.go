@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/functions"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/addresses"
 	"reparto/worker"
 )
 
@@ -70,7 +72,7 @@ func (f *flags) work(c *cobra.Command) error {
 			}
 			log.Info("dialling", "balancer", c.Target, "worker_id", id, "functions", offered)
 			work.Go(func() error {
-				err := c.Guard(ctx, c.conn, func(ctx context.Context) error { return runWorker(ctx, c.conn, handlers, o) })
+				err := f.serve(ctx, c, handlers, o)
 				if err != nil && len(conns) > 1 {
 					err = fmt.Errorf("balancer %s: %w", c.Target, err)
 				}
@@ -85,15 +87,34 @@ func (f *flags) work(c *cobra.Command) error {
 	return err
 }
 
-// runWorker is worker.Run, but also logs why the balancer refused to register the worker.
-func runWorker(ctx context.Context, conn *grpc.ClientConn, handlers worker.Handlers, o worker.Options) error {
-	registered := false
-	o.OnRegistered = func(worker.Registration) { registered = true } // called before Run returns
-	err := worker.Run(ctx, conn, handlers, o)
-	if _, answered := status.FromError(err); err != nil && answered && !registered && ctx.Err() == nil {
-		o.Log.Debug("registration refused", "error", err)
+// serve serves the balancer of one --balancer, or those at all its addresses.
+func (f *flags) serve(ctx context.Context, c connection, handlers worker.Handlers, o worker.Options) error {
+	var registered atomic.Bool
+	run := func(ctx context.Context, conn *grpc.ClientConn, o worker.Options) error {
+		o.Reconnecting = registered.Load()
+		o.OnRegistered = func(worker.Registration) { registered.Store(true) }
+		err := c.Guard(ctx, conn, func(ctx context.Context) error { return worker.Run(ctx, conn, handlers, o) })
+		if _, answered := status.FromError(err); err != nil && answered && !registered.Load() && ctx.Err() == nil {
+			o.Log.Debug("registration refused", "error", err)
+		}
+		return err
 	}
-	return err
+	if !f.allAddresses {
+		return run(ctx, c.conn, o)
+	}
+	name, err := addresses.Parse(c.Target)
+	if err != nil {
+		return cli.Usagef("--all-addresses: %w", err)
+	}
+	return name.Serve(ctx, addresses.Options{
+		Resolver: f.resolver, Log: o.Log,
+		Dial: func(only grpc.DialOption) (*grpc.ClientConn, error) { return c.Dial(ctx, o.Log, only) },
+		Run: func(ctx context.Context, conn *grpc.ClientConn, address string) error {
+			own := o
+			own.Log = o.Log.With("balancer", address)
+			return run(ctx, conn, own)
+		},
+	})
 }
 
 // connection is a connection to one balancer.

@@ -21,6 +21,13 @@ import (
 // balancer's disk may be slow.
 const maxDiskDelay = 30 * time.Second
 
+// A call that is refused with STORE_UNAVAILABLE is repeated for storePatience, with pauses of about
+// storePause at most. The shipped proxies need 2 s to notice that a balancer's store fails.
+const (
+	storePatience = 3 * time.Second
+	storePause    = 400 * time.Millisecond
+)
+
 // Policy limits how long a call is repeated.
 type Policy struct {
 	// Connect is how long to repeat a call while no balancer accepts it.
@@ -50,12 +57,14 @@ func (e *NoBalancer) Unwrap() error { return e.Last }
 type Unary[Q, A any] func(context.Context, *Q, ...grpc.CallOption) (*A, error)
 
 // Call makes a unary call, which must be safe to repeat. While no balancer accepts it,
-// Call repeats it; after Policy.Connect it returns a *NoBalancer. Any other error is the
-// balancer's. If ctx or Policy.Life has ended, Call may return any error: check these
+// Call repeats it; after Policy.Connect it returns a *NoBalancer. It repeats
+// STORE_UNAVAILABLE for a short time, since another balancer may reach the store. Any other error is
+// the balancer's. If ctx or Policy.Life has ended, Call may return any error: check these
 // contexts first.
 func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, error) {
 	wait := backoff.ExponentialBackOff{InitialInterval: 20 * time.Millisecond, Multiplier: 2, RandomizationFactor: 0.5, MaxInterval: time.Second}
 	limit, steady, patience := p.TryLimit(), time.Second, p.Connect
+	var store storeRefusals
 	for since := time.Now(); ; {
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, limit)
@@ -83,6 +92,9 @@ func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, 
 		if late {
 			return nil, p.NoAnswer()
 		}
+		if why == string(reason.StoreUnavailable) && store.await(ctx, p, min(wait.NextBackOff(), storePause)) {
+			continue
+		}
 		if code != codes.Unavailable || why != "" && why != string(reason.Draining) {
 			return nil, err
 		}
@@ -101,6 +113,19 @@ func Call[Q, A any](ctx context.Context, p Policy, call Unary[Q, A], q *Q) (*A, 
 			return nil, err
 		}
 	}
+}
+
+// storeRefusals limits the repeats of one call after STORE_UNAVAILABLE.
+type storeRefusals struct{ until time.Time }
+
+// await pauses before the next try, and reports whether there is one. There is none shortly before
+// the deadline of ctx, so that the caller learns of the refusal.
+func (s *storeRefusals) await(ctx context.Context, p Policy, pause time.Duration) bool {
+	if s.until.IsZero() {
+		s.until = time.Now().Add(min(storePatience, p.Connect))
+	}
+	end, limited := ctx.Deadline()
+	return time.Now().Before(s.until) && (!limited || time.Until(end) > 2*pause) && p.sleep(ctx, pause)
 }
 
 // sleep waits for d. It returns false if ctx or p.Life ended first.

@@ -15,6 +15,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
@@ -180,11 +181,15 @@ func (r responder[A]) end(err error) {
 type unary[Q, A any] struct {
 	responder[A]
 	request *Q
-	over    bool // the SDK has ended the call
+	from    string // the client's end of the connection
+	over    bool   // the SDK has ended the call
 }
 
 func serveUnary[Q, A any](ctx context.Context, x *scene, queue *[]*unary[Q, A], request *Q) (*A, error) {
 	u := &unary[Q, A]{responder: responder[A]{x, authorization(ctx), make(chan reply[A], 1)}, request: request}
+	if p, ok := peer.FromContext(ctx); ok {
+		u.from = p.Addr.String()
+	}
 	x.post(func() {
 		x.note("sdk", request)
 		*queue = append(*queue, u)

@@ -2,6 +2,7 @@ package dial
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -18,12 +19,23 @@ func init() { balancer.Register(policyBuilder{}) }
 
 type newConnectionKey struct{}
 
+// newConnection is the value of newConnectionKey.
+type newConnection struct {
+	nextAddress bool
+	made        atomic.Bool
+}
+
 // OnNewConnection returns a context for one call. That call and all later ones use a new
 // connection, to the first of the target's addresses that answers; open calls continue on the
 // old one. gRPC itself leaves a connection only after its keepalive has failed, and ends its calls
 // then. The context has no effect on a connection that was made without Options.
 func OnNewConnection(ctx context.Context) context.Context {
-	return context.WithValue(ctx, newConnectionKey{}, new(atomic.Bool))
+	return context.WithValue(ctx, newConnectionKey{}, &newConnection{})
+}
+
+// OnNextAddress is OnNewConnection, but the first of the target's addresses becomes the last.
+func OnNextAddress(ctx context.Context) context.Context {
+	return context.WithValue(ctx, newConnectionKey{}, &newConnection{nextAddress: true})
 }
 
 type policyBuilder struct{}
@@ -89,16 +101,26 @@ func (p *policy) UpdateState(s balancer.State) {
 }
 
 // reconnect replaces the child. Closing it drains its connection.
-func (p *policy) reconnect() {
+func (p *policy) reconnect(nextAddress bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return
 	}
+	if s := &p.resolved.ResolverState; nextAddress {
+		s.Endpoints, s.Addresses = rotated(s.Endpoints), rotated(s.Addresses)
+	}
 	p.child.Close()
 	p.child = p.newChild()
 	_ = p.child.UpdateClientConnState(p.resolved) // without addresses, the child fails the calls
 	p.ResolveNow(resolver.ResolveNowOptions{})
+}
+
+func rotated[T any](all []T) []T {
+	if len(all) < 2 {
+		return all
+	}
+	return slices.Concat(all[1:], all[:1])
 }
 
 // picker is that of a connection that is ready.
@@ -108,8 +130,8 @@ type picker struct {
 }
 
 func (k picker) Pick(call balancer.PickInfo) (balancer.PickResult, error) {
-	if done, ok := call.Ctx.Value(newConnectionKey{}).(*atomic.Bool); ok && !done.Swap(true) {
-		k.policy.reconnect()
+	if n, ok := call.Ctx.Value(newConnectionKey{}).(*newConnection); ok && !n.made.Swap(true) {
+		k.policy.reconnect(n.nextAddress)
 		return balancer.PickResult{}, balancer.ErrNoSubConnAvailable // gRPC asks the next picker
 	}
 	return k.Picker.Pick(call)

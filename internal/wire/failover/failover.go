@@ -1,6 +1,7 @@
 // Package failover keeps a balancer that hangs from holding a client's calls. A process that is
 // frozen, or a machine that is lost, breaks no connection: its calls just get no answer. Another
 // balancer may be there for a new call, behind a proxy or under another address of the same name.
+// Calls also leave a balancer whose store fails.
 //
 //	tasks := pb.NewTaskServiceClient(failover.New(conn))
 //
@@ -50,6 +51,7 @@ type Conn struct {
 	silentStreams atomic.Int32
 	// worked has the methods that have succeeded.
 	worked sync.Map
+	moves  moves
 
 	checking chan struct{} // holds a token during a check, and guards the rest
 	checked  time.Time     // when the last check ended

@@ -14,6 +14,7 @@ import (
 // response takes too long, they fail with UNAVAILABLE, so that the caller opens another. The
 // caller must receive from such a stream, and cancel ctx when it is done with it.
 func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	ctx = c.moves.context(ctx)
 	if method != pb.TaskService_SubmitStream_FullMethodName && method != pb.TaskService_WatchTasks_FullMethodName {
 		return c.conn.NewStream(ctx, desc, method, opts...)
 	}
@@ -51,6 +52,7 @@ func (s *stream) RecvMsg(m any) error {
 	if s.stopLimit != nil {
 		return s.opened(err)
 	}
+	s.conn.noteStore(err)
 	return err
 }
 

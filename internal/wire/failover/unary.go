@@ -49,7 +49,7 @@ type Copied struct {
 // beside it, and returns the first answer. Any other call is sent once, right after a health check
 // was answered.
 func (c *Conn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
-	return c.ended(method, c.invoke(ctx, method, req, resp, opts))
+	return c.ended(method, c.invoke(c.moves.context(ctx), method, req, resp, opts))
 }
 
 func (c *Conn) invoke(ctx context.Context, method string, req, resp any, opts []grpc.CallOption) error {

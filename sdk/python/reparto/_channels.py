@@ -1,4 +1,4 @@
-"""The connection for unary calls and watches, which is replaced if its balancer hangs."""
+"""The connection for unary calls and watches, which is replaced if its balancer fails."""
 
 import asyncio
 import contextlib
@@ -10,7 +10,7 @@ from typing import Any
 
 import grpc
 
-from . import _status
+from . import _lookup, _status, _store_refusals
 from ._endpoint import Endpoint, is_connected
 from ._errors import Code, NoVerdict
 from ._threads import post, resolve
@@ -19,6 +19,7 @@ log = logging.getLogger("reparto")
 
 PATIENCE = 3.0  # seconds without an answer, after which a balancer may hang
 _HEALTHY_FOR = 1.0
+_MOVE_PAUSE = 0.2  # the calls that are refused together cause only one new connection
 
 
 def patiences(sent: int = 0) -> Iterator[float]:
@@ -52,6 +53,8 @@ class Channels:
         self._connected = False
         self._check: asyncio.Task[bool] | None = None
         self._healthy_until = 0.0
+        self._moves, self._moved_at, self._move_due = 0, -_MOVE_PAUSE, False
+        self._addresses: list[str] = []  # of the name, in the order to try; empty: as gRPC does
 
     @contextlib.contextmanager
     def use(self) -> Iterator[grpc.Channel]:
@@ -62,7 +65,8 @@ class Channels:
             self._retire()
         self._failed = False
         if not self._current:
-            self._settings, self._current = self.endpoint.settings(), self.endpoint.open()
+            self._settings = self.endpoint.settings()
+            self._current = self.endpoint.open(self._addresses)
         self.notice_reconnect()
         channel = self._current
         self._calls[channel] += 1
@@ -100,7 +104,30 @@ class Channels:
         self._failed = True
         if _status.is_break(error) or error.code == Code.UNAVAILABLE:
             self.epoch += 1
+        if error.reason == _store_refusals.REASON:
+            self.store_failed()
+        elif self._addresses and _status.is_break(error):  # the name may have others by now
+            self._addresses = []
+            self._retire()
         return error
+
+    def store_failed(self) -> None:
+        """Make `move` leave the balancer."""
+        self._move_due |= time.monotonic() >= self._moved_at + _MOVE_PAUSE
+
+    async def move(self) -> None:
+        """After `store_failed`, give later calls a new channel, to the name's next address."""
+        if not self._move_due:
+            return
+        self._move_due, self._moved_at = False, time.monotonic()
+        try:
+            found = await _lookup.addresses(self.endpoint.address)
+        except (OSError, ValueError):
+            found = []
+        self._moves += 1
+        first = self._moves % max(len(found), 1)
+        self._addresses = found[first:] + found[:first] if len(found) > 1 else []
+        self._retire()
 
     def notice_reconnect(self) -> None:
         """Raise `epoch` if the connection has ended: gRPC makes the next one without a word."""

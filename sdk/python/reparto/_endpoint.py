@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import os
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Callable, NamedTuple
 
 import grpc
 
-from . import _address, _green, _keywords
+from . import _address, _green, _keywords, _lookup
 from ._credentials import LastGood, clean_token, read_pem, read_token
 from ._status import Unsent
 from ._text import shorten
@@ -109,19 +111,36 @@ class Endpoint:
         #: Returns the current authorities, private key and certificate.
         self.certificates = LastGood(lambda: [read_pem(path) if path else None for path in files])
         self._suspect_until = 0.0
+        self._name = self.address
 
-    def open(self) -> grpc.Channel:
-        """Return a new channel, which the caller must close."""
+    def at(self, address: str) -> Endpoint:
+        """Return the endpoint for one address of this name, which certificates must still have."""
+        one = copy.copy(self)
+        one.address = address
+        return one
+
+    def open(self, addresses: Sequence[str] = ()) -> grpc.Channel:
+        """Return a new channel, which the caller must close.
+
+        It tries `addresses` in their order, if there are any, instead of looking up the name.
+        """
         global _connected
         refuse_fork()
         _green.prepare()
         _connected = True
         certificates, hurried = self.settings()
-        options = _CHANNEL_OPTIONS + ([_HURRY] if hurried else [])
+        options: list[tuple[str, int | str]] = [*_CHANNEL_OPTIONS, *([_HURRY] if hurried else [])]
+        target = self.address
+        if addresses:
+            target = ("ipv6:" if addresses[0].startswith("[") else "ipv4:") + ",".join(addresses)
+        if target != self._name:
+            options.append(("grpc.default_authority", self._name))
+            if self.tls:
+                options.append(("grpc.ssl_target_name_override", _lookup.split(self._name)[0]))
         if not self.tls:
-            return grpc.insecure_channel(self.address, options)
+            return grpc.insecure_channel(target, options)
         credentials = grpc.ssl_channel_credentials(*certificates)
-        return grpc.secure_channel(self.address, credentials, options)
+        return grpc.secure_channel(target, credentials, options)
 
     def settings(self) -> ChannelSettings:
         return ChannelSettings(self.certificates(), time.monotonic() < self._suspect_until)

@@ -5,7 +5,7 @@ import time
 from collections import deque
 from dataclasses import dataclass
 
-from . import _status
+from . import _status, _store_refusals
 from ._errors import Code, NoVerdict
 from ._threads import resolve
 from ._time import backoff
@@ -24,11 +24,14 @@ class _Entry:
     since: float
     needs: tuple[str, ...]  # features
     may_be_stored: bool = False  # by a request whose answer was lost
+    store_failed: bool = False  # a write that has failed may yet take effect
 
     def fail(self, error: NoVerdict) -> None:
         if self.stored.done():
             return
-        if self.may_be_stored and error.code not in (Code.INVALID_ARGUMENT, Code.ALREADY_EXISTS):
+        doubtful = self.store_failed and error.reason != _store_refusals.REASON
+        impossible = error.code in (Code.INVALID_ARGUMENT, Code.ALREADY_EXISTS)
+        if (self.may_be_stored or doubtful) and not impossible:
             error = _status.fate_unknown(error)
         self.stored.set_exception(_status.for_task(error, self.task.task_id))
 
@@ -109,8 +112,12 @@ class Enqueuer:
     async def _send(self, batch: list[_Entry]) -> None:
         """Repeat the call until each task has its answer or its connect timeout has passed."""
         waits = backoff(2)
+        store = _store_refusals.StoreRefusals(self._unary.connect_timeout.seconds)
         while batch := [entry for entry in batch if not entry.stored.done()]:
             if not (error := await self._try(batch)):
+                continue
+            if error.reason == _store_refusals.REASON:
+                await self._await_store(batch, error, store.next_wait())
                 continue
             may_be_stored = _status.may_have_arrived(error)
             wait = self._unary.next_wait(waits, error)
@@ -123,12 +130,21 @@ class Enqueuer:
                     entry.fail(error)
             await asyncio.sleep(wait)
 
+    async def _await_store(self, batch: list[_Entry], error: NoVerdict, wait: float | None) -> None:
+        """Prepare the next try after the store has failed, or fail the tasks if there is none."""
+        self._unary.channels.store_failed()
+        for entry in batch:
+            entry.task.fresh_id, entry.store_failed = False, True
+            if wait is None:
+                entry.fail(error)
+        await asyncio.sleep(wait or 0)
+
     async def _try(self, batch: list[_Entry]) -> NoVerdict | None:
         """Send a batch once. If some tasks must be sent again, return why."""
         try:
             response = await self._call(batch)
         except NoVerdict as error:
-            if is_temporary(error):
+            if is_temporary(error) or error.reason == _store_refusals.REASON:
                 return error
             if affected := [each for each in batch if error.metadata.get("feature") in each.needs]:
                 for entry in affected:
@@ -140,17 +156,17 @@ class Enqueuer:
             for entry in batch:
                 entry.fail(error)
             return None
-        draining = None
+        passing = None
         for entry, result in zip(batch, response.results, strict=True):
             if not result.HasField("error"):
                 resolve(entry.stored, None)
-            elif _first_reason(result.error) == "DRAINING":
-                draining = draining or _status.from_message(result.error, "")
+            elif _first_reason(result.error) in ("DRAINING", _store_refusals.REASON):
+                passing = passing or _status.from_message(result.error, "")
             else:
                 entry.fail(_status.from_message(result.error, ""))
-        if not draining:
+        if not passing:
             self._answered_at = time.monotonic()
-        return draining
+        return passing
 
     async def _call(self, batch: list[_Entry]) -> pb.EnqueueResponse:
         request = pb.EnqueueRequest(tasks=[entry.task for entry in batch])

@@ -30,8 +30,8 @@ _REFUSED_FOR = 60.0  # seconds for which credentials that have worked may be ref
 class Refusals:
     """Decides which ends of a session are final; see RECONNECTING in worker.proto."""
 
-    def __init__(self) -> None:
-        self._registered = False
+    def __init__(self, proven: bool = False) -> None:
+        self._registered = proven
         self._refused_since: float | None = None
 
     def is_final(self, error: NoVerdict, accepted: bool) -> bool:
@@ -80,9 +80,15 @@ class Redial:
 
 
 class Runner:
-    """Starts to work when it is created. `task` ends when the worker has."""
+    """Starts to work when it is created. `task` ends when the worker has.
 
-    def __init__(self, settings: Settings, handlers: Mapping[str, Handler]) -> None:
+    `proven` means that another balancer has accepted these settings.
+    """
+
+    def __init__(
+        self, settings: Settings, handlers: Mapping[str, Handler], *, proven: bool = False
+    ) -> None:
+        self._proven = proven
         self.loop = asyncio.get_running_loop()
         self.registered: asyncio.Future[None] = self.loop.create_future()
         self._settings = settings
@@ -123,7 +129,7 @@ class Runner:
             await self._pool.close(0 if self._given_up.done() else _GRACE)
 
     async def _serve(self) -> None:
-        redial, refusals, name = Redial(), Refusals(), f"worker {self._settings.id}"
+        redial, refusals, name = Redial(), Refusals(self._proven), f"worker {self._settings.id}"
         while not self._finished():
             session, error = await self._work()
             if self._finished():

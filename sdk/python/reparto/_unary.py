@@ -8,7 +8,7 @@ from typing import Any, Callable, Collection, Coroutine, Iterator, TypeVar
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.message import Message
 
-from . import _features, _status
+from . import _features, _status, _store_refusals
 from ._channels import Channels, patiences
 from ._endpoint import Endpoint
 from ._errors import Code, NoVerdict
@@ -45,6 +45,7 @@ class Unary:
     ) -> M:
         """Make a call that is safe to repeat, until the connect timeout passes, or `forever`."""
         began, waits, expired = time.monotonic(), backoff(2), False
+        store = _store_refusals.StoreRefusals(self.connect_timeout.seconds)
         while True:
             try:
                 return await self.once(method, request, response)
@@ -52,6 +53,9 @@ class Unary:
                 # A token may expire during a call. The next call reads it again.
                 expired_before, expired = expired, error.reason == "TOKEN_EXPIRED"
                 if expired and not expired_before:
+                    continue
+                if error.reason == _store_refusals.REASON and (pause := store.next_wait()):
+                    await asyncio.sleep(pause)
                     continue
                 if not is_temporary(error):
                     raise
@@ -87,6 +91,7 @@ class Unary:
             before_copy()
             return await send()
 
+        await self.channels.move()
         try:
             if method.partition("/")[2] in _COPIED:
                 await self._require(needs)

@@ -12,12 +12,13 @@ import threading
 import time
 from typing import Any, Callable, Iterator, Mapping, TypeVar
 
-from . import _green, _keywords
+from . import _green, _keywords, _lookup
 from ._codecs import Codec
 from ._endpoint import TLS, Endpoint, refuse_fork
 from ._errors import WorkerError
 from ._handler import Handler
 from ._runner import Runner
+from ._runners import Runners
 from ._settings import MAX_SLOTS, Settings, check_range, random_id
 from ._text import quote
 from ._threads import post
@@ -38,6 +39,8 @@ class Worker:
 
     Args:
         address: As for `Client`.
+        all_addresses: Serve a balancer at each address of the host, with `slots` for each. The
+            host is looked up every 5 s. If it has addresses of IPv4, those of IPv6 are ignored.
         id: A unique name; a second worker with this name replaces the first. By default, the
             host's name with a random suffix that is new for each run.
         slots: How many handlers run at once, 1 to 65,536.
@@ -63,6 +66,7 @@ class Worker:
         self,
         address: str = "localhost:9090",
         *,
+        all_addresses: bool = False,
         id: str | None = None,
         slots: int = 64,
         prefetch: int = 0,
@@ -99,7 +103,10 @@ class Worker:
             },
         )
         self._handlers: dict[str, Handler] = {}
-        self._runner: Runner | None = None
+        if all_addresses:
+            _lookup.split(self._settings.endpoint.address)
+        self._all_addresses = all_addresses
+        self._runner: Runner | Runners | None = None
         self._stop_early = False
 
     @_keywords.checked
@@ -183,7 +190,7 @@ class Worker:
         if not self._handlers:
             raise RuntimeError('the worker has no handlers: add one with @worker.task("name")')
         settings = dataclasses.replace(self._settings, id=self._settings.id or random_id())
-        self._runner = Runner(settings, self._handlers)
+        self._runner = (Runners if self._all_addresses else Runner)(settings, self._handlers)
         if self._stop_early:
             self._stop_early = False
             self._runner.stop()
@@ -220,7 +227,8 @@ class Worker:
         """
         refuse_fork()
         self._stop_early = True  # first, since another thread may be starting the worker
-        if runner := self._runner:
+        runner = self._runner
+        if runner is not None:
             self._stop_early = False
             post(runner.loop, runner.stop)
 
@@ -234,7 +242,7 @@ class Worker:
     def _running(self) -> bool:
         return bool(self._runner and not self._runner.task.done())
 
-    def _started(self) -> Runner:
+    def _started(self) -> Runner | Runners:
         if not self._runner:
             raise RuntimeError("the worker has not started: use `async with worker:`")
         return self._runner

@@ -99,9 +99,12 @@ export class Batcher {
       const { results } = response;
       if (results.length !== batch.length)
         throw new Error(`${results.length} answers for ${batch.length} tasks`);
-      results.forEach(({ error, taskId }, i) =>
-        error ? batch[i]!.reject(fromFrame(error, taskId)) : batch[i]!.resolve(),
-      );
+      results.forEach(({ error, taskId }, i) => {
+        const { task, resolve, reject } = batch[i]!;
+        task.freshId = false; // a repeat may find it stored
+        if (error) reject(fromFrame(error, taskId));
+        else resolve();
+      });
     } catch (thrown) {
       const error = fromCall(thrown);
       if (error.code === Code.ResourceExhausted && !error.reason && batch.length > 1) {

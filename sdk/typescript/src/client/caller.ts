@@ -11,6 +11,9 @@ import type { Settings } from "./options.js";
 /** How long the balancer may take to answer, beyond the time that it was asked to wait. */
 export const ANSWER_MS = 30_000;
 const LONGEST_PAUSE_MS = 2000;
+/** How long STORE_UNAVAILABLE is repeated. The shipped proxies need 2 s to notice that a balancer's store fails. */
+const STORE_PATIENCE_MS = 3000;
+const STORE_PAUSE_MS = 400;
 
 export interface Policy {
   taskId?: string;
@@ -37,6 +40,8 @@ type Send<T> = (options: { signal: AbortSignal; timeoutMs: number }) => Promise<
 export class Caller {
   readonly tasks: Client<typeof TaskService>;
   readonly features: Features;
+  /** Called when a balancer has answered STORE_UNAVAILABLE. */
+  onStoreFailed = () => {};
   readonly #closed = new AbortController();
   #warnedAt = -Infinity;
   #drainingAt = -Infinity;
@@ -108,6 +113,7 @@ export class Caller {
     let failedAt: number | undefined;
     let mayExist = false;
     let renewed = false;
+    let storeUntil: number | undefined;
     for (let failures = 0; ; failures++) {
       this.throwIfEnded(signal);
       try {
@@ -123,6 +129,16 @@ export class Caller {
           renewed = true;
           continue;
         }
+        const storeFailed = error.reason === "STORE_UNAVAILABLE";
+        if (storeFailed && creates !== "once") {
+          storeUntil ??= performance.now() + Math.min(STORE_PATIENCE_MS, this.settings.connectTimeout, capMs);
+          if (performance.now() < storeUntil) {
+            await pause(backoff(failures, STORE_PAUSE_MS), signal, this.closed);
+            continue;
+          }
+        }
+        // A write that has failed may yet take effect.
+        mayExist ||= !!policy.durable && storeUntil !== undefined && !storeFailed;
         if (!isTemporary(error) || (creates === "once" && !neverRan(error))) {
           const impossible = [Code.InvalidArgument, Code.AlreadyExists].includes(error.code);
           throw mayExist && policy.durable && !impossible ? fateUnknown(error, taskId) : error;
@@ -139,6 +155,7 @@ export class Caller {
   /** Learns from an error of any call or stream. */
   note(error: NoVerdict): void {
     if (error.reason === "DRAINING") this.#drainingAt = performance.now();
+    if (error.reason === "STORE_UNAVAILABLE") this.onStoreFailed();
     if (isTemporary(error)) this.features.forget();
   }
 

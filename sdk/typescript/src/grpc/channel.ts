@@ -11,7 +11,10 @@ import { Connection, type Endpoint } from "./connection.js";
 /** These calls are never copied, so they are only sent to a balancer that has just answered. */
 const SENT_ONCE = new Set(["Submit", "RetryTask", "PrepareUpload", "CompleteUpload"]);
 
-/** Carries unary calls and watches on one connection, which it replaces if the balancer hangs. */
+/** The calls that are refused together cause only one new connection. */
+const MOVE_PAUSE_MS = 200;
+
+/** Carries unary calls and watches on one connection, which it replaces if the balancer fails. */
 export class Channel implements Transport {
   readonly addresses = new Addresses();
   /** Called when later calls may reach another balancer. */
@@ -21,6 +24,7 @@ export class Channel implements Transport {
   #current: Connection;
   #checking?: Promise<boolean>;
   #answeredAt = -Infinity;
+  #movedAt = -Infinity;
   #closed = false;
 
   constructor(private readonly endpoint: Endpoint) {
@@ -60,6 +64,13 @@ export class Channel implements Transport {
   readonly check: Check = () =>
     (this.#checking ??= this.#check().finally(() => (this.#checking = undefined)));
 
+  /** Gives later calls a new connection, to the name's next address: another balancer may reach the store. */
+  storeFailed(): void {
+    if (performance.now() - this.#movedAt < MOVE_PAUSE_MS) return;
+    this.#movedAt = performance.now();
+    this.#replace();
+  }
+
   close(): void {
     this.#closed = true;
     for (const connection of this.#connections) connection.close();
@@ -77,13 +88,17 @@ export class Channel implements Transport {
     );
     cancelTimeout();
     if (answered) this.#answeredAt = performance.now();
-    else if (!this.#closed) {
-      connection.demoteAddress();
-      connection.closeWhenIdle(() => this.#connections.delete(connection));
-      this.#current = this.#connect();
-      this.onChange();
-    }
+    else if (connection === this.#current) this.#replace();
     return answered;
+  }
+
+  #replace(): void {
+    if (this.#closed) return;
+    const connection = this.#current;
+    connection.demoteAddress();
+    connection.closeWhenIdle(() => this.#connections.delete(connection));
+    this.#current = this.#connect();
+    this.onChange();
   }
 
   #connect(): Connection {

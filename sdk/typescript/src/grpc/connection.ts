@@ -1,4 +1,5 @@
 import type { ClientHttp2Stream, Http2Session } from "node:http2";
+import { isIP, type LookupFunction } from "node:net";
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { urlOf } from "../address.js";
@@ -45,6 +46,8 @@ export const GRPC_NAMES: Names<GrpcOptions> = {
 /** Checked GrpcOptions. */
 export interface Endpoint extends Pick<GrpcOptions, "token" | "tls"> {
   url: string;
+  /** The only address of the host to connect to. */
+  address?: string;
 }
 
 export function endpointOf(options: GrpcOptions & { logger?: Logger }): Endpoint {
@@ -65,6 +68,13 @@ export function endpointOf(options: GrpcOptions & { logger?: Logger }): Endpoint
   return { url, token, tls: tls && tlsOf(tls) };
 }
 
+/** Returns the option `lookup` of a socket that has this address for any name. */
+function only(address: string): LookupFunction {
+  const family = isIP(address);
+  return (_, options, callback) =>
+    setImmediate(() => callback(null, options.all ? [{ address, family }] : address, family));
+}
+
 /** An HTTP/2 connection that opens with the first call, and again after it has broken. */
 export class Connection extends Http2SessionManager {
   readonly transport: Transport;
@@ -78,7 +88,7 @@ export class Connection extends Http2SessionManager {
   #closed = false;
 
   constructor(
-    { url, token, tls }: Endpoint,
+    { url, token, tls, address }: Endpoint,
     addresses: Addresses,
     onConnect?: (session: Http2Session) => void,
   ) {
@@ -89,6 +99,7 @@ export class Connection extends Http2SessionManager {
       {
         lookup: addresses.lookup((address) => (this.#address = address)),
         ...tls,
+        ...(address && { lookup: only(address) }),
         maxSessionMemory: 4096,
         settings: { initialWindowSize: WINDOW_BYTES },
       },

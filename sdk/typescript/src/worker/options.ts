@@ -13,6 +13,11 @@ const MAX_SLOTS = 65_536;
 
 export interface WorkerOptions extends GrpcOptions, BlobOptions {
   /**
+   * Serve a balancer at each address of the host in `balancer`, with `slots` for each. The host is looked up
+   * every 5 s. If it has addresses of IPv4, those of IPv6 are ignored. Default: false.
+   */
+  allAddresses?: boolean;
+  /**
    * `[A-Za-z0-9._:@-]{1,128}`. A second worker with the same ID replaces the first, whose `run`
    * rejects. Default: the host's name and a random suffix.
    */
@@ -58,6 +63,7 @@ export const WORKER_NAMES: Names<WorkerOptions> = {
   ...GRPC_NAMES,
   maxInMemory: true,
   fetch: true,
+  allAddresses: true,
   id: true,
   slots: true,
   prefetch: true,
@@ -92,6 +98,7 @@ export function settingsOf(options: WorkerOptions) {
     slots,
     capacity: slots + integer("prefetch", options.prefetch ?? 0, 0, MAX_SLOTS - slots),
     endpoint,
+    allAddresses: !!options.allAddresses,
     labels: strings("labels", options.labels),
     build: string("build", options.build ?? "", 1024),
     maxPayload: BigInt(integer("maxPayload", options.maxPayload ?? 0, 0, Number.MAX_SAFE_INTEGER)),

@@ -6,8 +6,13 @@ const TOKEN_GRACE_MS = 60_000;
 
 /** Decides which ends of a session are final, as RECONNECTING in worker.proto prescribes. */
 export class Refusals {
-  #registered = false;
+  #registered: boolean;
   #refusedSince?: number;
+
+  /** `proven` means that another balancer has accepted the worker. */
+  constructor(proven = false) {
+    this.#registered = proven;
+  }
 
   isFinal({ error: { code, reason }, ack }: Ending, now: number): boolean {
     this.#registered ||= !!ack;

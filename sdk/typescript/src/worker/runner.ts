@@ -19,6 +19,10 @@ const GRACE_MS = 1000;
 const DELIVERY_MS = 10_000;
 const STOPPING_REDIAL_MS = 1000;
 
+function nameOf({ url, address }: Settings["endpoint"]): string {
+  return address ? `${url} (${address})` : url;
+}
+
 /** Opens one session after another, until the worker has drained or reconnecting can't help. */
 export class Runner {
   readonly #pool: Pool;
@@ -26,17 +30,25 @@ export class Runner {
   readonly #stopping = new AbortController();
   readonly #ended = new AbortController();
   readonly #redial = new Redial();
-  readonly #refusals = new Refusals();
+  readonly #refusals: Refusals;
   readonly #runId = randomUUID();
   #registrations = 0n;
   #session?: Session;
+  /** The worker is registered at this moment. */
+  connected = false;
 
   constructor(
     private readonly settings: Settings,
     { pool, watchdog }: Executor,
+    proven = false,
   ) {
+    this.#refusals = new Refusals(proven);
     this.#pool = pool;
     this.#watchdog = watchdog;
+  }
+
+  get unfinished(): number {
+    return this.#pool.unfinished;
   }
 
   async run(): Promise<void> {
@@ -88,6 +100,7 @@ export class Runner {
       });
       if (stopping.aborted) this.#session.drain();
       const ending = await this.#session.run(dialer);
+      this.connected = false;
       if (this.#drained || this.#ended.signal.aborted) continue;
       if (this.#refusals.isFinal(ending, performance.now())) throw ending.error;
       if (ending.error.code === Code.ResourceExhausted && !ending.error.reason && !ending.ack)
@@ -109,7 +122,7 @@ export class Runner {
     const ms = Math.ceil(wait + ending.reconnectAfterMs);
     const what = ending.ack ? "lost the connection" : "no connection";
     if (ending.drained) logger.info(`the balancer is stopping; reconnecting in ${ms} ms`);
-    else logger.warn(`${what} to ${endpoint.url}: ${ending.error.message}; retrying in ${ms} ms`);
+    else logger.warn(`${what} to ${nameOf(endpoint)}: ${ending.error.message}; retrying in ${ms} ms`);
     await pause(ms, stopping.aborted ? this.#ended.signal : stopping);
   }
 
@@ -139,8 +152,9 @@ export class Runner {
 
   #onAck(ack: Ack): void {
     const { id, endpoint, logger } = this.settings;
+    this.connected = true;
     this.#watchdog.heartbeatMs = heartbeatMs(ack);
-    logger.info(`worker ${id} is registered at ${endpoint.url} for ${this.#watchdog.names.join(", ")}`);
+    logger.info(`worker ${id} is registered at ${nameOf(endpoint)} for ${this.#watchdog.names.join(", ")}`);
   }
 
   #unanswered(why: string): Error {

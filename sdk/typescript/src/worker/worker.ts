@@ -11,6 +11,7 @@ import { Executor, type Offer } from "./executor.js";
 import type { WorkerHandler } from "./handler.js";
 import { settingsOf, type Settings, type WorkerOptions } from "./options.js";
 import { Runner } from "./runner.js";
+import { Runners } from "./runners.js";
 import { onSignals } from "./signals.js";
 
 export interface WorkerRunOptions {
@@ -108,11 +109,14 @@ export class Worker {
   }
 
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
-    const executor = new Executor(this.#settings, this.#offers, this.#blobs, this.#lendClient);
-    const runner = new Runner(this.#settings, executor);
+    const runnerFor = (settings: Settings, proven = false) =>
+      new Runner(settings, new Executor(settings, this.#offers, this.#blobs, this.#lendClient), proven);
+    const runner = this.#settings.allAddresses
+      ? new Runners(this.#settings, runnerFor)
+      : runnerFor(this.#settings);
     const drain = () => runner.drain();
     const drainAloud = () => {
-      const { unfinished } = executor.pool;
+      const { unfinished } = runner;
       if (unfinished > 0)
         this.#settings.logger.warn(
           `stopping; unfinished tasks: ${unfinished}. A second signal exits at once`,

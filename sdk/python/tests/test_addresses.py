@@ -1,0 +1,124 @@
+"""One name with the addresses of several balancers."""
+
+import asyncio
+import contextlib
+import socket
+import subprocess
+
+import pytest
+from conftest import PATIENCE, Proxy, echo, refuse, until
+
+from reparto import TLS, Client, NoVerdict, Worker, WorkerError, _lookup, _store_refusals, testing
+
+
+class Name:
+    """A name with loopback addresses, each of which forwards one port to a balancer."""
+
+    def __init__(self, stack):
+        self.listed, self.port, self._stack = [], 0, stack
+
+    async def forward(self, ip, target):
+        proxy = Proxy()
+        proxy.target = target
+        server = await asyncio.start_server(proxy.forward, ip, self.port)
+        self.port = server.sockets[0].getsockname()[1]
+        await self._stack.enter_async_context(server)
+        self._stack.callback(proxy.cut)
+        return proxy
+
+
+@pytest.fixture
+async def name(monkeypatch):
+    real = socket.getaddrinfo
+
+    def getaddrinfo(host, port, *args, **options):
+        if host not in ("balancers.test", "localhost"):
+            return real(host, port, *args, **options)
+        if not made.listed:
+            raise socket.gaierror("no such host")
+        return [found for ip in made.listed for found in real(ip, port, *args, **options)]
+
+    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
+    monkeypatch.setattr(_lookup, "INTERVAL", 0.2)
+    async with contextlib.AsyncExitStack() as stack:
+        made = Name(stack)
+        yield made
+    await until(lambda: len(asyncio.all_tasks()) == 1)
+
+
+def worker_of(name, **options):
+    worker = Worker(f"balancers.test:{name.port}", all_addresses=True, **options)
+    worker.task("echo")(echo)
+    return worker
+
+
+async def test_worker_follows_the_name(name, balancer, client):
+    with testing.balancer() as other:
+        first = await name.forward("127.0.0.1", balancer.address)
+        await name.forward("127.0.0.2", other.address)
+        async with worker_of(name) as worker, Client(other.address) as second:
+            await asyncio.sleep(0)  # the first lookup fails
+            name.listed = ["::1", "127.0.0.1"]
+            await worker.ready()
+            assert worker.connected and await client.submit("echo", "a") == b"a"
+            name.listed = ["127.0.0.2"]
+            assert await second.submit("echo", "b") == b"b"
+            assert await client.submit("echo", "c", fail_fast=True) == b"c"
+            first.target = None
+            first.cut()
+            await until(lambda: list(worker._runner._runners) == [f"127.0.0.2:{name.port}"])
+            assert await second.submit("echo", "d") == b"d"
+
+
+async def test_refusal_of_one_balancer_ends_the_worker(name, balancer):
+    await name.forward("127.0.0.1", balancer.address)
+    await name.forward("127.0.0.2", balancer.address)  # the same ID registers twice
+    name.listed = ["127.0.0.1", "127.0.0.2"]
+    with pytest.raises(WorkerError, match="SESSION_REPLACED"):
+        await worker_of(name).serve()
+
+
+@pytest.fixture
+def certificate(tmp_path):
+    cert, key = str(tmp_path / "cert.pem"), str(tmp_path / "key.pem")
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
+    names = ["-addext", "subjectAltName=DNS:balancers.test"]
+    subprocess.run([*command.split(), *names, "-out", cert, "-keyout", key], check=True)
+    return cert, key
+
+
+async def test_certificate_is_checked_against_the_name(name, certificate):
+    cert, key = certificate
+    with testing.balancer("--tls-cert", cert, "--tls-key", key) as secure:
+        await name.forward("127.0.0.2", secure.address)
+        name.listed = ["127.0.0.2"]
+        async with worker_of(name, tls=TLS(cert)) as worker:
+            await asyncio.wait_for(worker.ready(), PATIENCE)
+
+
+@pytest.mark.parametrize("address", ["unix:/run/reparto.sock", "host", "dns:///host:1"])
+def test_other_targets_are_refused(address):
+    with pytest.raises(ValueError, match="give host and port"):
+        Worker(address, all_addresses=True)
+
+
+def without_store(request, context):
+    refuse(context, "UNAVAILABLE", "STORE_UNAVAILABLE")
+
+
+async def test_client_leaves_an_address_whose_store_fails(name, balancer, client, fake):
+    await name.forward("127.0.0.1", fake(Enqueue=without_store))
+    await name.forward("127.0.0.2", balancer.address)
+    name.listed = ["127.0.0.1", "127.0.0.2"]
+    async with Client(f"localhost:{name.port}") as both:
+        ids = await asyncio.gather(*(both.enqueue("echo") for _ in range(10)))
+    assert [(await client.get(id)).id for id in ids] == ids
+
+
+async def test_caller_learns_that_no_store_works(fake, monkeypatch):
+    monkeypatch.setattr(_store_refusals, "PATIENCE", 0.3)
+    async with Client(fake(Enqueue=without_store, GetTask=without_store)) as client:
+        for call in client.enqueue, client.get:
+            with pytest.raises(NoVerdict) as refusal:
+                await call("a")
+            assert refusal.value.reason == "STORE_UNAVAILABLE"

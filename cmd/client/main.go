@@ -26,6 +26,6 @@ func newCommand() *cobra.Command {
   client submit --help`,
 	}
 	c.AddCommand(newSubmit(), newRun(), newEnqueue(), newWait(), newWatch(), newGet(), newList(), newCancel(), newRetry(), newDelete(), newExplain(), newSchedule(),
-		newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain(), newLegacy(), newDoctor(), newToken(), newStore(), newBlobs())
+		newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain(), newLegacy(), newCompare(), newDoctor(), newToken(), newStore(), newBlobs())
 	return c
 }

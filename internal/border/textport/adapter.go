@@ -10,17 +10,20 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"reparto/internal/border/textport/traffic"
 )
 
 // Adapter serves the text protocol. Listen creates it. The caller must then either run
 // Serve until it returns, or call Close.
 type Adapter struct {
-	o       Options
-	run     string
-	clients *port // nil if off
-	workers *port // nil if off
-	n       counters
-	peers   *peerTable
+	o        Options
+	run      string
+	clients  *port // nil if off
+	workers  *port // nil if off
+	n        counters
+	peers    *peerTable
+	recorder *traffic.Recorder // nil if off
 
 	conns atomic.Uint64 // number of connections so far; gives each its number
 	// connected has the number of each text client that can still receive results.
@@ -41,6 +44,11 @@ func Listen(o Options) (*Adapter, error) {
 	}
 	if a.workers, err = openPort(o, o.WorkerAddress, "workers"); err != nil {
 		return nil, errors.Join(err, a.Close())
+	}
+	if o.Record != "" {
+		if a.recorder, err = traffic.Open(traffic.Options{Path: o.Record, Sample: o.RecordSample, MaxBytes: int64(o.RecordMax), Log: o.Log}); err != nil {
+			return nil, errors.Join(fmt.Errorf("--legacy-record: %w", err), a.Close())
+		}
 	}
 	return a, nil
 }
@@ -66,7 +74,14 @@ func (a *Adapter) Counters() Counters { return a.n.snapshot() }
 
 // Close stops listening. It is only needed for an adapter that is never served, because
 // Serve closes the ports itself.
-func (a *Adapter) Close() error { return errors.Join(a.clients.close(), a.workers.close()) }
+func (a *Adapter) Close() error {
+	if a.served.Swap(true) {
+		return a.closePorts()
+	}
+	return errors.Join(a.closePorts(), a.recorder.Close())
+}
+
+func (a *Adapter) closePorts() error { return errors.Join(a.clients.close(), a.workers.close()) }
 
 // Serve serves both ports over conn, which the caller must close itself. It blocks
 // until ctx ends and the adapter has drained. It may be called only once; a second call
@@ -109,12 +124,15 @@ func (a *Adapter) ServeFor(ctx context.Context, balancer Balancer) error {
 
 	<-ctx.Done()
 	a.o.Log.Debug("stopping", "within", max(a.o.DrainTimeout, 0))
-	_ = a.Close() // if closing a listener fails, it does not accept either
+	_ = a.closePorts() // if closing a listener fails, it does not accept either
 	a.clients.drain()
 	a.workers.drain()
 	timer := time.AfterFunc(max(a.o.DrainTimeout, 0), cut)
 	defer timer.Stop()
 	wg.Wait()
+	if err := a.recorder.Close(); err != nil {
+		a.o.Log.Warn("the recording may lack its end", "error", err)
+	}
 	return nil
 }
 

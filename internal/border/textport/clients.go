@@ -143,9 +143,13 @@ func (s *clientSession) handOver(ctx context.Context, m message) {
 	s.a.n.tasks.Add(1)
 	s.peer.tasks.Add(1)
 	s.debug(ctx, "task received", id, t.ID)
-	s.submit(t, func(out client.Outcome, err error) {
+	done := func(out client.Outcome, err error) {
 		s.queue.put(reply{id: id, result: out.Result, err: err, size: size})
-	})
+	}
+	if s.a.recorder.Samples() {
+		done = s.a.recording(t, done)
+	}
+	s.submit(t, done)
 }
 
 // write writes a RESULT for each reply. It returns nil once the last result is written

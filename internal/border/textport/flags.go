@@ -30,12 +30,18 @@ func (o *Options) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.ID, "legacy-id", "", "name of this adapter in the list of 'client legacy' (default the machine's name and the ports)")
 	f.DurationVar(&o.ReportInterval, "legacy-report-interval", d.ReportInterval, "interval of reports about the addresses that use the text protocol, up to 30s; 0: none")
 	f.IntVar(&o.MaxPeers, "legacy-max-peers", d.MaxPeers, "maximum addresses in these reports, up to 10,000; beyond it, the one not seen for longest is removed")
+	f.StringVar(&o.Record, "legacy-record", "", "append the payloads and results of text clients to this `FILE`, which only its owner can read, for 'client compare'")
+	f.Float64Var(&o.RecordSample, "legacy-record-sample", d.RecordSample, "with --legacy-record: the share of the tasks to record, such as 0.1")
+	f.IntVar(&o.RecordMax, "legacy-record-max", d.RecordMax, "with --legacy-record: the recording ends when the file has this many bytes")
 }
 
 // CheckFlags returns an error that names an invalid flag. It also converts a 0 that
 // means "none" or "no limit" into the negative value that Options uses for it. Listen
 // checks the other bounds.
 func (o *Options) CheckFlags() error {
+	if !(o.RecordSample > 0 && o.RecordSample <= 1) {
+		return fmt.Errorf("--legacy-record-sample is %v; give more than 0, and at most 1", o.RecordSample)
+	}
 	for name, d := range map[string]time.Duration{
 		"legacy-quiet": o.Quiet, "legacy-message-timeout": o.MessageTimeout, "legacy-write-timeout": o.WriteTimeout,
 	} {
@@ -46,7 +52,7 @@ func (o *Options) CheckFlags() error {
 	for name, n := range map[string]int{
 		"legacy-max-line": o.MaxLine, "legacy-max-connections": o.MaxConnections,
 		"legacy-max-in-flight": o.MaxInFlight, "legacy-max-in-flight-bytes": o.MaxInFlightBytes,
-		"legacy-max-peers": o.MaxPeers,
+		"legacy-max-peers": o.MaxPeers, "legacy-record-max": o.RecordMax,
 	} {
 		if n <= 0 {
 			return fmt.Errorf("--%s is %d; give more than 0", name, n)

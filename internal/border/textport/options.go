@@ -1,6 +1,7 @@
 package textport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -116,6 +117,14 @@ type Options struct {
 	// adapter.
 	MaxPeers int
 
+	// Record is a file for the payloads and results of text clients; see package traffic.
+	// Default: nothing is recorded.
+	Record string
+	// RecordSample is the share of the tasks to record, up to 1. Default 1.
+	RecordSample float64
+	// RecordMax is the size of that file at which the recording ends, in bytes. Default 100 MiB.
+	RecordMax int
+
 	// TracerProvider creates a trace for each text task, with the same spans as the
 	// SDKs; see docs/operate/tracing.md. Spans are created while the balancer's state is
 	// locked, so its processors must not block. Default: no traces.
@@ -185,6 +194,8 @@ func (o Options) validate() (Options, error) {
 	}
 	whole("MaxConnections", &o.MaxConnections, d.MaxConnections, 1)
 	whole("MaxInFlight", &o.MaxInFlight, d.MaxInFlight, 1)
+	whole("RecordMax", &o.RecordMax, d.RecordMax, 1)
+	o.RecordSample = cmp.Or(o.RecordSample, d.RecordSample)
 	whole("MaxPeers", &o.MaxPeers, d.MaxPeers, 1)
 	whole("MaxInFlightBytes", &o.MaxInFlightBytes, d.MaxInFlightBytes, 1)
 	span := func(name string, v *time.Duration, def time.Duration, mayBeNone bool) {
@@ -251,6 +262,7 @@ const defaultMaxMessage = 1024
 // DefaultOptions returns the default of each number and duration.
 func DefaultOptions() Options {
 	return Options{
+		RecordSample: 1, RecordMax: 100 << 20,
 		WorkerMaxMessage: defaultMaxMessage,
 		ClientMaxMessage: defaultMaxMessage,
 		MaxLine:          1 << 20,

@@ -178,8 +178,8 @@ func headlines(p *picture) [2]string {
 		about += " FAILS: " + short(e, 80)
 	}
 	memory := fmt.Sprintf("%s of %s", size(i.Bytes), size(i.Limits.MaxBytes))
-	if of := p.coverage.Nodes; len(of) > 1 { // the limit is that of one
-		memory = size(i.Bytes) + " at " + nameList(of)
+	if of := p.coverage; len(of.Nodes)+len(of.Outdated) > 1 { // the limit is that of one
+		memory = size(i.Bytes) + " in the cluster"
 	}
 	return [2]string{about, fmt.Sprintf("%d queued, %d running, %d scheduled, %s; %s, %d/%d slots used",
 		i.Queued, i.Running, i.Scheduled, memory, count(int(i.Workers), "worker", "workers"), used, slots)}

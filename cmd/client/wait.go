@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/status"
 
 	"reparto/client"
 	"reparto/gen/reason"
@@ -150,8 +153,8 @@ func (c *caller) outcome(id string, result []byte, failure error) (bool, error) 
 	return true, err
 }
 
-// waitLog is a log handler that prints why client.Wait keeps waiting, and drops all other
-// lines.
+// waitLog is a log handler that prints why client.Wait keeps waiting, and that a watch has no
+// store to watch. It drops all other lines.
 type waitLog struct {
 	to   io.Writer
 	mu   sync.Mutex
@@ -164,23 +167,33 @@ func (l *waitLog) WithAttrs([]slog.Attr) slog.Handler       { return l }
 func (l *waitLog) WithGroup(string) slog.Handler            { return l }
 
 func (l *waitLog) Handle(_ context.Context, r slog.Record) error {
-	id, why := "", ""
+	id, why, storeFails := "", "", false
 	for a := range r.Attrs {
 		switch err, _ := a.Value.Any().(error); {
 		case a.Key == "task_id":
 			id = a.Value.String()
 		case err != nil:
-			why = clean(dialError(err).Error())
+			why, storeFails = clean(dialError(err).Error()), isStoreFault(err)
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if id == "" || why == l.last { // print the same error only once
+	if id == "" && !storeFails || why == l.last { // print the same error only once
 		return nil
 	}
 	l.last = why
-	_, err := fmt.Fprintf(l.to, "still waiting for task %s: %s\n", clean(id), why)
+	if id != "" {
+		id = " for task " + clean(id)
+	}
+	_, err := fmt.Fprintf(l.to, "still waiting%s: %s\n", id, why)
 	return err
+}
+
+func isStoreFault(err error) bool {
+	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
+		info, ok := detail.(*errdetails.ErrorInfo)
+		return ok && info.GetReason() == string(reason.StoreUnavailable)
+	})
 }
 
 // maxNamed is how many unfinished tasks a message names.

@@ -32,11 +32,16 @@ func (b *Backend) WaitTask(ctx context.Context, id string) (*task.Record, error)
 			continue
 		}
 		// A holder that has reported a task without an outcome is not asked again.
-		last, again := b.c.waits.wait(ctx, id, r, first)
+		leased, stop := b.c.WhileLeased(ctx)
+		last, again := b.c.waits.wait(leased, id, r, first)
+		stop()
 		if again {
 			continue
 		}
 		if r, err = b.read(context.WithoutCancel(ctx), id, false); r == nil && err == nil {
+			if ctx.Err() == nil || b.c.CutOff() { // the lease has ended the wait, or last may be old
+				return nil, errCutOff
+			}
 			r = last
 		}
 		if r == nil && err == nil {

@@ -61,6 +61,7 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, s.cluster.Features
 	s.o.API.Cluster = s.cluster
 	s.o.API.Scheduler.Delay, s.o.API.Scheduler.Rank = s.tickDelay, s.cluster.Rank
+	s.o.API.Scheduler.Serves = s.servesTicks
 	if s.metrics != nil {
 		s.metrics.WatchCluster(metrics.Cluster{Sharing: s.cluster.Sharing, Connections: p.Connections})
 	}

@@ -97,3 +97,10 @@ func (s *Server) tickDelay(function string) time.Duration {
 	}
 	return time.Second + time.Duration(len(connected))*tickStagger
 }
+
+// servesTicks is scheduler.Options.Serves. The tasks of a function with a home go there, whichever
+// balancer enqueues them.
+func (s *Server) servesTicks(function string) bool {
+	limits, _ := s.dispatch.FunctionLimits(function)
+	return !limits.ClusterWide() && len(s.dispatch.Workers(function, "", 1)) > 0
+}

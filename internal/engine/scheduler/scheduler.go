@@ -62,6 +62,9 @@ type Options struct {
 	// Rank divides the schedules of a function among these balancers. Its result returns how many
 	// go before this one for a schedule. Neither may block. Default: none does.
 	Rank func(function string) func(id string) int
+	// Serves reports whether a task that this balancer enqueues would find a worker here. If so, it
+	// recalls a task from a balancer without one. It must not block. Default: none would.
+	Serves func(function string) bool
 	// Now reads the wall clock. Default: time.Now.
 	Now func() time.Time
 	// Log receives a line for every event that an operator may act on. Default: none.

@@ -23,6 +23,7 @@ type Stats struct {
 	rank     int
 	busy     bool          // it has unfinished tasks or waiting runs
 	delay    time.Duration // Options.Delay at the last step
+	recall   recall
 }
 
 // Stats returns the Stats of all schedules by their IDs.

@@ -16,8 +16,8 @@ import (
 func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 	var now time.Time
 	var delay time.Duration
-	var foreign bool
-	rank := first
+	var foreign, repeated bool
+	rank, recalling := first, s.recallOf(id)
 	stored, err := s.transact(ctx, id, func(t *transaction) (err error) {
 		if t.unreadable != nil || !t.Exists() {
 			return t.unreadable
@@ -32,6 +32,13 @@ func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 		if rank = s.newRanking().of(id, t.Function); rank != first {
 			delay += backupDelay
 		}
+		if recalling.cancelled || foreign && rank == first {
+			if repeated, err = s.recall(ctx, t.Schedule, &recalling); err != nil {
+				return err
+			}
+		} else {
+			recalling = recall{}
+		}
 		if due := t.NextDue(); len(t.Waiting) > 0 || !due.IsZero() && !due.After(now) {
 			if err := s.releaseStranded(ctx, t.Schedule); err != nil {
 				return err
@@ -43,6 +50,10 @@ func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 		}
 		return nil
 	})
+	if repeated && err == nil {
+		recalling = recall{}
+	}
+	s.setRecall(id, recalling)
 	if ctx.Err() == nil {
 		s.setProblem(ctx, id, err)
 	}

@@ -31,7 +31,7 @@ func (s *State) checkLines(f *function) error {
 		if e == nil || e.fn != f || e.d == nil || e.state.Terminal() {
 			continue
 		}
-		if f.lined() && e.member() == nil {
+		if f.lined() && !f.lines.partial && e.member() == nil {
 			return fmt.Errorf("task %s is in no line", e.task.ID)
 		}
 		if e.state == task.Scheduled && !e.behind() && s.tasks.timers.heap[e.timer-1].wake.After(e.due) {

@@ -15,11 +15,16 @@ import (
 // acceptance. A task stays in its line until its outcome is on disk. Only the first may be QUEUED.
 // The others are SCHEDULED with the time at which they would be due, and their timer is their
 // deadline. So nothing is stored about a line, and a balancer without the setting runs them all.
+//
+// A task in a line is never cold. If lines begin while the function has cold tasks, its backlog
+// stays outside of them, since it would not fit into memory. It runs in the order of its queues, one
+// task of a key at a time, and the lines have the tasks that come later.
 
 // lineTable finds the place of each task of a function that has lines.
 type lineTable struct {
 	members map[*entry]*member
-	peak    int // the most members since the map was made
+	peak    int  // the most members since the map was made
+	partial bool // some durable tasks of the function may be in no line
 }
 
 // line is the tasks of one key. It implements heap.Interface, because Restore adds them in any
@@ -93,8 +98,12 @@ func (t *lineTable) remove(m *member) {
 	}
 }
 
-// lineUp adds a task that already has its state to its line, anywhere.
+// lineUp adds a task that already has its state to its line, anywhere, unless it was cold.
 func (s *State) lineUp(now time.Time, e *entry) {
+	if s.cold.loadingBytes > 0 {
+		e.fn.lines.partial = true
+		return
+	}
 	var first *member
 	if k := e.fn.queue.findKey(e.task.Owner, e.task.Key); k != nil && k.line != nil {
 		first = k.line.members[0]
@@ -154,8 +163,8 @@ func (s *State) stepForward(now time.Time, e *entry) {
 // formLines puts the durable tasks of f into lines. If it has tasks, that costs a step for each
 // task of any function.
 func (s *State) formLines(now time.Time, f *function) {
-	f.lines = &lineTable{members: map[*entry]*member{}}
-	if f.tasks == 0 {
+	f.lines = &lineTable{members: map[*entry]*member{}, partial: len(f.shelves) > 0}
+	if f.tasks == 0 || f.lines.partial {
 		return
 	}
 	for _, e := range s.tasks.entries {

@@ -38,6 +38,9 @@ func (d *Dispatcher) applyLimits(name string) {
 	if !inFile {
 		l = d.limits.stored[name]
 	}
+	if was, _ := d.Lined(name); l.Lined() && !was && d.state.HasCold(name) {
+		d.log.Warn("a function has more waiting tasks than are in memory; its key order or debounce applies only to tasks that are enqueued from now on", "function", name)
+	}
 	d.state.LimitFunction(d.now(), name, l)
 	d.needHome(name, &l)
 	d.limits.lined.set(name, &l)

@@ -35,6 +35,7 @@ type enqueuing struct {
 	ended   <-chan struct{} // of its caller's context
 
 	existed bool
+	ordered bool
 	state   State
 	runAt   time.Time
 	err     error
@@ -45,7 +46,9 @@ type enqueuing struct {
 	request *request // that counts it as wanted; nil if none does
 	left    bool     // its caller has returned
 	first   bool     // of the tasks that its caller added together
-	waking  bool     // batches.waking counts its caller
+	// together and togetherSize describe those tasks, if first is set.
+	together, togetherSize int
+	waking                 bool // batches.waking counts its caller
 }
 
 // spare returns an empty task.
@@ -101,7 +104,7 @@ func (b *batches) recycle(k *enqueuing) {
 	k.wire.Reset()
 	k.ended = nil
 	k.size, k.span, k.awaited, k.taken, k.left, k.first = 0, nil, false, false, false, false
-	k.existed, k.state, k.runAt, k.err = false, "", time.Time{}, nil
+	k.existed, k.ordered, k.state, k.runAt, k.err = false, false, "", time.Time{}, nil
 	b.pool.Put(k)
 }
 
@@ -137,13 +140,14 @@ func (b *batches) add(c *Client, tasks ...*enqueuing) {
 		return
 	}
 	if len(tasks) > 0 {
-		tasks[0].first = true
+		tasks[0].first, tasks[0].together, tasks[0].togetherSize = true, len(tasks), 0
 	}
 	if b.sent+len(b.pending) == 0 {
 		b.largest = 0
 	}
 	for _, k := range tasks {
 		b.largest = max(b.largest, k.size)
+		tasks[0].togetherSize += k.size
 	}
 	b.pending = append(b.pending, tasks...)
 	for ; b.senders < b.requests(); b.senders++ {
@@ -233,12 +237,15 @@ func (b *batches) take(s *sender, batch []*enqueuing) []*enqueuing {
 // takeShare moves pending tasks into an empty batch. The caller holds b.mu.
 func (b *batches) takeShare(r *request, batch []*enqueuing) []*enqueuing {
 	// With requests of equal size, the store writes one while another travels. Tasks
-	// of one call are not divided for this, so that they keep their order.
+	// that were added together stay in one request if they fit, so that they keep their order.
 	share := max((b.sent+len(b.pending)+1)/b.requests(), minShare)
 	n, size := 0, 0
 	for _, k := range b.pending {
 		if !k.left && !isClosed(k.ended) { // the caller may be about to leave
-			if size += k.size; len(batch) == maxBatch || len(batch) >= share && k.first || len(batch) > 0 && size > maxBatchBytes {
+			if k.first && len(batch) > 0 && (len(batch) >= share || len(batch)+k.together > maxBatch || size+k.togetherSize > maxBatchBytes) {
+				break
+			}
+			if size += k.size; len(batch) == maxBatch || len(batch) > 0 && size > maxBatchBytes {
 				break
 			}
 			r.add(k)

@@ -89,6 +89,9 @@ type Enqueued struct {
 	RunAt time.Time `json:"run_at"`
 	// Err is an *Error if the task was rejected or its fate is unknown.
 	Err error `json:"error"`
+	// Ordered means that the function has a key order or a debounce, so it matters in which order
+	// its tasks are enqueued.
+	Ordered bool `json:"ordered,omitzero"`
 }
 
 // Enqueue stores a task and returns its ID. It blocks until the balancer has the task on
@@ -119,43 +122,16 @@ func (c *Client) Enqueue(ctx context.Context, t DurableTask) (id string, err err
 // blocks until each is on disk or rejected, or ctx ends. It returns one result per task,
 // in the order of tasks; a rejected task does not affect the others, except those that come
 // After it. If a task has an After, one request is under way at a time. Errors are those of Enqueue.
+//
+// Tasks of a function with a key order or a debounce are stored in the order of tasks. With a key
+// order, a rejected task also rejects the later ones of its key in its request, which has up to
+// 1,000 tasks.
 func (c *Client) EnqueueAll(ctx context.Context, tasks []DurableTask) []Enqueued {
 	if len(tasks) > 1 && slices.ContainsFunc(tasks, func(t DurableTask) bool { return len(t.After.IDs) > 0 }) {
 		return slices.Concat(slices.Collect(c.inOrder(ctx, tasks))...)
 	}
-	const ahead = 4 * maxBatch // the most tasks under way
-	results := make([]Enqueued, len(tasks))
-	calls := make([]*enqueuing, len(tasks))
-	collect := func(from, to int) {
-		for i := from; i < to; i++ {
-			if calls[i] != nil {
-				results[i] = c.enqueued(ctx, calls[i])
-				calls[i] = nil
-			}
-		}
-	}
-	chunk := make([]*enqueuing, 0, min(len(tasks), maxBatch))
-	collected := 0
-	for from := 0; from < len(tasks); from += maxBatch {
-		to := min(from+maxBatch, len(tasks))
-		if to-collected > ahead {
-			collect(collected, collected+maxBatch)
-			collected += maxBatch
-		}
-		chunk = chunk[:0]
-		for i := from; i < to; i++ {
-			k, err := c.newEnqueuing(ctx, &tasks[i])
-			if err != nil {
-				results[i] = Enqueued{ID: tasks[i].ID, Err: err}
-				continue
-			}
-			calls[i] = k
-			chunk = append(chunk, k)
-		}
-		c.batches.add(c, chunk...)
-	}
-	collect(collected, len(tasks))
-	return results
+	all := &pipeline{c: c, tasks: tasks, results: make([]Enqueued, len(tasks)), calls: make([]*enqueuing, len(tasks))}
+	return all.run(ctx)
 }
 
 // enqueued blocks until a task is settled or ctx ends, and returns the result.
@@ -179,7 +155,7 @@ func (c *Client) enqueued(ctx context.Context, k *enqueuing) Enqueued {
 		}
 	}
 	c.batches.resume(k)
-	r := Enqueued{ID: id, Existed: k.existed, State: k.state, RunAt: k.runAt, Err: k.err}
+	r := Enqueued{ID: id, Existed: k.existed, State: k.state, RunAt: k.runAt, Ordered: k.ordered, Err: k.err}
 	if k.span != nil {
 		endSpan(k.span, r.Err)
 	}

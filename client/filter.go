@@ -63,6 +63,9 @@ type BulkResult struct {
 	// Others have changed by themselves meanwhile.
 	Matched int64 `json:"matched"`
 	Changed int64 `json:"changed"`
+	// Ordered is how many tasks RetryTasks has left out, because their functions have a key order or
+	// a debounce. Retry them with RetryTask, in the order in which they should run.
+	Ordered int64 `json:"ordered,omitzero"`
 }
 
 // CancelTasks cancels all tasks without an outcome that the filter selects. The filter must
@@ -106,6 +109,9 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 			return all, err
 		}
 		all.Matched, all.Changed = all.Matched+resp.GetMatched(), all.Changed+resp.GetChanged()
+		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
+			all.Ordered += retried.GetOrdered()
+		}
 		if token = resp.GetNextPageToken(); token == "" {
 			return all, nil
 		}

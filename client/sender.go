@@ -198,6 +198,7 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		switch e := r.GetError(); {
 		case e == nil:
 			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), convert.Time(r.GetRunAt())
+			k.ordered = r.GetOrdered()
 			stored = append(stored, k)
 		case passes(e.GetMetadata()["dependency_reason"]) && err != nil:
 			rest = append(rest, k)

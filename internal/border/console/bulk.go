@@ -28,23 +28,27 @@ type bulkData struct {
 	Conditions              []named
 	Matched                 int64
 	Sentence, Confirm, Back string
-	Nothing, Next           string  // if no task was found
+	Nothing, Next           string // if no task was found
+	LeftOut                 string
 	Hidden                  []named // fields of the form
 }
 
 func (p *page) dryRun() (any, error) {
 	f := p.filter()
 	do := p.r.FormValue("do")
-	matched, _, rest, err := p.bulk(do, f, true)
+	n, rest, err := p.bulk(do, f, true)
 	if err != nil {
 		return nil, err
 	}
-	count := p.number(matched)
+	count := p.number(n.matched)
 	if rest != "" {
 		count = fmt.Sprintf(p.T["AtLeast"], count)
 	}
-	d := &bulkData{Conditions: p.conditions(f), Matched: matched, Back: "/console/tasks?" + f.query().Encode()}
+	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched, Back: "/console/tasks?" + f.query().Encode()}
 	d.Nothing, d.Next = p.nothing(rest, "NothingToChange"), p.next(rest)
+	if n.ordered > 0 {
+		d.LeftOut = fmt.Sprintf(p.T["LeftOutOrdered"], p.number(n.ordered))
+	}
 	switch do {
 	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
@@ -69,12 +73,12 @@ func (p *page) dryRun() (any, error) {
 
 func (p *page) changeAll() (next string, err error) {
 	f, do := p.filter(), p.r.PostFormValue("do")
-	_, changed, rest, err := p.bulk(do, f, false)
+	n, rest, err := p.bulk(do, f, false)
 	next = "/console/tasks?" + url.Values{"function": {f.Function}}.Encode()
 	if rest != "" {
 		next = withParameter(withParameter(bulkPath(do, f), "page", rest), "more", "1")
 	}
-	return withNotice(next, noticeOf[do], changed), err
+	return withNotice(next, noticeOf[do], n.changed), err
 }
 
 // Limits of a change of many tasks.
@@ -83,12 +87,15 @@ const (
 	dryRunTime = time.Second
 )
 
+// bulkCounts are the sums of the responses to a change of many tasks.
+type bulkCounts struct{ matched, changed, ordered int64 }
+
 // bulk changes or counts all tasks that match, from the request's page on. If time was up before
 // all were found, rest is the page token for the others.
-func (p *page) bulk(do string, f *filter, dry bool) (matched, changed int64, rest string, err error) {
+func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, err error) {
 	selected, err := f.wire()
 	if err != nil {
-		return 0, 0, "", err
+		return n, "", err
 	}
 	limit := bulkTime
 	if dry {
@@ -111,11 +118,14 @@ func (p *page) bulk(do string, f *filter, dry bool) (matched, changed int64, res
 			err = status.Errorf(codes.InvalidArgument, "nothing is called %q", short(do, 20))
 		}
 		if err != nil {
-			return matched, changed, "", err
+			return n, "", err
 		}
-		matched, changed, token = matched+resp.GetMatched(), changed+resp.GetChanged(), resp.GetNextPageToken()
+		n.matched, n.changed, token = n.matched+resp.GetMatched(), n.changed+resp.GetChanged(), resp.GetNextPageToken()
+		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
+			n.ordered += retried.GetOrdered()
+		}
 		if token == "" || time.Since(start) > limit {
-			return matched, changed, token, nil
+			return n, token, nil
 		}
 	}
 }

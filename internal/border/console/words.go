@@ -65,6 +65,7 @@ var words = map[string]text{
 	"KeyOrder":          {"Order of the tasks of a key", "Orden de las tareas de una clave"},
 	"KeyDebounce":       {"Debounce: wait for a newer task of the key, such as 10s", "Espera por una tarea más nueva de la clave, como 10s"},
 	"Behind":            {"Behind the first", "Tras la primera"},
+	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order or a debounce: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden o una espera: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},
 	"LimitsPerBalancer": {"Each of the %d balancers applies these limits to its own tasks. With the scope cluster, they hold for all together.", "Cada uno de los %d balanceadores aplica estos límites a sus propias tareas. Con el ámbito cluster, valen para todos juntos."},
 
 	// Graphs.

@@ -25,8 +25,9 @@ import (
 // The test binary runs as a worker, or as a worker's command, if its first argument is
 // one of these.
 const (
-	runWorker  = "crash-worker"  // ADDRESS,… WORKER_ID JOURNAL
-	runCommand = "crash-command" // JOURNAL
+	runWorker     = "crash-worker"  // ADDRESS,… WORKER_ID JOURNAL
+	runHomeWorker = "home-worker"   // the same, for the functions with a home
+	runCommand    = "crash-command" // JOURNAL
 )
 
 // Functions of the crash test.
@@ -150,7 +151,9 @@ func playRole(args []string) (code int, played bool) {
 	var err error
 	switch {
 	case len(args) == 4 && args[0] == runWorker:
-		err = crashWorker(args[1], args[2], args[3])
+		err = crashWorker(args[1], args[2], args[3], sumFunction, pausedFunction)
+	case len(args) == 4 && args[0] == runHomeWorker:
+		err = crashWorker(args[1], args[2], args[3], orderedFunction, limitedFunction)
 	case len(args) == 2 && args[0] == runCommand:
 		return crashCommand(args[1]), true
 	default:
@@ -165,7 +168,7 @@ func playRole(args []string) (code int, played bool) {
 
 // crashWorker runs tasks for the balancers at all addresses, which have commas between
 // them.
-func crashWorker(addresses, id, path string) error {
+func crashWorker(addresses, id, path string, functions ...string) error {
 	j, err := openJournal(path, id)
 	if err != nil {
 		return err
@@ -180,7 +183,10 @@ func crashWorker(addresses, id, path string) error {
 			return err
 		}
 		defer conn.Close()
-		h := worker.Handlers{sumFunction: j.handle, pausedFunction: j.handle}
+		h := worker.Handlers{}
+		for _, f := range functions {
+			h[f] = j.handle
+		}
 		go func() {
 			ended <- worker.Run(ctx, conn, h, worker.Options{ID: id, Slots: 4, Prefetch: 2, DrainTimeout: 300 * time.Millisecond})
 		}()

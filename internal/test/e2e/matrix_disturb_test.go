@@ -47,6 +47,7 @@ type matrix struct {
 	blobs    string // location of the blob store that the balancers share
 	left     int    // uploads that no task followed
 	load     *clientLoad
+	keyed    *keyedLoad
 
 	processes    map[*supervised]*testkit.Process // as of the last call of exits
 	availability *availability
@@ -94,6 +95,10 @@ func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string) *matri
 		behaviors: behaviors[:5], // without those that kill workers
 	}
 	m.load.start(rng.Uint64())
+	if !linked {
+		addresses = []string{strings.Join(addresses, ",")}
+	}
+	m.keyed = m.startKeyedLoad(testkit.Scale(100, 1000), addresses...)
 	return m
 }
 
@@ -202,15 +207,18 @@ func (r *round) strike() {
 	case another:
 		r.strikeNode(r.another)
 	case aWorker:
-		p := r.worker()
+		p, keyed := r.worker(), r.keyed.workers[r.rng.IntN(len(r.keyed.workers))].process()
 		if r.how == suspend {
 			p.Signal(syscall.SIGSTOP)
+			keyed.Signal(syscall.SIGSTOP)
 			r.holder.relay.Set(servers.None)
 			time.Sleep(beyondLease)
 			p.Signal(syscall.SIGCONT)
+			keyed.Signal(syscall.SIGCONT)
 			return
 		}
 		r.end(p, r.how)
+		r.end(keyed, r.how)
 	case database:
 		r.strikePostgres()
 	case broker:
@@ -306,6 +314,7 @@ func (m *matrix) check() {
 	began := time.Now()
 	m.load.stop()
 	m.ready()
+	m.keyed.check()
 	for _, n := range m.nodes {
 		m.load.model.check(m.t, n.address)
 	}

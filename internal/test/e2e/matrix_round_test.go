@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,6 +36,10 @@ func (m *matrix) round(number int, c cell) {
 	m.ready()
 	m.leaveUpload()
 	order := m.rng.Perm(len(m.nodes))
+	if homed := []string{orderedFunction, limitedFunction}; number%3 < len(homed) { // the holder is a home, too
+		i := slices.Index(order, m.keyed.home(homed[number%3]))
+		order[0], order[i] = order[i], order[0]
+	}
 	r := &round{matrix: m, cell: c, holder: m.nodes[order[0]], another: m.nodes[order[1]]}
 	defer r.calls.Wait()
 	r.probes = m.startProbes()

@@ -103,7 +103,8 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 // each round, some tasks are in the state that the cell names. They must have their result
 // at each balancer, and must not run more often than the disturbances explain. At the end,
 // the test checks all promises to clients at each balancer, and the rows that the database
-// still has. No worker may exit. The test prints how long each kind of fault stopped clients.
+// still has. Meanwhile, functions with a home must keep their order and their limits; see
+// keyedLoad. No worker may exit. The test prints how long each kind of fault stopped clients.
 func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

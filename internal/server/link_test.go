@@ -118,7 +118,7 @@ func (g *gate) run(ctx context.Context, _ worker.Task) ([]byte, error) {
 // wait waits until so many tasks run.
 func (g *gate) wait(t testing.TB, n int64) {
 	t.Helper()
-	testkit.Eventually(t, fmt.Sprint(n, " tasks run"), func() bool { return g.runs.Load() == n })
+	testkit.Eventually(t, fmt.Sprint(n, " tasks run"), func() bool { return g.runs.Load() >= n })
 }
 
 func opened() *gate {

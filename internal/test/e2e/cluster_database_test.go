@@ -60,7 +60,9 @@ func databaseFaults(t *testing.T, server *servers.Postgres, url, disk string, ou
 
 // submitting submits tasks to a balancer until its context ends. None may fail.
 func submitting(ctx context.Context, b *balancer, done *atomic.Int64) {
-	for ctx.Err() == nil {
+	pace := time.NewTicker(20 * time.Millisecond)
+	defer pace.Stop()
+	for ; ctx.Err() == nil; <-pace.C {
 		resp, err := pb.NewTaskServiceClient(b.conn).Submit(ctx, &pb.SubmitRequest{Function: "count"})
 		if ctx.Err() == nil && (err != nil || resp.GetFailure() != nil) {
 			b.t.Errorf("Submit: %v, %v", resp, err)

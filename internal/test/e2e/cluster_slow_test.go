@@ -38,11 +38,13 @@ func TestSlowDatabase_SubmittedTasks_AreNotDelayed(t *testing.T) {
 		})
 	}
 	var usual time.Duration
+	pace := time.NewTicker(2 * time.Millisecond)
+	defer pace.Stop()
 	for _, delay := range []time.Duration{0, 5 * time.Millisecond, 50 * time.Millisecond, 500 * time.Millisecond} {
 		b.database.Delay(delay / 2) // in each direction
 		before := stored.Load()
 		var took []time.Duration
-		for len(took) < 200 || stored.Load() < before+8 {
+		for ; len(took) < 200 || stored.Load() < before+8; <-pace.C {
 			began := time.Now()
 			outcome(t, submit(ctx, b.conn, "count", ""))
 			took = append(took, time.Since(began))

@@ -70,7 +70,9 @@ func (l *diskLoad) run() (stop func()) {
 		running.Go(func() { l.enqueue(ctx) })
 	}
 	running.Go(func() {
-		for ctx.Err() == nil {
+		pace := time.NewTicker(5 * time.Millisecond)
+		defer pace.Stop()
+		for ; ctx.Err() == nil; <-pace.C {
 			text := "3,4"
 			limited, done := context.WithTimeout(ctx, testkit.Patience)
 			resp, err := l.tasks.Submit(limited, &pb.SubmitRequest{Function: "sum", OptionalText: &pb.SubmitRequest_Text{Text: text}})

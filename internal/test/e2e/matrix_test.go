@@ -107,13 +107,13 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 // keyedLoad. No worker may exit. The test prints how long each kind of fault stopped clients.
 func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 	testkit.Slow(t)
-	t.Parallel()
 	seed := *matrixSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
 	cells, groups := cmp.Or(*matrixRounds, testkit.Scale(2, 36)), cmp.Or(*matrixGroups, 4)
 	if cells <= 2 {
+		t.Parallel() // more would be disturbed by the other tests
 		groups = cmp.Or(*matrixGroups, 1)
 	}
 	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", cells, groups, seed, *matrixCells)

@@ -28,6 +28,7 @@ type Backend interface {
 type TaskBackend interface {
 	Submitter
 	DurableTasks
+	Graphs
 	Methods
 	Orders
 }

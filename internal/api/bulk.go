@@ -81,10 +81,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		}
 		return !lined
 	}
-	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, func(ctx context.Context, listed *task.Record) (bool, error) {
-		_, err := s.backend.RetryTask(ctx, listed.ID)
-		return err == nil, err
-	})
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{backend: s.backend}).listed)
 	if err != nil {
 		return nil, err
 	}

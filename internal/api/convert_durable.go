@@ -35,16 +35,23 @@ type enqueuing struct {
 // task validates a durable task from the wire and writes it to t, which must be empty except
 // for Blob. The error is a *refusal.
 func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
-	d := task.Durable{}
+	d := task.Durable{After: afterFromWire(f.GetAfter())}
 	if f.OnFinish != nil {
 		if d.OnFinish, err = callbackFromWire(f); err != nil {
 			return err
 		}
+	}
+	if d.OnFinish != nil || d.After != nil {
 		t.Durable = new(d) // for the fingerprint
 	}
 	t.FreshID = f.GetFreshId() && f.GetTaskId() != ""
 	if err := in.limits.content(t, f, f.OptionalText != nil); err != nil {
 		return err
+	}
+	if d.After != nil {
+		if err := d.After.Check(t); err != nil {
+			return Refuse(err)
+		}
 	}
 	if t.FreshID && dispatch.IsFresh(t.ID, in.now) {
 		t.Fingerprint = t.QuickContent()
@@ -184,6 +191,7 @@ func recordToWire(r *task.Record) *pb.Task {
 			to.CallbackTaskId = c.TaskID
 		}
 	}
+	describeAfter(to, r)
 	if len(r.Attempts) > 0 {
 		to.Attempts = make([]*pb.Attempt, len(r.Attempts))
 	}
@@ -201,7 +209,7 @@ func recordToWire(r *task.Record) *pb.Task {
 // requested start time: then the task was queued earlier.
 func mayRun(r *task.Record) time.Time {
 	switch {
-	case r.State == task.Scheduled:
+	case r.State == task.Scheduled && !r.Waiting():
 		return r.Due
 	case r.Durable == nil || r.Due.Before(r.Durable.RunAt) && !r.Due.IsZero():
 		return time.Time{}
@@ -213,6 +221,9 @@ func mayRun(r *task.Record) time.Time {
 func whyNot(r *task.Record) *pb.Failure {
 	if r.Outcome.Failure != nil {
 		return failureToWire(r.Outcome.Failure)
+	}
+	if r.State == task.Expired && r.Open() > 0 {
+		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it waited for its dependencies"}
 	}
 	o := r.Outcome
 	o.State = r.State

@@ -94,6 +94,9 @@ func (l *limits) definition(w *pb.Schedule, zones schedule.Zones) (schedule.Defi
 
 // template encodes the task of a schedule.
 func template(t *pb.EnqueueTask) ([]byte, error) {
+	if t.GetAfter() != nil {
+		return nil, Invalid("after", "is given for the task of a schedule, which can't wait for other tasks; let its handler enqueue the graph")
+	}
 	if t == nil {
 		return nil, Invalid("schedule.task", "is missing; give at least its function")
 	}

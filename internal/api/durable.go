@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -70,7 +71,7 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 		return nil, failed(ctx, s.log.log, err)
 	}
 	t := viewed(ctx, r, view)
-	if !req.GetBlobs() {
+	if err = s.completeAfter(ctx, t, r, view); err == nil && !req.GetBlobs() {
 		err = s.copyBlobs(ctx, t, r, view)
 	}
 	return &pb.GetTaskResponse{Task: t}, err
@@ -109,19 +110,17 @@ func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.Re
 }
 
 func (s *Tasks) retry(ctx context.Context, id string) (*task.Record, error) {
-	if who := admission.From(ctx); who.MayChange("") != nil {
-		r, err := seen(ctx, s.backend, id)
-		if err == nil {
-			err = who.MayChange(r.Owner)
-		}
-		if err == nil {
-			err = mayCause(who, &r.Task)
-		}
-		if err != nil {
-			return nil, err
-		}
+	r, err := seen(ctx, s.backend, id)
+	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
+		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
 	}
-	r, err := s.backend.RetryTask(ctx, id)
+	if err == nil {
+		err = (&retrier{backend: s.backend}).dependencies(ctx, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r, err = s.backend.RetryTask(ctx, id)
 	if !errors.Is(err, dispatch.ErrNotFinished) {
 		return r, err
 	}

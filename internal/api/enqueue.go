@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,7 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 		return nil, err
 	}
 	defer s.enqueues.release(size)
+	refuseDependents(resp.Results, places, batch)
 	s.enqueue(ctx, batch)
 	for i := range batch {
 		b, to := &batch[i], places[i]
@@ -116,7 +118,7 @@ func (s *Tasks) enqueued(ctx context.Context, in *enqueuing, f *pb.EnqueueTask) 
 	if u, err = s.blobs.upload(&t, f.GetPayloadRef(), &f.TaskId); err != nil {
 		return t, nil, err
 	}
-	if err = in.task(&t, f); err == nil {
+	if err = cmp.Or(in.task(&t, f), s.mayWait(f)); err == nil {
 		err = admit(ctx, in.now, &t)
 	}
 	return t, u, err

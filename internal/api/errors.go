@@ -23,6 +23,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/scheduler"
+	"reparto/internal/engine/waits"
 )
 
 // domain is the ErrorInfo domain of all errors of the balancer.
@@ -141,6 +142,9 @@ func Refuse(err error) error {
 	if bad, ok := errors.AsType[*task.InvalidError](err); ok {
 		return invalid(bad.Field, bad.Problem)
 	}
+	if dependency, ok := errors.AsType[*waits.DependencyError](err); ok {
+		return dependencyRefusal(dependency)
+	}
 	if full, ok := errors.AsType[*dispatch.QueueFullError](err); ok {
 		return &refusal{
 			code: codes.ResourceExhausted, reason: string(reason.QueueFull), message: full.Error(), retryAfter: retryHint,
@@ -209,6 +213,8 @@ var refusalOf = []struct {
 	{dispatch.ErrSendBlocked, codes.Aborted, reason.SendBlocked, retryHint},
 	{dispatch.ErrMessageTooLarge, codes.ResourceExhausted, reason.MessageTooLarge, 0},
 	{dispatch.ErrBlobMissing, codes.NotFound, reason.BlobMissing, 0},
+	{waits.ErrTooManyToRetry, codes.FailedPrecondition, reason.DependencyFailed, 0},
+	{waits.ErrCycle, codes.FailedPrecondition, reason.DependencyFailed, 0},
 	{errNoBlobs, codes.FailedPrecondition, reason.NoBlobs, 0},
 	{errIsBlob, codes.FailedPrecondition, reason.ResultIsBlob, 0},
 	{ErrSlowConsumer, codes.ResourceExhausted, reason.SlowConsumer, retryHint},

@@ -29,6 +29,9 @@ func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*p
 		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
 	}
 	resp.Explanation += s.admin.explainScope(ctx, x)
+	if err := s.explainAfter(ctx, resp, x.Record); err != nil {
+		return nil, err
+	}
 	explainSchedule(resp)
 	if x.Record.Blob != nil && s.opt.Payloads == nil && !x.Record.State.Terminal() {
 		resp.Explanation += " Its payload is in a blob store, and this balancer was started without one: start it with --blobs."
@@ -44,9 +47,11 @@ func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
 	}
 	to.Workers, to.Slots, to.FreeSlots, to.Paused = int32(x.Workers), int32(x.Slots), int32(x.FreeSlots), x.Paused
 	to.Position, to.WorkerId, to.Attempt = int64(x.Position), x.WorkerID, int32(x.Attempt)
-	to.Limited, to.StuckSlots = limited(x), int32(x.StuckSlots)
+	to.Limited, to.StuckSlots, to.WorkersWithoutInputs = limited(x), int32(x.StuckSlots), int32(x.NoInputs)
 	if x.Line.Ahead > 0 {
 		to.BehindTaskId, to.Position = x.Line.ID, int64(x.Line.Ahead)
+	} else if r.Waiting() {
+		to.RunAt = moment(r.Durable.RunAt)
 	} else if r.State == task.Scheduled || x.Awaited {
 		to.RunAt = moment(r.Due)
 	}
@@ -87,6 +92,8 @@ func explain(x *dispatch.Explanation) string {
 		say("It runs at worker %s, attempt %d, for %s; the worker was last heard %s ago.", x.WorkerID, x.Attempt, about(x.Running), about(x.LastHeard))
 	case x.Line.Ahead > 0:
 		say("%s", explainLine(x))
+	case r.Waiting(): // explainAfter names its dependencies
+		say("It expires at %s.", clock(r.Deadline))
 	case r.State == task.Scheduled && len(r.Attempts) == 0:
 		say("It is delayed until %s.", clock(r.Due))
 	case r.State == task.Scheduled:
@@ -113,7 +120,7 @@ func explain(x *dispatch.Explanation) string {
 	}
 	switch {
 	case x.Workers == 0:
-		if x.TooSmall == 0 {
+		if x.TooSmall+x.NoInputs == 0 {
 			say("No connected worker offers the function %s.", r.Function)
 		}
 	case x.FreeSlots <= 0:
@@ -128,7 +135,10 @@ func explain(x *dispatch.Explanation) string {
 		say("Workers at other balancers offer it; their free slots: %d.", x.PeerSlots)
 	}
 	if x.TooSmall > 0 {
-		say("Connected workers that offer it and accept less than its %d bytes: %d.", r.PayloadBytes, x.TooSmall)
+		say("Connected workers that offer it and accept less than its %d bytes: %d.", r.PayloadBytes+r.InputBytes(), x.TooSmall)
+	}
+	if x.NoInputs > 0 {
+		say("Connected workers that offer the function %s but can't take the task's inputs: %d. Start a worker with a newer SDK; text workers and older ones run only tasks with pipe or omit_results.", r.Function, x.NoInputs)
 	}
 	return strings.Join(says, " ")
 }

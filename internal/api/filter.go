@@ -67,6 +67,9 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	if n := f.GetState(); n < 0 || n > pb.TaskState(task.Expired) {
 		return q, Invalid("state", fmt.Sprintf("is %d, which is none; give 1 to %d, or 0 for all", n, task.Expired))
 	}
+	if q.Waiting = f.GetWaiting(); q.Waiting && q.State == task.None {
+		q.State = task.Scheduled
+	}
 	for _, name := range []struct {
 		text  string
 		check func(string) error

@@ -53,6 +53,8 @@ func (s *Tasks) enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
 			if b.Err = s.asOtherForm(ctx, &b.Task); b.Err == nil {
 				again, places = append(again, dispatch.Enqueuing{Task: b.Task}), append(places, i)
 			}
+		} else if len(again) > 0 && followsConflict(b.Err) {
+			again, places = append(again, dispatch.Enqueuing{Task: b.Task}), append(places, i)
 		}
 	}
 	if len(again) == 0 {

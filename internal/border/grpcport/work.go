@@ -227,7 +227,7 @@ type workFrame struct {
 // clear removes payloads from the sent frame, so that an idle session holds none.
 func (w *workFrame) clear() {
 	for _, a := range w.frame.AssignTasks {
-		a.Payload, a.PayloadDownload, a.Metadata = nil, nil, nil
+		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs = nil, nil, nil, nil
 	}
 }
 
@@ -242,6 +242,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.TaskId, to.Attempt, to.Token = a.TaskID, int32(a.Attempt), a.Token
 		to.Function, to.Payload, to.Metadata = a.Function, a.Payload, a.Metadata
 		to.PayloadDownload, to.UploadResult = api.DownloadToWire(a.Download), a.TakesBlob
+		to.Inputs = api.InputsToWire(a.Inputs)
 		left := a.Deadline.Sub(now)
 		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0
 		if a.AttemptMargin > 0 {

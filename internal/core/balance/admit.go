@@ -32,8 +32,8 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 		return nil
 	}
 	if t.Durable != nil {
-		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) || f.debounces(t) {
-			return s.admitDelayed(at.Sub(now), t, f)
+		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) || f.debounces(t) || t.Open() > 0 {
+			return s.admitDelayed(max(at.Sub(now), 0), t, f)
 		}
 	}
 	q := &f.queue

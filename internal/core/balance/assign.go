@@ -110,7 +110,7 @@ func (s *State) become(e *entry, next task.State) {
 	}
 	e.state = next
 	if next == task.Queued && e.fn != nil {
-		e.big = e.fn.ring.isBig(e.size)
+		e.big = e.fn.ring.classify(&e.task, e.size)
 	}
 	s.changes.touch(e)
 }
@@ -214,7 +214,7 @@ func (s *State) assignTo(now time.Time, ses *Session) {
 	for ses.free() > 0 && !ses.draining {
 		var oldest *entry
 		for i := range ses.offers {
-			head := s.next(ses.offers[i].fn, ses.acceptedQueues(ses.offers[i].fn), ses.MaxPayload)
+			head := s.next(ses.offers[i].fn, ses.acceptedQueues(ses.offers[i].fn), ses.capacity())
 			if head != nil && (oldest == nil || s.goesBefore(head, oldest)) && (!ses.remote() || s.mayHandOver(now, head)) {
 				oldest = head
 			}
@@ -288,13 +288,14 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		ses.advanceTurn(e)
 	}
 	x := s.addEffect(Assign, e)
-	x.Session, x.Token, x.Attempt = ses, a.token, int(a.attempt)
+	x.Ref, x.Session, x.Token, x.Attempt = e.ref, ses, a.token, int(a.attempt)
 	w := &x.Task
 	w.Function, w.Payload, w.Blob, w.Metadata = e.task.Function, e.task.Payload, e.task.Blob, e.task.Metadata
 	w.Deadline, w.TakesBlob = e.task.Deadline, e.task.TakesBlob || e.d != nil
 	if limit := e.task.AttemptTimeout; limit > 0 {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
+	w.After = e.task.After()
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size
 	}

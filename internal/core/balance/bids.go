@@ -45,13 +45,13 @@ func (s *State) Bids(now time.Time, ses *Session) (bids []Bid) {
 		if s.changes.storeDown {
 			queues &^= durableQueues
 		}
-		next := s.next(o.fn, queues, ses.MaxPayload)
+		next := s.next(o.fn, queues, ses.capacity())
 		if next == nil {
 			continue
 		}
 		for _, k := range o.fn.queue.readyKeys(next.key) {
 			for i, q := range k.each {
-				if queues&(1<<i) != 0 && accepts(ses.MaxPayload, q.head.size) && s.mayHandOver(now, q.head) {
+				if queues&(1<<i) != 0 && ses.capacity().accepts(&q.head.task, q.head.size) && s.mayHandOver(now, q.head) {
 					bids = append(bids, s.bidOf(now, q))
 				}
 			}

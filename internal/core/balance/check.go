@@ -133,6 +133,9 @@ func (s *State) Check() error {
 	if err := s.checkOffers(); err != nil {
 		return err
 	}
+	if err := s.checkWaits(); err != nil {
+		return err
+	}
 	if err := s.checkGates(); err != nil {
 		return err
 	}
@@ -187,7 +190,7 @@ func (s *State) checkEntry(index uint32, e *entry) error {
 		return fmt.Errorf("it is over, and nobody will write that down")
 	case !e.keptUntil().IsZero() && e.waiter.Receiver != nil && len(s.effects) == 0:
 		return fmt.Errorf("it is over, and who waits for it was not told")
-	case e.state == task.Queued && e.big != e.fn.ring.isBig(e.size):
+	case e.state == task.Queued && e.big != e.fn.ring.isBig(&e.task, e.size):
 		return fmt.Errorf("it stands in the wrong queue for its %d bytes and the limit of %d", e.size, e.fn.ring.limit)
 	case e.tooLarge() && s.tasks.timers.heap[e.timer-1].wake.After(e.failsAt()):
 		return fmt.Errorf("no session accepts it, and it does not end by that")
@@ -240,7 +243,7 @@ func (s *State) checkFunction(f *function) error {
 		if apart := free && ses.trial == nil; f.ring.withoutTrial.has(pos) != apart {
 			return fmt.Errorf("%s may get a suspect: %v, the ring says otherwise", ses.WorkerID, apart)
 		}
-		if free && s.next(f, ses.acceptedQueues(f), ses.MaxPayload) != nil {
+		if free && s.next(f, ses.acceptedQueues(f), ses.capacity()) != nil {
 			return fmt.Errorf("%d tasks wait while %s is free", f.queue.len, ses.WorkerID)
 		}
 		if err := f.ring.checkLimits(pos, free); err != nil {
@@ -267,7 +270,7 @@ func (s *State) checkRemote(f *function, pos int, ses *Session) error {
 	if f.ring.free.has(pos) || f.ring.withoutTrial.has(pos) || f.ring.aboveLimit.has(pos) || f.ring.remote.has(pos) != free {
 		return fmt.Errorf("%s is remote with %d free slots (draining %v), the ring says otherwise", ses.WorkerID, ses.free(), ses.draining)
 	}
-	e := s.next(f, ses.acceptedQueues(f), ses.MaxPayload)
+	e := s.next(f, ses.acceptedQueues(f), ses.capacity())
 	if !free || e == nil {
 		return nil
 	}
@@ -324,7 +327,7 @@ func (r *ring) checkLimits(pos int, free bool) error {
 	if limit > 0 && (r.limit == 0 || r.limit > limit) {
 		return fmt.Errorf("the limit is %d; that of %s is %d", r.limit, r.members[pos].WorkerID, limit)
 	}
-	if want := free && r.limit > 0 && limit != r.limit; r.aboveLimit.has(pos) != want {
+	if want := free && (r.limit > 0 && limit != r.limit || r.inputs && r.members[pos].Notes); r.aboveLimit.has(pos) != want {
 		return fmt.Errorf("%s with the limit %d of at least %d may get big tasks: %v", r.members[pos].WorkerID, limit, r.limit, !want)
 	}
 	return nil
@@ -341,7 +344,7 @@ func (s *State) checkSession(ses *Session) error {
 		switch {
 		case a.session != ses || (*ses.listOf(a))[a.pos] != a:
 			return fmt.Errorf("assignment %d of %s is not its own", a.attempt, taskID)
-		case a.entry != nil && a.entry.current == a && !accepts(ses.MaxPayload, a.entry.size) && ses.adopted[a.token] != a:
+		case a.entry != nil && a.entry.current == a && !ses.capacity().accepts(&a.entry.task, a.entry.size) && ses.adopted[a.token] != a:
 			return fmt.Errorf("was given %s with %d bytes, and accepts %d", taskID, a.entry.size, ses.MaxPayload)
 		case s.assignments.held(ses, a.token) != a:
 			return fmt.Errorf("token %x does not lead to the assignment of %s", a.token, taskID)

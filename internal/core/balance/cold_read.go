@@ -119,7 +119,7 @@ func (s *State) refill(sh *shelf) {
 }
 
 // nextBesideCold is the rest of next if the turn has come to a placeholder.
-func (s *State) nextBesideCold(holder *entry, of queueSet, limit int) *entry {
+func (s *State) nextBesideCold(holder *entry, of queueSet, limit capacity) *entry {
 	s.cold.want(holder.fn.shelves[holder.queueShelf()])
 	return holder.fn.queue.head(of&^durableQueues, limit)
 }

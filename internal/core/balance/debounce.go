@@ -8,9 +8,10 @@ import (
 )
 
 // debounces reports whether a durable task of f waits for newer ones, and replaces older ones. A
-// callback does neither, because each reports another outcome.
+// callback does neither, because each reports another outcome; nor does a task with dependencies,
+// because it could replace these.
 func (f *function) debounces(t *task.Task) bool {
-	return f.lined() && f.queue.limits.KeyDebounce > 0 && t.Durable != nil && !task.IsCallbackID(t.ID)
+	return f.lined() && f.queue.limits.KeyDebounce > 0 && t.Durable != nil && !task.IsCallbackID(t.ID) && t.After() == nil
 }
 
 // joinLine adds a new task to the end of its line, before it gets its first state. A debounce

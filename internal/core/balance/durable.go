@@ -70,7 +70,7 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
-		c.Callback = s.callbackOf(r)
+		c.Callback, c.Notes = s.callbackOf(r), s.waits.take(e)
 		changes = append(changes, c)
 	}
 	s.markCold(changes[len(changes)-len(s.changes.writing):])
@@ -82,7 +82,7 @@ func (s *State) record(e *entry, r *task.Record) {
 	*r = task.Record{
 		Task: e.task, Seq: e.seq, Enqueued: s.wall.wallTime(e.accepted), State: e.state, Due: e.due.Add(s.wall.ahead()),
 		FailedAttempts: int(e.failed), LostAttempts: int(e.totalLost), CountedLost: int(e.lost), Attempts: e.d.attempts,
-		PayloadBytes: int(e.size), Journal: e.d.journal,
+		PayloadBytes: int(e.size) - e.task.InputBytes(), Journal: e.d.journal,
 	}
 	if b := e.task.Blob; b != nil {
 		r.PayloadBytes = int(b.Size)
@@ -110,6 +110,7 @@ func (s *State) Written(now time.Time) {
 		}
 		isNew := e.d.stored == task.None
 		e.d.stored, e.d.wasCold = r.State, e.d.cold != nil
+		s.waits.saved(e)
 		if r.State.Terminal() {
 			s.completeStored(now, e)
 		} else if isNew {
@@ -182,6 +183,7 @@ func (s *State) Refused(now time.Time, i int, reason string) Refusal {
 	s.counts.durables--
 	s.counts.resident -= e.residentBytes()
 	s.leaveLine(now, e)
+	s.waits.drop(e)
 	s.tasks.free(e)
 	return GivenUp
 }
@@ -312,6 +314,8 @@ func (s *State) StoreUp(now time.Time) {
 func (s *State) revoke(now time.Time, e *entry) {
 	f, a, wasQueued := e.fn, e.current, e.state == task.Queued
 	s.changes.missing = s.changes.missing || e.d.hides
+	s.abortWait(e)
+	s.waits.drop(e)
 	if e.state.Terminal() {
 		s.counts.unsettled--
 	} else {

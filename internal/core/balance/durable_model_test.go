@@ -30,6 +30,7 @@ type durableSimulation struct {
 	refusesSome bool            // the disk refuses single changes
 	limited     bool            // the function gets limits
 	order       *simulatedOrder // nil unless the function always has a strict order
+	graphs      *graphModel     // nil if no task has dependencies
 	killed      time.Time
 	confirmed   map[string]time.Time // confirmed IDs, and from when their tasks may run
 	reported    map[string]task.Outcome
@@ -142,6 +143,7 @@ func (k *durableSimulation) send(e *Effect) {
 	if want := k.disk[e.TaskID]; e.Durable && !e.Task.Absent && string(e.Task.Payload) != string(want.Payload) {
 		k.fail("%s was assigned as %q, want %q", e.TaskID, e.Task.Payload, want.Payload)
 	}
+	k.checkInputs(e)
 	h.holds = append(h.holds, assignmentRef{e.Session, e.TaskID, e.Token, e.Attempt})
 }
 
@@ -189,6 +191,7 @@ func (k *durableSimulation) write(fails, late bool) {
 				r.Payload = old.Payload
 			}
 			k.disk[r.ID] = r
+			k.graphs.store(&c)
 		}
 	}
 	held := k.held

@@ -35,6 +35,9 @@ func simulateDurable(t *testing.T, seed uint64) {
 		k.order = &simulatedOrder{}
 		k.setLimits()
 	}
+	if seed%3 == 0 {
+		k.graphs = &graphModel{notes: map[string]map[string][]byte{}}
+	}
 	defer func() {
 		if p := recover(); p != nil {
 			tail := strings.Join(k.log[max(0, len(k.log)-60):], "\n")
@@ -52,6 +55,7 @@ func simulateDurable(t *testing.T, seed uint64) {
 			k.checkAndApply()
 		}
 		k.step()
+		k.resolve(3)
 		k.checkAndApply()
 		if k.rng.IntN(2) == 0 && !k.s.changes.storeDown || k.rng.IntN(6) == 0 {
 			k.write(k.rng.IntN(12) == 0, k.rng.IntN(2) == 0)
@@ -117,6 +121,7 @@ func (k *durableSimulation) enqueue() {
 	if k.rng.IntN(4) == 0 {
 		t.AttemptTimeout = 30 * time.Millisecond
 	}
+	k.addDependencies(t)
 	if k.s.changes.storeDown {
 		return // the caller refuses new tasks
 	}
@@ -130,7 +135,7 @@ func (k *durableSimulation) enqueue() {
 
 func (k *durableSimulation) join(h *simWorker) {
 	r := Registration{WorkerID: h.id, Functions: []string{"f"}, Slots: 1 + k.rng.IntN(3)}
-	if k.rng.IntN(4) == 0 {
+	if r.Notes = k.graphs != nil && h.id == "w0"; !r.Notes && k.rng.IntN(4) == 0 {
 		r.MaxPayload = 1 + k.rng.IntN(60)
 	}
 	if k.rng.IntN(5) == 0 { // the worker was restarted
@@ -296,6 +301,7 @@ func (k *durableSimulation) windDown() {
 	for i := range 10_000 {
 		k.now = k.now.Add(20 * time.Millisecond)
 		k.s.Tick(k.now)
+		k.resolve(1)
 		k.checkAndApply()
 		for _, h := range k.workers {
 			if h.ses == nil {

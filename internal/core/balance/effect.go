@@ -20,6 +20,10 @@ const (
 	// Replaced: a newer session of the same worker has replaced this one; close its
 	// stream.
 	Replaced
+	// Await: a restored task waits for other tasks; report their outcomes with Resolve.
+	Await
+	// EndAwait: a waiting task has ended, and needs no more outcomes.
+	EndAwait
 )
 
 // Effect is an action for the caller to carry out.
@@ -31,7 +35,7 @@ type Effect struct {
 	Reason  string       // CancelAssignment
 	TaskID  string       // CancelAssignment, Finish
 	Task    Work         // Assign
-	Ref     Ref          // Finish
+	Ref     Ref          // Assign, Finish, Await, EndAwait
 	Outcome task.Outcome // Finish
 	// Waiter is the task's waiter. It is not set if the task stays in the tables: then
 	// use State.Waiter.
@@ -60,6 +64,8 @@ type Work struct {
 	// Absent says that payload and metadata are only in the store. Size is then that of the payload.
 	Absent bool
 	Size   int32
+	// After is as in task.Durable. The inputs are only in the store.
+	After *task.After
 	// Origin is set if the session is remote.
 	Origin *Origin
 }

@@ -287,7 +287,7 @@ func (s *fairQueue) unlink(h *ownerQueue) {
 }
 
 // head returns the next task, or nil; see priorityQueues.head.
-func (s *fairQueue) head(of queueSet, limit int) *entry {
+func (s *fairQueue) head(of queueSet, limit capacity) *entry {
 	for h := s.first; h != nil; h = h.next {
 		var e *entry
 		if len(h.byKey) == 0 {

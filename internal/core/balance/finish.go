@@ -13,6 +13,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	if e.d != nil {
 		s.endOpenAttempts(now, e, &o, reason)
 		s.nameCallback(now, e, &o)
+		s.abortWait(e)
 	}
 	s.leaveState(e)
 	s.become(e, o.State)

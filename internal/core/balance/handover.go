@@ -57,7 +57,7 @@ func (s *State) countHandover(e *entry) {
 // are nil if there is no such pair.
 func (s *State) matchRemote(now time.Time, f *function) (*entry, *Session) {
 	for ses := range f.ring.eachRemote {
-		if e := s.next(f, ses.acceptedQueues(f), ses.MaxPayload); e != nil && s.mayHandOver(now, e) {
+		if e := s.next(f, ses.acceptedQueues(f), ses.capacity()); e != nil && s.mayHandOver(now, e) {
 			return e, ses
 		}
 	}

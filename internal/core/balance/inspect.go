@@ -16,6 +16,14 @@ func (s *State) Find(id string) (Ref, bool) {
 	return Ref{}, false
 }
 
+// Owner returns the owner of a task that Find finds.
+func (s *State) Owner(id string) (owner string, found bool) {
+	if e := s.tasks.byID[id]; e.isUnsettled() {
+		return e.task.Owner, true
+	}
+	return "", false
+}
+
 // Accepted returns how many tasks were ever accepted, without those that joined an
 // existing one.
 func (s *State) Accepted() uint64 { return s.tasks.lastSeq }
@@ -35,6 +43,8 @@ func (s *State) Where(ref Ref) (state task.State, due time.Time) {
 		return task.None, time.Time{}
 	case e.awaitedAttempt > 0: // its worker may come back for it
 		return task.Running, time.Time{}
+	case e.waitsForTasks():
+		return e.state, e.task.Durable.RunAt
 	case e.state == task.Scheduled:
 		return e.state, e.due
 	}
@@ -119,6 +129,8 @@ type Explanation struct {
 	// TooSmall counts the sessions that offer its function but accept only smaller
 	// payloads.
 	TooSmall int
+	// NoInputs counts those that offer it but don't take its inputs.
+	NoInputs int
 	// Peers counts the remote sessions that accept it, and PeerSlots their free slots.
 	Peers, PeerSlots int
 	Paused           bool
@@ -161,6 +173,8 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	for _, ses := range e.fn.ring.members {
 		switch {
 		case ses == nil || ses.draining:
+		case !ses.Notes && e.task.NeedsInputs():
+			x.NoInputs++
 		case !accepts(ses.MaxPayload, e.size):
 			x.TooSmall++
 		case ses.remote():

@@ -97,7 +97,7 @@ func (t *keyTurns) charge(k *keyQueue, turns int64) {
 }
 
 // head returns the next task of the first key that has one; see priorityQueues.head.
-func (t *keyTurns) head(of queueSet, limit int) *entry {
+func (t *keyTurns) head(of queueSet, limit capacity) *entry {
 	var best *keyQueue
 	for c := range t.heaps {
 		if h, queues := &t.heaps[c], of&(classQueues<<(c*priorities)); len(h.keys) > 0 && queues != 0 {
@@ -122,7 +122,7 @@ type keyHeap struct {
 
 // search returns the first key at or below place i that has a task within the limit, or
 // best if that goes before it. It descends only past keys whose next tasks are too big.
-func (h *keyHeap) search(i int, best *keyQueue, of queueSet, limit int) *keyQueue {
+func (h *keyHeap) search(i int, best *keyQueue, of queueSet, limit capacity) *keyQueue {
 	if i >= len(h.keys) || best != nil && !h.keys[i].before(best) {
 		return best
 	}

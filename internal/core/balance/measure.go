@@ -12,9 +12,9 @@ import (
 // counts of all functions without a Measure of their own.
 type Measure struct {
 	Function string // empty for the common counts
-	// Present numbers of tasks.
-	Queued, Scheduled, Running int
-	OldestAge                  time.Duration // of the queued tasks; 0 in the common counts
+	// Present numbers of tasks. Scheduled leaves out Waiting, those that wait for other tasks.
+	Queued, Scheduled, Waiting, Running int
+	OldestAge                           time.Duration // of the queued tasks; 0 in the common counts
 	// As in FunctionInfo; 0 in the common counts.
 	Keys, Limited int
 	Totals        Totals
@@ -66,11 +66,12 @@ func (s *State) measure(f *function) {
 func (s *State) Measures(now time.Time) []Measure {
 	others := s.measures.others.copied()
 	others.Queued, others.Scheduled, others.Running, others.Totals = s.counts.queued, s.counts.scheduled, s.counts.running, s.measures.all
+	others.Scheduled, others.Waiting = others.Scheduled-s.waits.tasks, s.waits.tasks
 	var list []Measure
 	for _, own := range s.measures.own {
 		m := own.copied()
 		if f := s.functions[m.Function]; f != nil && f.measure == own {
-			m.Queued, m.Scheduled, m.Running = f.queue.len, f.waiting, f.running
+			m.Queued, m.Scheduled, m.Waiting, m.Running = f.queue.len, f.waiting-f.dependents, f.dependents, f.running
 			m.Keys, m.Limited = f.queue.named, f.queue.limited()
 			m.Totals = m.Totals.plus(f.totals, 1)
 			if head := f.queue.oldest(); head != nil {
@@ -78,6 +79,7 @@ func (s *State) Measures(now time.Time) []Measure {
 			}
 		}
 		others.Queued, others.Scheduled, others.Running = others.Queued-m.Queued, others.Scheduled-m.Scheduled, others.Running-m.Running
+		others.Waiting -= m.Waiting
 		others.Totals = others.Totals.plus(m.Totals, -1)
 		list = append(list, m)
 	}

@@ -14,6 +14,7 @@ type Offer struct {
 	Free       int      // 0 if all slots are taken
 	MaxPayload int      // the largest payload that they accept, in bytes; 0: any
 	Repeatable []string // as in Registration, in ascending order
+	Notes      bool     // as in Registration
 	// Key identifies the offer in SetBids.
 	Key string
 	// Reserved counts the slots beside Free that only a task of that balancer may take.
@@ -33,7 +34,7 @@ type offerGroup struct {
 	key        string
 	functions  []string // in ascending order
 	repeatable []string // likewise
-	maxPayload int
+	capacity   capacity
 	sessions   int
 	available  int // sessions with a free slot
 	// Set by Offers: the sessions that are not draining, and their free slots.
@@ -41,20 +42,20 @@ type offerGroup struct {
 	offeredAs    string // likewise: its Offer.Key
 }
 
-func offerKey(functions, repeatable []string, maxPayload int) string {
-	return strconv.Itoa(maxPayload) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
+func offerKey(functions, repeatable []string, c capacity) string {
+	return strconv.FormatInt(int64(c), 10) + " " + strings.Join(functions, " ") + "  " + strings.Join(repeatable, " ")
 }
 
 func (o *offers) join(ses *Session) {
 	functions := slices.Sorted(slices.Values(ses.Functions))
 	repeatable := slices.Sorted(slices.Values(ses.Repeatable))
-	key := offerKey(functions, repeatable, ses.MaxPayload)
+	key := offerKey(functions, repeatable, ses.capacity())
 	g := o.groups[key]
 	if g == nil {
 		if o.groups == nil {
 			o.groups = map[string]*offerGroup{}
 		}
-		g = &offerGroup{all: o, key: key, functions: functions, repeatable: repeatable, maxPayload: ses.MaxPayload}
+		g = &offerGroup{all: o, key: key, functions: functions, repeatable: repeatable, capacity: ses.capacity()}
 		o.groups[key], o.changed = g, true
 	}
 	g.sessions++
@@ -117,7 +118,7 @@ func (s *State) Offers() []Offer {
 		repeatable := g.repeatable
 		if len(functions) < len(g.functions) {
 			repeatable = slices.DeleteFunc(slices.Clone(repeatable), func(name string) bool { return s.functions[name].paused })
-			key = offerKey(functions, repeatable, g.maxPayload)
+			key = offerKey(functions, repeatable, g.capacity)
 		}
 		g.offeredAs = key
 		if i, same := places[key]; same { // they differ in paused functions only
@@ -125,7 +126,7 @@ func (s *State) Offers() []Offer {
 			continue
 		}
 		places[key] = len(all)
-		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.maxPayload, Repeatable: repeatable, Key: key})
+		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.capacity.bytes(), Repeatable: repeatable, Notes: g.capacity.inputs(), Key: key})
 	}
 	s.bidding.addReservations(all, places)
 	return all

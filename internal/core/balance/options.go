@@ -3,6 +3,8 @@ package balance
 import (
 	"cmp"
 	"time"
+
+	"reparto/internal/core/task"
 )
 
 // Options configure a State. The zero value of each field means its default.
@@ -66,6 +68,9 @@ type Options struct {
 	// worker that accepted it leaves or, because workers reconnect one by one after a
 	// restart, when the function's first worker joins. Default 5 s; negative: no time.
 	FitWait time.Duration
+	// MaxInputBytes limits the payload and the inputs of a task together. Default
+	// task.DefaultMaxPayload.
+	MaxInputBytes int
 	// TokenKey makes the tokens of assignments unpredictable: fill it from a random
 	// source.
 	TokenKey [16]byte
@@ -101,6 +106,7 @@ func DefaultOptions() Options {
 		Window:                 100_000,
 		MaxResident:            32 << 20,
 		MaxMeasured:            100,
+		MaxInputBytes:          task.DefaultMaxPayload,
 		SubmitShare:            50,
 	}
 }
@@ -111,6 +117,7 @@ func (o Options) withDefaults() Options {
 	o.MaxFunctionQueuedTasks = cmp.Or(o.MaxFunctionQueuedTasks, d.MaxFunctionQueuedTasks)
 	o.MaxFunctionQueuedBytes = cmp.Or(o.MaxFunctionQueuedBytes, d.MaxFunctionQueuedBytes)
 	o.MaxBytes = cmp.Or(o.MaxBytes, d.MaxBytes)
+	o.MaxInputBytes = cmp.Or(o.MaxInputBytes, d.MaxInputBytes)
 	o.MaxKeys = cmp.Or(o.MaxKeys, d.MaxKeys)
 	o.MaxLost = cmp.Or(o.MaxLost, d.MaxLost)
 	o.MaxLostDurable = cmp.Or(o.MaxLostDurable, d.MaxLostDurable)

@@ -14,10 +14,12 @@ import (
 // limit is the smallest limit that any member ever had; while the function exists, it
 // only decreases. A task above it is big: it waits in separate queues, and only
 // members with a limit above the ring's can get it. So a function whose workers have
-// no limits, and a task that every worker accepts, cost only a comparison.
+// no limits, and a task that every worker accepts, cost only a comparison. A task that
+// needs inputs is big too, whatever its size.
 type payloadLimits struct {
 	limit      int        // 0: all members accept all tasks
-	aboveLimit roundRobin // the free members that accept more than limit
+	inputs     bool       // the function has had a task that needs inputs
+	aboveLimit roundRobin // the free members that accept more than limit, or take such a task
 
 	byLimit     map[int]int // members by limit; nil until one has a limit
 	unlimited   int         // members without a limit
@@ -30,16 +32,58 @@ type payloadLimits struct {
 // accepts reports whether a payload is within a limit; 0 is no limit.
 func accepts(limit int, size int32) bool { return limit == 0 || int(size) <= limit }
 
-// sizeOf returns the size of a task's payload.
-func sizeOf(t *task.Task) int32 {
-	if t.Blob != nil {
-		return int32(min(t.Blob.Size, math.MaxInt32))
+// capacity says which tasks a session accepts: its limit in bytes, perhaps combined with
+// noInputs. 0 accepts all.
+type capacity int64
+
+const noInputs capacity = 1 << 62
+
+func (ses *Session) capacity() capacity {
+	if ses.Notes {
+		return capacity(ses.MaxPayload)
 	}
-	return int32(min(len(t.Payload), math.MaxInt32))
+	return capacity(ses.MaxPayload) | noInputs
 }
 
+func (c capacity) bytes() int   { return int(c &^ noInputs) }
+func (c capacity) inputs() bool { return c&noInputs == 0 }
+
+func (c capacity) accepts(t *task.Task, size int32) bool {
+	return accepts(c.bytes(), size) && (c.inputs() || !t.NeedsInputs())
+}
+
+// maxSize stands for all larger sizes too.
+const maxSize = math.MaxInt32
+
+// sizeOf returns the size of a task's payload and inputs.
+func sizeOf(t *task.Task) int32 {
+	if t.Blob != nil {
+		return int32(min(t.Blob.Size+int64(t.InputBytes()), maxSize))
+	}
+	return int32(min(len(t.Payload)+t.InputBytes(), maxSize))
+}
+
+// selective reports whether the function may have big tasks.
+func (f *payloadLimits) selective() bool { return f.limit > 0 || f.inputs }
+
 // isBig reports whether some member may not accept a task of that size.
-func (f *payloadLimits) isBig(size int32) bool { return !accepts(f.limit, size) }
+func (f *payloadLimits) isBig(t *task.Task, size int32) bool {
+	return !accepts(f.limit, size) || t.NeedsInputs()
+}
+
+// classify is isBig for a task that the ring must find a member for.
+func (r *ring) classify(t *task.Task, size int32) (big bool) {
+	if big = r.isBig(t, size); big && !r.inputs && t.NeedsInputs() {
+		r.inputs = true
+		r.lowerLimit(r.limit)
+	}
+	return big
+}
+
+// takesBig reports whether a member with this capacity may accept some big task.
+func (f *payloadLimits) takesBig(c capacity) bool {
+	return f.limit > 0 && (c.bytes() == 0 || c.bytes() > f.limit) || f.inputs && c.inputs()
+}
 
 // memberJoined and memberLeft update the counts when a member joins or leaves.
 func (f *payloadLimits) memberJoined(s *Session) {
@@ -79,7 +123,7 @@ func (f *payloadLimits) maxPayload() (bytes int, ok bool) {
 
 // setAboveLimit records whether the member at pos may get a big task.
 func (r *ring) setAboveLimit(pos int, free bool) {
-	if free && (r.members[pos].MaxPayload == 0 || r.members[pos].MaxPayload > r.limit) {
+	if free && r.takesBig(r.members[pos].capacity()) {
 		r.aboveLimit.set(pos)
 	} else {
 		r.aboveLimit.clear(pos)
@@ -109,12 +153,12 @@ func (r *ring) eachAboveLimit(yield func(*Session) bool) {
 
 // nextFor returns the member that is next to get a task that is big or a suspect, or
 // nil.
-func (r *ring) nextFor(size int32, big, suspect bool) *Session {
+func (r *ring) nextFor(t *task.Task, size int32, big, suspect bool) *Session {
 	if !big {
 		return r.nextWithoutTrial()
 	}
 	for ses := range r.eachAboveLimit {
-		if accepts(ses.MaxPayload, size) && !(suspect && ses.trial != nil) {
+		if ses.capacity().accepts(t, size) && !(suspect && ses.trial != nil) {
 			return ses
 		}
 	}
@@ -132,12 +176,12 @@ func (s *State) match(f *function) (*entry, *Session) {
 	if e == nil || !e.big && !e.suspect() {
 		return e, ses
 	}
-	if large := f.ring.nextFor(e.size, e.big, e.suspect()); large != nil {
+	if large := f.ring.nextFor(&e.task, e.size, e.big, e.suspect()); large != nil {
 		return e, large
 	}
 	// This task waits for a session that may get it; the tasks behind it need not.
 	for ses := range f.ring.eachAboveLimit {
-		if e := s.next(f, ses.acceptedQueues(f), ses.MaxPayload); e != nil && e.big {
+		if e := s.next(f, ses.acceptedQueues(f), ses.capacity()); e != nil && e.big {
 			return e, ses
 		} else if e != nil { // an ordinary task has its turn before the big ones
 			break
@@ -164,14 +208,14 @@ func (s *State) assignBehind(now time.Time, e *entry) {
 // freeSessionFor is freeSession for a function with sessions that don't accept every
 // task. No waiting task can be given to a free session, but a big task may have to wait
 // behind another one.
-func (s *State) freeSessionFor(f *function, size int32) *Session {
+func (s *State) freeSessionFor(f *function, t *task.Task, size int32) *Session {
 	switch {
-	case !f.ring.isBig(size):
+	case !f.ring.classify(t, size):
 		return f.ring.next()
 	case s.next(f, bigQueues&^suspectQueues, 0) != nil:
 		return nil
 	}
-	return f.ring.nextFor(size, true, false)
+	return f.ring.nextFor(t, size, true, false)
 }
 
 // joinRing adds a session to those that offer f. If its limit is the smallest so far,

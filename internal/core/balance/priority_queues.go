@@ -133,13 +133,13 @@ func (l *priorityQueues) remove(e *entry) {
 	l.add(e, -1)
 }
 
-// head returns the next task of the given queues, or nil. Unless limit is 0, it skips
-// queues whose first task has a larger payload.
-func (l *priorityQueues) head(of queueSet, limit int) *entry {
+// head returns the next task of the given queues, or nil. It skips queues whose first
+// task the limit does not accept.
+func (l *priorityQueues) head(of queueSet, limit capacity) *entry {
 	var best *entry
 	for m := l.occupied & of; m != 0; m &= m - 1 {
 		head := l.at(bits.TrailingZeros64(uint64(m))).head
-		if (best == nil || head.before(best)) && accepts(limit, head.size) {
+		if (best == nil || head.before(best)) && (!head.big || limit.accepts(&head.task, head.size)) {
 			best = head
 		}
 	}
@@ -162,12 +162,12 @@ func (s *State) rankOf(t *task.Task, from time.Time) int64 {
 
 // next returns the next task of f in the given queues that may be assigned, or nil.
 // Unless limit is 0, its payload has at most limit bytes.
-func (s *State) next(f *function, of queueSet, limit int) *entry {
+func (s *State) next(f *function, of queueSet, limit capacity) *entry {
 	if f.queue.first == nil || f.paused || f.held || f.queue.closed() {
 		return nil
 	}
-	if limit > 0 && limit <= f.ring.limit {
-		of &^= bigQueues // none of them is accepted: this saves a search through all keys
+	if limit != 0 && !f.ring.takesBig(limit) {
+		of, limit = of&^bigQueues, 0 // none of them is accepted: this saves a search through all keys
 	}
 	if s.changes.storeDown {
 		of &^= durableQueues

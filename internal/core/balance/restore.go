@@ -2,7 +2,6 @@ package balance
 
 import (
 	"cmp"
-	"math"
 	"time"
 
 	"reparto/internal/core/task"
@@ -14,7 +13,7 @@ import (
 func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref {
 	e, changed := s.tasks.add(), len(s.changes.changed)
 	e.task, e.bytes = r.Task, max(r.Task.Bytes(), s.cold.loadingBytes)
-	e.size = max(sizeOf(&r.Task), int32(min(r.PayloadBytes, math.MaxInt32)))
+	e.size = max(sizeOf(&r.Task), int32(min(r.PayloadBytes+r.InputBytes(), maxSize)))
 	if e.task.Priority == 0 {
 		e.task.Priority = task.DefaultPriority
 	}
@@ -42,10 +41,12 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	}
 	s.tasks.index(e)
 	s.counts.durables++
-	switch r.State {
-	case task.Scheduled:
+	switch {
+	case e.waitsForTasks():
+		s.beginWait(e)
+	case r.State == task.Scheduled:
 		s.schedule(e, e.due)
-	case task.Running:
+	case r.State == task.Running:
 		past := e.past()
 		if len(past) == 0 { // the record does not name the worker
 			s.enqueue(e)
@@ -84,8 +85,10 @@ func (s *State) Revive(now time.Time, r *task.Record) Ref {
 	was := r.State
 	c := *r
 	c.State, c.Due, c.FailedAttempts, c.LostAttempts, c.CountedLost = task.Queued, s.Wall(now), 0, 0, 0
-	c.Outcome, c.Journal = task.Outcome{}, task.Journal{} // this balancer owns the task from now on
-	c.Deadline = c.Due.Add(r.Durable.TTL)
+	c.Outcome, c.Journal = task.Outcome{}, task.Journal{}    // this balancer owns the task from now on
+	if c.Deadline = c.Due.Add(r.Durable.TTL); r.Open() > 0 { // it keeps its RunAt
+		c.Deadline = later(c.Due, r.Durable.RunAt).Add(r.Durable.TTL)
+	}
 	if f := s.functions[r.Function]; f != nil && f.lined() {
 		c.Seq = s.tasks.nextSeq() // the end of its line
 	}

@@ -40,7 +40,7 @@ func (r *ring) join(s *Session) int {
 	r.members = append(r.members, s)
 	r.free.grow(len(r.members))
 	r.withoutTrial.grow(len(r.members))
-	if r.limit > 0 {
+	if r.selective() {
 		r.aboveLimit.grow(len(r.members))
 	}
 	if len(r.remote.levels) > 0 {
@@ -66,7 +66,7 @@ func (r *ring) leave(pos int) {
 func (r *ring) setFree(pos int, free, withoutTrial bool) {
 	r.free.put(pos, free)
 	r.withoutTrial.put(pos, free && withoutTrial)
-	if r.limit > 0 {
+	if r.selective() {
 		r.setAboveLimit(pos, free)
 	}
 }

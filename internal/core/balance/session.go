@@ -31,6 +31,8 @@ type Registration struct {
 	// bytes; 0: any. State considers only MaxPayload.
 	Blobs   bool
 	MaxBlob int
+	// Notes says that the worker takes inputs; see task.Task.NeedsInputs.
+	Notes bool
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string

@@ -77,6 +77,7 @@ type State struct {
 	assignments assignmentTable
 	changes     durableChanges
 	cold        coldTasks
+	waits       waitTable
 	adoption    *Adoption // the present one, or nil
 
 	functions        map[string]*function
@@ -119,6 +120,7 @@ type function struct {
 	tasks      int // without an outcome
 	running    int
 	waiting    int // SCHEDULED
+	dependents int // those of them that wait for other tasks
 	paused     bool
 	held       bool      // see State.Hold
 	handoverAt time.Time // when a task may go to a remote session; zero if not in State.handovers

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"time"
 
 	"reparto/internal/core/task"
@@ -96,8 +97,8 @@ func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
 	case f == nil || f.paused || f.held || f.queue.limits != nil && f.queue.holdsBack(t):
 		return nil
-	case f.ring.limit > 0:
-		return s.freeSessionFor(f, size)
+	case f.ring.selective() || t.ForeignInputs > 0:
+		return s.freeSessionFor(f, t, size)
 	}
 	ses := f.ring.next()
 	if ses != nil && f.queue.first != nil && s.next(f, allQueues&^suspectQueues, 0) != nil { // suspects don't block other tasks
@@ -113,6 +114,10 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 	s.counts.resident += len(e.task.Payload)
 	if e.fn.lined() {
 		s.joinLine(now, e)
+	}
+	if e.waitsForTasks() {
+		s.beginWait(e)
+		return
 	}
 	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
 		s.schedule(e, at)
@@ -157,7 +162,7 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		if s.counts.durables >= s.opt.MaxDurableTasks {
 			return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
 		}
-		return s.checkWarmLimit()
+		return cmp.Or(s.admitWait(t), s.checkWarmLimit())
 	}
 	if s.counts.bytes+bytes > s.opt.MaxBytes {
 		return s.queueFull("bytes in all tasks that wait or run", "", s.opt.MaxBytes)

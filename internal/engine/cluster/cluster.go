@@ -164,6 +164,7 @@ func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
 // the Backend for clients. Call it once, before Run.
 func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
+	d.Waits().SetPeers(dependencyHolders{c})
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
 	tellWorkers.serve(c, c.ranks.receive)
 	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })

@@ -172,6 +172,7 @@ func (c *Cluster) handle(ctx context.Context, received *task.Message) error {
 	case finished:
 		c.waits.reported(m.IDs)
 		c.follows.reported(m.IDs)
+		c.local.Waits().Reported(m.IDs)
 	}
 	return nil
 }

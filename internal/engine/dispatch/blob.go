@@ -89,7 +89,7 @@ func (d *Dispatcher) fetchBlob(ses *session, a Assignment) {
 		return
 	}
 	reads := &d.reader.copies
-	if ses.core.Blobs {
+	if ses.core.Blobs || a.Blob == nil {
 		reads = &d.reader.links
 	}
 	reads.queue = append(reads.queue, f)
@@ -139,11 +139,13 @@ func (r *blobReads) next() *fetch {
 func (d *Dispatcher) readBlobs(r *blobReads, f *fetch) {
 	for f != nil {
 		ctx, cancel := context.WithTimeoutCause(d.reader.ctx, d.opt.ReadLimit, errReadLimit)
-		var err error
-		if !r.contents {
-			f.a.Download, err = d.opt.Blobs.Download(ctx, f.a.Blob, time.Until(f.a.Deadline))
-		} else {
+		err := d.signInputs(ctx, &f.a)
+		switch {
+		case err != nil || f.a.Blob == nil:
+		case r.contents:
 			f.a.Payload, err = d.opt.Blobs.Read(ctx, f.a.Blob)
+		default:
+			f.a.Download, err = d.opt.Blobs.Download(ctx, f.a.Blob, time.Until(f.a.Deadline))
 		}
 		cancel()
 		d.completeBlob(f, err)
@@ -177,7 +179,7 @@ func (d *Dispatcher) completeBlob(f *fetch, err error) {
 	}
 	delete(ses.fetching, f.a.Token)
 	f.a.Fetched = true
-	ses.unsent.Add(int64(len(f.a.Payload)))
+	ses.unsent.Add(int64(f.a.contentBytes()))
 	d.putDurable(ses, f.a)
 	d.settle()
 }

@@ -80,6 +80,7 @@ func (d *Dispatcher) runCommitter() {
 			pause = min(2*pause, lastRetry)
 		} else {
 			pause = firstRetry
+			holder{d}.Resolve(d.waits.Written(changes))
 			d.follows.written(changes, at)
 			d.findCallbacks()
 			d.recountIfAsked()
@@ -270,7 +271,7 @@ func (d *Dispatcher) writeFailed(g *group, seqs map[string]uint64, err error) {
 		f.err = err
 		close(f.done)
 	}
-	if len(next.effects)+len(next.acks) > 0 {
+	if len(next.effects)+len(next.acks) > 0 || d.state.Changed() { // else settle would end the pause before the retry
 		d.committer.next = next // the retry writes it
 	}
 	d.settle()

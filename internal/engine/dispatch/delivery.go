@@ -3,6 +3,7 @@ package dispatch
 // delivery collects outcomes and assignments while effects are carried out, until flush
 // delivers them. Dispatcher.mu guards it.
 type delivery struct {
+	foreign  foreignInputs
 	waiter   Waiter
 	finished []Finished // the outcomes of waiter
 	toSignal []*session // the sessions with new assignments

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/engine/waits"
 )
 
 // Errors of the core, for the API layers, which do not import it.
@@ -45,8 +46,9 @@ type Dispatcher struct {
 	logTasks bool // whether lines about single tasks are logged
 	id       string
 	ids      idGenerator
-	methods  methodTable // has its own lock
-	follows  follows     // has its own lock
+	methods  methodTable    // has its own lock
+	follows  follows        // has its own lock
+	waits    *waits.Tracker // has its own lock
 
 	notices notices
 
@@ -97,7 +99,7 @@ func Open(o Options) (*Dispatcher, error) {
 
 		notices: newNotices(),
 	}
-	d.opt.Balance = d.state.Options()
+	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, o.Log)
 	d.relay = newRelay(d.reader.ctx, d)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
@@ -109,6 +111,9 @@ func Open(o Options) (*Dispatcher, error) {
 	d.state.ExpectWorkers(d.clock.awake.Add(o.WorkerWait))
 	d.follows.written(nil, d.opt.wallClock())
 	d.phase.loops.Go(func() { d.clock.run(d.phase.stop, d.tick) })
+	if d.opt.Store != nil {
+		d.reader.goroutines.Go(func() { d.waits.Run(d.reader.ctx) })
+	}
 	if d.opt.Forward != nil {
 		d.phase.loops.Go(d.runForwarder)
 	}
@@ -191,6 +196,10 @@ func (d *Dispatcher) applyEffect(e *balance.Effect) {
 		ses.putCancel(Cancel{TaskID: e.TaskID, Token: e.Token, Reason: e.Reason})
 	case balance.Finish:
 		d.finish(e)
+	case balance.Await:
+		d.await(e)
+	case balance.EndAwait:
+		d.waits.Remove(waitKey(e.Ref))
 	case balance.Replaced:
 		d.endLocked(ErrReplaced, e.Session.Owner.(*session))
 	}

@@ -25,7 +25,7 @@ func (e *StoreError) Unwrap() error { return e.Cause }
 
 // Enqueuing is one task of a batch for Enqueue. Enqueue sets Task.ID if it is empty. It
 // sets Existed, State and RunAt, or Err: ErrDraining, ErrIDConflict, a *QueueFullError, a
-// *LimitError, a *StoreError or a *RefusedError.
+// *LimitError, a *StoreError, a *RefusedError or a *waits.DependencyError.
 type Enqueuing struct {
 	Task    task.Task // Task.Durable must be set
 	Existed bool
@@ -55,6 +55,8 @@ type Explanation struct {
 	// function but accept only smaller payloads.
 	Workers, Slots, FreeSlots int
 	TooSmall                  int
+	// NoInputs is how many offer the function but don't take the task's inputs.
+	NoInputs int
 	// StuckSlots is how many of Slots are occupied by handlers that have not returned after their
 	// attempts ended. StuckAt are the workers that have such a handler of this task; it is also set
 	// for a task with an outcome.

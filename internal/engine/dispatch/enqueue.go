@@ -8,13 +8,14 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
 )
 
 var errNoStore = errors.New("the balancer was started without a store")
 
 // Enqueue accepts a batch of valid durable tasks. It returns once each is on disk or
 // rejected. If ctx ends first, the unfinished ones get ctx's error, and may or may not
-// have been stored.
+// have been stored. A batch with dependencies waits for its write regardless of ctx.
 func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	var candidates []*Enqueuing // tasks that may exist already
 	now := d.opt.wallClock()
@@ -24,12 +25,17 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 			b.Task.ID = newID()
 		}
 		b.Task.FreshID = b.Task.FreshID && IsFresh(b.Task.ID, now)
-		if b.Task.OwnID && !b.Task.FreshID && d.opt.Store != nil {
+		if b.Err == nil && b.Task.OwnID && !b.Task.FreshID && d.opt.Store != nil {
 			candidates = append(candidates, b)
 		}
 	}
 	repeated := d.findStored(ctx, candidates)
-	g, pending := d.accept(batch)
+	graph := d.checkGraph(ctx, batch)
+	if graph != nil {
+		ctx = context.WithoutCancel(ctx) // a stored task must begin its wait
+		defer d.beginWaits(ctx, batch, graph)
+	}
+	g, pending := d.accept(batch, graph)
 	defer d.compareByHash(ctx, batch)
 	for _, b := range repeated {
 		if overLimit(b.Err) { // another balancer holds it, or it has just finished
@@ -133,7 +139,9 @@ func (d *Dispatcher) findConflicting(ctx context.Context, b *Enqueuing) {
 // join sets the result of a task that is stored as r, without an outcome.
 func (b *Enqueuing) join(r *task.Record) {
 	b.Err, b.Existed, b.State, b.RunAt = nil, true, r.State, time.Time{}
-	if r.State == task.Scheduled {
+	if r.Waiting() {
+		b.RunAt = r.Durable.RunAt
+	} else if r.State == task.Scheduled {
 		b.RunAt = r.Due
 	}
 }
@@ -163,7 +171,7 @@ func (d *Dispatcher) compare(b *Enqueuing, r *task.Record) {
 
 // accept submits the batch to the state. It returns the group of their write, and the
 // indices of the tasks that wait for it.
-func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
+func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, pending []int) {
 	pending = make([]int, 0, len(batch))
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -175,7 +183,7 @@ func (d *Dispatcher) accept(batch []Enqueuing) (g *group, pending []int) {
 		if err := broken.next(d, batch, i); err != nil && b.Err == nil && !b.Existed && !d.state.Knows(b.Task.ID) {
 			b.Err = err
 		}
-		if b.Err != nil || b.Existed {
+		if !b.open() || refuseDependent(batch, graph, i) {
 			continue
 		}
 		if storeErr != nil {

@@ -38,6 +38,8 @@ type fetch struct {
 	ses      *session
 	a        Assignment
 	carry    map[string]string // replaces some of the metadata in the store; nil: none
+	absent   bool              // payload and metadata must be read
+	after    *task.After       // if set, the inputs must be read
 	deadline time.Time         // of the read; zero before the read begins
 	overdue  bool              // the task was given back, but the read still hangs
 	fromBlob bool              // it is a read from the blob store, which keeps its own time limit
@@ -120,12 +122,12 @@ func (r *reader) failed(now time.Time) (others int, log bool) {
 }
 
 // fetch starts to read the payload of an assignment. The caller holds d.mu.
-func (d *Dispatcher) fetch(ses *session, a Assignment, carry map[string]string) {
-	f := &fetch{ses: ses, a: a, carry: carry}
+func (d *Dispatcher) fetch(f *fetch) {
+	ses := f.ses
 	if ses.fetching == nil {
 		ses.fetching = map[uint64]*fetch{}
 	}
-	ses.fetching[a.Token] = f
+	ses.fetching[f.a.Token] = f
 	ses.unread = append(ses.unread, f)
 	d.reader.enqueue(ses)
 	d.startReads()
@@ -181,7 +183,7 @@ func (d *Dispatcher) releaseFetched(s *session, f *Frame) {
 	taken := 0
 	for i := range f.Assign {
 		if f.Assign[i].Fetched {
-			taken += len(f.Assign[i].Payload)
+			taken += f.Assign[i].contentBytes()
 		}
 	}
 	if s.unsent.Add(-int64(taken)) >= maxFetched || !s.full.Load() {
@@ -199,11 +201,8 @@ func (d *Dispatcher) releaseFetched(s *session, f *Frame) {
 func (d *Dispatcher) read(f *fetch) {
 	for f != nil {
 		ctx, cancel := context.WithTimeoutCause(d.reader.ctx, f.deadline.Sub(d.now()), errReadLimit)
-		r, err := d.opt.Store.Get(ctx, f.a.TaskID)
+		r, err := d.readContent(ctx, f)
 		cancel()
-		if err == nil && r == nil {
-			err = errNotInStore
-		}
 		d.mu.Lock()
 		if f.overdue {
 			d.reader.overdue--
@@ -214,6 +213,20 @@ func (d *Dispatcher) read(f *fetch) {
 		}
 		d.mu.Unlock()
 	}
+}
+
+// readContent completes the assignment of f. It returns the stored task if it has read that.
+func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record, err error) {
+	if f.absent {
+		if r, err = d.opt.Store.Get(ctx, f.a.TaskID); r == nil || err != nil {
+			return nil, orError(err, errNotInStore)
+		}
+		f.a.Payload, f.a.Metadata = r.Payload, r.Metadata
+	}
+	if f.after != nil {
+		err = d.readInputs(ctx, &f.a, f.after)
+	}
+	return r, err
 }
 
 // completeFetch sends an assignment once its payload has been read, or gives its task
@@ -229,8 +242,7 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 	}
 	delete(ses.fetching, f.a.Token)
 	a := f.a
-	a.Payload, a.Metadata = r.Payload, r.Metadata
-	if d.trails != nil {
+	if d.trails != nil && r != nil {
 		d.traceFetched(ses, &a, f.carry, r)
 	}
 	d.sendFetched(ses, a)
@@ -240,11 +252,11 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 // sendFetched sends an assignment whose payload was read from the store. The caller holds d.mu and
 // must call settle afterwards.
 func (d *Dispatcher) sendFetched(ses *session, a Assignment) {
-	if a.Fetched = true; a.Blob != nil {
+	if a.Fetched = true; a.usesBlobs() {
 		d.fetchBlob(ses, a)
 		return
 	}
-	ses.unsent.Add(int64(len(a.Payload)))
+	ses.unsent.Add(int64(a.contentBytes()))
 	d.putDurable(ses, a)
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 )
 
@@ -54,7 +55,11 @@ func (d *Dispatcher) load() error {
 		d.applyHomes()
 	}
 	d.checkFull()
-	d.state.Take()
+	for _, e := range d.state.Take() { // without workers and waiters, the others have no receiver
+		if e.Kind == balance.Await {
+			d.await(&e)
+		}
+	}
 	d.mu.Unlock()
 	if err := d.takeCallbacks(d.reader.ctx, &l); err != nil {
 		return fmt.Errorf("load: %w", err)

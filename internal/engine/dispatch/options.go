@@ -158,7 +158,7 @@ func (o Options) withDefaults() Options {
 	o.MaxReads = cmp.Or(o.MaxReads, 32)
 	o.ReconnectWindow = cmp.Or(o.ReconnectWindow, time.Second)
 	o.ReconnectAfter = cmp.Or(o.ReconnectAfter, 500*time.Millisecond)
-	o.Balance.ReconnectWindow = max(o.ReconnectWindow, 0)
+	o.Balance.ReconnectWindow, o.Balance.MaxInputBytes = max(o.ReconnectWindow, 0), o.MaxPayload
 	return o
 }
 

@@ -84,7 +84,7 @@ func (o *outbox) signal() {
 // stage collects an assignment of a batch. putAssignments adds the small ones to the
 // outbox together. The caller holds the Dispatcher's mutex.
 func (o *outbox) stage(a Assignment) {
-	if len(a.Payload) <= largeBytes {
+	if a.contentBytes() <= largeBytes {
 		o.staged = append(o.staged, a)
 		return
 	}
@@ -358,7 +358,7 @@ const assignmentOverhead = 128
 
 // size returns the approximate size of the assignment in a frame.
 func (a *Assignment) size() int {
-	n := len(a.Payload) + assignmentOverhead
+	n := a.contentBytes() + assignmentOverhead
 	for k, v := range a.Metadata {
 		n += len(k) + len(v) + metadataOverhead
 	}

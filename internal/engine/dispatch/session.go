@@ -40,6 +40,8 @@ type Assignment struct {
 	// gets it; it is nil for a worker that can't download: that one gets the Payload.
 	Blob     *task.Blob
 	Download *Download
+	// Inputs are the outcomes of the task's dependencies, if the worker takes them.
+	Inputs []Input
 	// TakesBlob means that the worker may upload the result to the blob store.
 	TakesBlob bool
 	Metadata  map[string]string
@@ -390,10 +392,13 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob,
 	}
-	switch {
-	case e.Task.Absent:
-		if !d.sendPaged(ses, a, carry) {
-			d.fetch(ses, a, carry)
+	if e.Ref == d.delivery.foreign.task {
+		a.Inputs = d.delivery.foreign.inputs
+	}
+	switch after := neededNotes(e); {
+	case e.Task.Absent || after != nil:
+		if after != nil || !d.sendPaged(ses, a, carry) {
+			d.fetch(&fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after})
 		}
 	case a.Blob != nil:
 		if !e.Durable {

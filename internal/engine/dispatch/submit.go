@@ -36,6 +36,8 @@ type Submission struct {
 	// free slot for it now. Metrics do not count such a rejection. A Foreign task is always
 	// treated like that.
 	OnlyIfFree bool
+	// Inputs come with a Foreign task; see task.Task.ForeignInputs.
+	Inputs []Input
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
 	Ticket Ticket
@@ -113,6 +115,9 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 			if d.trails != nil && b.Task.Foreign == 0 { // the owner traces it
 				d.trails.follow(&b.Task, started)
 			}
+		}
+		if len(b.Inputs) > 0 {
+			d.settleWithInputs(ref, b.Inputs)
 		}
 		if d.logTasks && !d.state.Offered(b.Task.Function) {
 			d.log.Debug("no worker available", "task_id", b.Task.ID, "function", b.Task.Function)

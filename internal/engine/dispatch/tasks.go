@@ -226,7 +226,7 @@ func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, 
 		Record: core.Record, Workers: core.Workers, Slots: core.Slots, FreeSlots: core.FreeSlots, TooSmall: core.TooSmall, Paused: core.Paused,
 		Peers: core.Peers, PeerSlots: core.PeerSlots, FunctionUse: core.FunctionUse, KeyUse: core.KeyUse,
 		StoreDown: storeErr, Position: core.Position, Awaited: core.Awaited, Suspect: core.Suspect, LastHeard: -1,
-		Line: core.Line, StuckSlots: core.StuckSlots, StuckAt: d.stuckAt(core.Record),
+		Line: core.Line, NoInputs: core.NoInputs, StuckSlots: core.StuckSlots, StuckAt: d.stuckAt(core.Record),
 	}
 	if n := len(core.Record.Attempts); n > 0 && core.Record.State == task.Running {
 		last := core.Record.Attempts[n-1]

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/waits"
 )
 
 // retryPause is the wait before a call is repeated because a home was being claimed or moved.
@@ -17,7 +19,37 @@ const retryPause = 25 * time.Millisecond
 // Enqueue is like the dispatcher's, but stores each task at the home of its function. If that does
 // not answer within Options.AnswerLimit, the task gets a *dispatch.StoreError, and may still be
 // stored.
+//
+// A task is sent only once those of its dependencies are stored that may go to another balancer.
 func (r *Router) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
+	homes := r.local.Homes()
+	var graph []waits.Edges
+	if len(homes) > 0 {
+		graph = waits.Graph(len(batch), func(i int) *task.Task { return &batch[i].Task })
+	}
+	from := 0
+	for i := range graph {
+		if slices.ContainsFunc(graph[i].Earlier, func(j int) bool { return j >= from && mayPart(homes, &batch[i].Task, &batch[j].Task) }) {
+			r.enqueuePart(ctx, batch[:i], graph, from)
+			from = i
+		}
+	}
+	r.enqueuePart(ctx, batch, graph, from)
+}
+
+// mayPart reports whether two tasks may be stored by different balancers.
+func mayPart(homes map[string]dispatch.Home, a, b *task.Task) bool {
+	_, hasA := homes[a.Function]
+	_, hasB := homes[b.Function]
+	return a.Function != b.Function && (hasA || hasB)
+}
+
+// enqueuePart enqueues the tasks of a batch from an index on. Those before it have their results.
+func (r *Router) enqueuePart(ctx context.Context, batch []dispatch.Enqueuing, graph []waits.Edges, from int) {
+	if from > 0 {
+		r.local.RefuseSuccessors(batch, graph, from)
+		batch = batch[from:]
+	}
 	homes := r.local.Homes()
 	local := !slices.ContainsFunc(batch, func(b dispatch.Enqueuing) bool { return !isLocal(homes, b.Task.Function) })
 	if local {

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/waits"
 )
 
 // Requests and answers are encoded by gob, which keeps strings that are not UTF-8, such as
@@ -112,6 +113,9 @@ type refusal struct {
 	Limit    *dispatch.LimitError
 	Refused  *dispatch.RefusedError
 	Earlier  *dispatch.EarlierRefusedError
+	// Dependency and Cause are the fields of a *waits.DependencyError.
+	Dependency string
+	Cause      *refusal
 }
 
 var sentinels = map[string]error{
@@ -142,6 +146,9 @@ func (r *Router) refusalOf(err error) *refusal {
 			to.Sentinel = name
 		}
 	}
+	if e, ok := errors.AsType[*waits.DependencyError](err); ok {
+		to.Dependency, to.Cause = e.TaskID, r.refusalOf(e.Refusal)
+	}
 	to.Full, _ = errors.AsType[*dispatch.QueueFullError](err)
 	to.Limit, _ = errors.AsType[*dispatch.LimitError](err)
 	to.Refused, _ = errors.AsType[*dispatch.RefusedError](err)
@@ -162,6 +169,8 @@ func (f *refusal) err() error {
 		return f.Limit
 	case f.Refused != nil:
 		return f.Refused
+	case f.Dependency != "":
+		return &waits.DependencyError{TaskID: f.Dependency, Refusal: f.Cause.err()}
 	case f.Earlier != nil:
 		return f.Earlier
 	}

@@ -80,12 +80,14 @@ func (o *owner) run(m *linkpb.Assign) {
 		l.numbers++
 		f.number = l.numbers
 		*l.running.Add(f.number) = f
-		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Task: task.Task{
-			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
+		inputs := inputsFromWire(t.Inputs)
+		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Task: task.Task{
+			ForeignInputs: int32(dispatch.InputBytes(inputs)),
+			ID:            t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
-		t.Payload, t.Metadata = nil, nil // l.reader keeps the message
+		t.Payload, t.Metadata, t.Inputs = nil, nil, nil // l.reader keeps the message
 	}
 	l.backend.Submit(&l.outcomes, batch)
 	for i := range batch {

@@ -59,11 +59,11 @@ func (l *Link) readOffers() {
 	clear(o.keys)
 	clear(o.reserved)
 	for _, f := range l.backend.Offers() {
-		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable)
+		key := fmt.Sprint(f.MaxPayload, f.Functions, f.Repeatable, f.Notes)
 		known := o.known[key]
 		if known == nil {
 			o.last++
-			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, Repeatable: f.Repeatable, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
+			known = &linkpb.Offer{Id: o.last, Functions: f.Functions, Repeatable: f.Repeatable, Notes: f.Notes, MaxPayloadBytes: int64(f.MaxPayload), MaxBlobBytes: int64(f.MaxPayload)}
 			if o.known == nil {
 				o.known = map[string]*linkpb.Offer{}
 			}

@@ -78,7 +78,7 @@ func (r *remote) send(f *dispatch.Frame) {
 		}
 		sent := l.send(p.address, &linkpb.Message{Assign: m})
 		for _, t := range m.Tasks {
-			t.Payload, t.Metadata = nil, nil
+			t.Payload, t.Metadata, t.Inputs = nil, nil, nil
 		}
 		if sent {
 			p.sent++
@@ -114,7 +114,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		a := &all[i]
 		t.TaskId, t.Attempt, t.Token = a.TaskID, int32(a.Attempt), a.Token
 		t.Function, t.Payload, t.Metadata = a.Function, a.Payload, a.Metadata
-		t.PayloadBlob, t.TakesBlob = nil, a.TakesBlob
+		t.PayloadBlob, t.TakesBlob, t.Inputs = nil, a.TakesBlob, inputsToWire(a.Inputs)
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
 		}

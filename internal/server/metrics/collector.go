@@ -19,6 +19,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 var (
 	queued    = describe("queued_tasks", "Tasks that wait for a worker.", "function")
 	scheduled = describe("scheduled_tasks", "Tasks that wait for their time, or for the end of a backoff.", "function")
+	waiting   = describe("waiting_tasks", "Tasks that wait for other tasks. They are not among the scheduled ones.", "function")
 	running   = describe("running_tasks", "Tasks that a worker has.", "function")
 	oldest    = describe("oldest_queued_seconds", "How long the oldest queued task has waited.", "function")
 	submitted = describe("tasks_submitted_total", "Tasks accepted.", "function")
@@ -79,6 +80,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		}
 		gauge(queued, float64(f.Queued), name)
 		gauge(scheduled, float64(f.Scheduled), name)
+		gauge(waiting, float64(f.Waiting), name)
 		gauge(running, float64(f.Running), name)
 		counter(submitted, float64(f.Totals.Submitted), name)
 		counter(retried, float64(f.Totals.Retried), name)

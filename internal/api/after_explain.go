@@ -1,0 +1,62 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+)
+
+const (
+	// maxExplainedOpen is how many open dependencies an explanation names.
+	maxExplainedOpen = 5
+	// maxExplainedDepth is how many steps it follows towards the task that holds up the others.
+	maxExplainedDepth = 8
+)
+
+// explainAfter adds the dependencies of a task to its explanation.
+func (s *Tasks) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r *task.Record) (err error) {
+	if to.Cause = causeToWire(r.Cause()); to.Cause != nil {
+		to.Explanation += " A retry of this task also retries the dependencies that did not succeed."
+	}
+	if !r.Waiting() {
+		return nil
+	}
+	if _, to.Waiting, err = s.dependencies(ctx, r); to.Waiting == nil {
+		return err
+	}
+	open := to.Waiting.GetTaskIds()
+	names := strings.Join(open[:min(len(open), maxExplainedOpen)], ", ")
+	if more := int(to.Waiting.GetOpen()) - maxExplainedOpen; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	says := "It waits for its dependency " + names + "."
+	if n := r.After().Count; n > 1 {
+		says = fmt.Sprintf("It waits for %d of its %d dependencies: %s.", to.Waiting.GetOpen(), n, names)
+	}
+	to.Explanation = strings.TrimSpace(says + " " + to.Explanation + s.explainObstacle(ctx, r.Owner, open[0]))
+	return nil
+}
+
+// explainObstacle explains a dependency. If that waits too, it follows its first open one. It says
+// nothing of a task that it can't read.
+func (s *Tasks) explainObstacle(ctx context.Context, owner, id string) (says string) {
+	for range maxExplainedDepth {
+		x, err := s.backend.ExplainTask(ctx, id)
+		if err != nil || x.Record.Owner != owner {
+			break
+		}
+		if !x.Record.Waiting() {
+			return says + fmt.Sprintf(" About task %s: %s", id, explain(x))
+		}
+		_, waiting, _ := s.dependencies(ctx, x.Record)
+		if waiting == nil {
+			break
+		}
+		says += fmt.Sprintf(" Task %s waits for %s.", id, waiting.GetTaskIds()[0])
+		id = waiting.GetTaskIds()[0]
+	}
+	return says
+}

@@ -1,0 +1,96 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+)
+
+// retrier retries tasks with their dependencies, for one call. It retries no task twice, also if
+// that fails again meanwhile. Its methods may be called concurrently.
+type retrier struct {
+	backend TaskBackend
+	// graph is held while dependencies are retried, so that tasks of one graph don't all search it.
+	graph sync.Mutex
+	done  sync.Map // the IDs of the tasks that were retried
+}
+
+// dependencies retries the dependencies of a task that did not succeed, each before its dependents.
+// It changes nothing unless the caller may submit all of them.
+func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
+	if root.Open() == 0 || !root.State.Terminal() {
+		return nil
+	}
+	r.graph.Lock()
+	defer r.graph.Unlock()
+	if r.did(root.ID) {
+		return nil
+	}
+	steps, err := r.backend.PlanRetry(ctx, root)
+	if err != nil {
+		return err
+	}
+	if who := admission.From(ctx); who.MayChange("") != nil {
+		for _, dependency := range slices.Concat(steps...) {
+			if err := mayCause(who, &dependency.Task); err != nil {
+				return err
+			}
+		}
+	}
+	for _, step := range steps {
+		for some := range slices.Chunk(step, maxChanging) {
+			if err := r.all(ctx, some); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// all retries tasks at the same time, so that the store writes them together.
+func (r *retrier) all(ctx context.Context, tasks []*task.Record) error {
+	records := make([]task.Record, len(tasks))
+	for i, t := range tasks {
+		records[i].ID = t.ID
+	}
+	return new(bulk).change(ctx, records, func(ctx context.Context, t *task.Record) (bool, error) { return true, r.one(ctx, t.ID) })
+}
+
+func (r *retrier) one(ctx context.Context, id string) error {
+	if r.did(id) {
+		return nil
+	}
+	_, err := r.backend.RetryTask(ctx, id)
+	if err == nil {
+		r.done.Store(id, nil)
+	}
+	return err
+}
+
+func (r *retrier) did(id string) bool {
+	_, done := r.done.Load(id)
+	return done
+}
+
+// listed retries a task of a listing with its dependencies, and reports whether it did. It leaves
+// out a task whose dependencies can't be retried.
+func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
+	err := r.dependencies(ctx, t)
+	if refused, is := errors.AsType[*refusal](Refuse(err)); is && refused.retryAfter == 0 {
+		return false, nil
+	}
+	if err == nil {
+		err = r.one(ctx, t.ID)
+	}
+	if errors.Is(err, dispatch.ErrNotFinished) { // perhaps it is being retried as a dependency
+		r.graph.Lock()
+		defer r.graph.Unlock()
+		return r.did(t.ID), nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,253 @@
+package balance
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+// A task with open dependencies (task.After) is SCHEDULED until its deadline. State does not know
+// the dependencies: the caller finds their outcomes, and reports each with Resolve. It begins with
+// that once a new task is on disk, or at the effect Await, and stops at EndAwait.
+
+// waitTable holds the state of tasks with dependencies that is not in their records.
+type waitTable struct {
+	byEntry map[*entry]*wait // tasks that wait, or have notes to write
+	tasks   int              // how many wait
+	open    int              // their open dependencies
+}
+
+func (t *waitTable) count(e *entry, sign int) {
+	t.tasks += sign
+	e.fn.dependents += sign
+}
+
+type wait struct {
+	resolved map[int]struct{} // the indices that Resolve has had
+	notes    []task.Note      // changed, and not known to be on disk
+	saving   int              // how many of them the last call of Changes returned
+}
+
+// dependenciesPerTask times Options.MaxDurableTasks dependencies may be open. They then take about
+// as much memory as these tasks.
+const dependenciesPerTask = 5
+
+// waitsForTasks reports whether e has no outcome and has open dependencies.
+func (e *entry) waitsForTasks() bool { return e.task.Open() > 0 && !e.state.Terminal() }
+
+// admitWait returns an error if a new task has more dependencies than there is room for.
+func (s *State) admitWait(t *task.Task) error {
+	if most := max(dependenciesPerTask*s.opt.MaxDurableTasks, task.MaxDependencies); t.Open() > 0 && s.waits.open+t.Open() > most {
+		return s.queueFull("open dependencies of waiting tasks", "", most)
+	}
+	return nil
+}
+
+// beginWait schedules a new or restored task that has open dependencies.
+func (s *State) beginWait(e *entry) {
+	w, a := &wait{}, *e.task.After()
+	if s.waits.byEntry == nil {
+		s.waits.byEntry = map[*entry]*wait{}
+	}
+	s.waits.byEntry[e] = w
+	s.waits.open += a.Open
+	s.waits.count(e, 1)
+	if e.d.stored == task.None {
+		w.notes = task.OpenNotes(a.IDs)
+		a.IDs = slices.Clone(a.IDs[:min(len(a.IDs), task.ListedDependencies)])
+	} else {
+		s.effects = append(s.effects, Effect{Kind: Await, Ref: e.ref, TaskID: e.task.ID})
+	}
+	a.Cause = nil // of the outcome before a retry
+	e.task.SetAfter(a)
+	s.schedule(e, e.task.Deadline)
+}
+
+// Waiting returns the owner and the dependencies of a task that waits for some, and otherwise nil.
+func (s *State) Waiting(ref Ref) (owner string, _ *task.After) {
+	if e := s.tasks.get(ref); e != nil && e.waitsForTasks() {
+		return e.task.Owner, e.task.After()
+	}
+	return "", nil
+}
+
+// Resolve gives a waiting task the outcome of the open dependency with this index. The outcome
+// must be on disk. Resolve does nothing if the task does not wait any more, or has had that index.
+func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {
+	e := s.tasks.get(ref)
+	if e == nil || !e.waitsForTasks() {
+		return
+	}
+	w, a := s.waits.byEntry[e], *e.task.After()
+	if _, had := w.resolved[index]; had {
+		return
+	}
+	switch size := int(e.size) - e.task.InputBytes(); {
+	case end.Cause != nil && !a.Always:
+		a.Cause = end.Cause
+		e.task.SetAfter(a)
+		s.finish(now, e, task.Outcome{State: task.Cancelled, Failure: dependencyFailed(end)}, string(reason.DependencyFailed))
+		return
+	case a.Pipe:
+		a.Bytes = min(end.ResultBytes, maxSize)
+	default:
+		if e.task.Blob != nil { // it is not part of the message
+			size = 0
+		}
+		if a.Bytes += end.Bytes; size+a.Bytes > s.opt.MaxInputBytes {
+			s.finish(now, e, task.Outcome{State: task.Failed, Failure: notesTooLarge(end, size+a.Bytes, s.opt.MaxInputBytes)}, string(reason.NotesTooLarge))
+			return
+		}
+	}
+	if w.resolved == nil {
+		w.resolved = map[int]struct{}{}
+	}
+	w.resolved[index] = struct{}{}
+	w.notes = append(w.notes, task.Note{Name: task.DependencyNote(index), Body: end.Note})
+	s.closeDependency(e, a)
+	if e.task.Open() == 0 {
+		w.resolved = nil
+		s.waits.count(e, -1)
+		s.endWait(now, e)
+	}
+}
+
+// closeDependency gives e its new After, with one open dependency less.
+func (s *State) closeDependency(e *entry, a task.After) {
+	payload := int(e.size) - e.task.InputBytes()
+	a.Open--
+	e.task.SetAfter(a)
+	e.size = int32(min(payload+e.task.InputBytes(), maxSize))
+	s.waits.open--
+	if e.bytes -= task.DependencyBytes; e.ownerUsage != nil {
+		e.ownerUsage.bytes -= task.DependencyBytes
+	}
+	s.changes.touch(e)
+}
+
+// endWait queues a task whose dependencies have ended, or schedules it for its RunAt.
+func (s *State) endWait(now time.Time, e *entry) {
+	if at := e.task.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) {
+		s.schedule(e, at)
+	} else {
+		s.due(now, e)
+	}
+}
+
+func dependencyFailed(end *task.Ending) *task.Failure {
+	c := end.Cause
+	message := fmt.Sprintf("its dependency %s is %v: %s", c.TaskID, c.State, c.Reason)
+	if c.TaskID != end.TaskID {
+		message = fmt.Sprintf("its dependency %s did not run, because task %s is %v: %s", end.TaskID, c.TaskID, c.State, c.Reason)
+	}
+	if c.Message != "" {
+		message += ": " + c.Message
+	}
+	return &task.Failure{Reason: string(reason.DependencyFailed), Message: message}
+}
+
+func notesTooLarge(end *task.Ending, size, limit int) *task.Failure {
+	return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
+		"with the outcome of %s, its payload and inputs have %d bytes; at most %d are allowed: set omit_results, join in several steps, or raise --max-payload",
+		end.TaskID, size, limit)}
+}
+
+// Withdraw removes a waiting task that is on disk as if it had never been submitted. It reports
+// whether the task was waiting; the caller must then delete it from the store.
+func (s *State) Withdraw(now time.Time, ref Ref) bool {
+	e := s.tasks.get(ref)
+	if e == nil || !e.waitsForTasks() {
+		return false
+	}
+	s.revoke(now, e)
+	return true
+}
+
+// abortWait ends the wait of a task that is about to end, if it has one.
+func (s *State) abortWait(e *entry) {
+	if e.waitsForTasks() {
+		s.waits.open -= e.task.Open()
+		s.waits.count(e, -1)
+		s.effects = append(s.effects, Effect{Kind: EndAwait, Ref: e.ref, TaskID: e.task.ID})
+	}
+}
+
+// take returns the notes that must be written with the record of e. They are returned again until
+// saved is called.
+func (t *waitTable) take(e *entry) []task.Note {
+	w := t.of(e)
+	if w == nil {
+		return nil
+	}
+	w.saving = len(w.notes)
+	return slices.Clip(w.notes)
+}
+
+// saved records that the notes of the last take are on disk.
+func (t *waitTable) saved(e *entry) {
+	w := t.of(e)
+	if w == nil {
+		return
+	}
+	w.notes, w.saving = append([]task.Note(nil), w.notes[w.saving:]...), 0
+	if len(w.notes) == 0 && !e.waitsForTasks() {
+		t.drop(e)
+	}
+}
+
+// drop must be called before e leaves the tables with unsaved notes.
+func (t *waitTable) drop(e *entry) {
+	if t.of(e) == nil {
+		return
+	}
+	if delete(t.byEntry, e); len(t.byEntry) == 0 {
+		t.byEntry = nil // so that memory shrinks again
+	}
+}
+
+func (t *waitTable) of(e *entry) *wait {
+	if e.task.After() == nil {
+		return nil
+	}
+	return t.byEntry[e]
+}
+
+// checkWaits verifies that no task runs early, and that each open dependency is counted.
+func (s *State) checkWaits() error {
+	open, known, dependents := 0, 0, map[*function]int{}
+	for _, e := range s.tasks.entries {
+		if e == nil {
+			continue
+		}
+		w := s.waits.of(e)
+		known += btoi(w != nil)
+		switch {
+		case w != nil && len(w.notes) > w.saving && !e.d.changed:
+			return fmt.Errorf("task %s has notes that nothing will write", e.task.ID)
+		case e.task.Open() > 0 && e.attempt > 0:
+			return fmt.Errorf("task %s was assigned with %d open dependencies", e.task.ID, e.task.Open())
+		case !e.waitsForTasks():
+		case w == nil || e.state != task.Scheduled || e.due.Before(e.task.Deadline):
+			return fmt.Errorf("task %s has %d open dependencies, but is %v and due at %v", e.task.ID, e.task.Open(), e.state, e.due)
+		default:
+			open += e.task.Open()
+			dependents[e.fn]++
+		}
+	}
+	if open != s.waits.open || known != len(s.waits.byEntry) {
+		return fmt.Errorf("%d open dependencies and %d waits are counted; the tables hold %d and %d", s.waits.open, len(s.waits.byEntry), open, known)
+	}
+	tasks := 0
+	for _, f := range s.functions {
+		if tasks += f.dependents; f.dependents != dependents[f] {
+			return fmt.Errorf("function %s counts %d tasks with open dependencies; the tables hold %d", f.name, f.dependents, dependents[f])
+		}
+	}
+	if tasks != s.waits.tasks {
+		return fmt.Errorf("%d tasks with open dependencies are counted; the tables hold %d", s.waits.tasks, tasks)
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
+)
+
+// Tasks may wait for other tasks. The state holds them, and a waits.Tracker finds the outcomes of
+// their dependencies. This file connects the two.
+
+// lookStep is how many dependencies are looked up at a time.
+const lookStep = 1000
+
+// checkGraph refuses the tasks of a batch whose dependencies neither exist nor precede them. It
+// returns nil if no task has dependencies.
+func (d *Dispatcher) checkGraph(ctx context.Context, batch []Enqueuing) []waits.Edges {
+	graph := waits.Graph(len(batch), func(i int) *task.Task { return &batch[i].Task })
+	if graph == nil || d.opt.Store == nil {
+		return graph
+	}
+	var ids []string
+	for i := range batch {
+		if batch[i].open() {
+			ids = append(ids, graph[i].Outside...)
+		}
+	}
+	owners, err := d.owners(ctx, ids)
+	var lacking []*Enqueuing
+	ids = ids[:0]
+	for i := range batch {
+		b := &batch[i]
+		for _, id := range graph[i].Outside {
+			if owner, exists := owners[id]; b.open() && (!exists || owner != b.Task.Owner) {
+				b.Err = orError(err, &waits.DependencyError{TaskID: id})
+				lacking, ids = append(lacking, b), append(ids, b.Task.ID)
+			}
+		}
+	}
+	if err == nil { // a repeat joins its task, also if the dependencies were deleted since
+		owners, _ = d.owners(ctx, ids)
+		for _, b := range lacking {
+			if owner, exists := owners[b.Task.ID]; exists && owner == b.Task.Owner {
+				b.Err = nil
+			}
+		}
+	}
+	return graph
+}
+
+// open reports whether the task has no result yet.
+func (b *Enqueuing) open() bool { return b.Err == nil && !b.Existed }
+
+// owners returns the owners of those tasks that exist. It sorts ids.
+func (d *Dispatcher) owners(ctx context.Context, ids []string) (map[string]string, error) {
+	slices.Sort(ids)
+	owners := map[string]string{}
+	for part := range slices.Chunk(slices.Compact(ids), lookStep) {
+		seen, err := (retained{d}).Look(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+		for i, s := range seen {
+			if s.Exists {
+				owners[part[i]] = s.Owner
+			}
+		}
+	}
+	return owners, nil
+}
+
+// refuseDependent refuses the i-th task of a batch if a dependency that precedes it was refused. It
+// reports whether it did. graph is the result of waits.Graph.
+func refuseDependent(batch []Enqueuing, graph []waits.Edges, i int) bool {
+	if graph == nil || !batch[i].open() {
+		return false
+	}
+	for _, j := range graph[i].Earlier {
+		switch err := batch[j].Err; {
+		case errors.Is(err, ErrDraining) || errors.Is(err, ErrNotHome): // both are sent elsewhere
+			batch[i].Err = err
+		case err != nil:
+			batch[i].Err = waits.Refused(batch[j].Task.ID, err)
+			return true
+		}
+	}
+	return batch[i].Err != nil
+}
+
+// RefuseSuccessors is for a caller that enqueues a batch in parts. It refuses those of the tasks from
+// an index on that must not be stored without an earlier one that was refused. graph is the result
+// of waits.Graph.
+func (d *Dispatcher) RefuseSuccessors(batch []Enqueuing, graph []waits.Edges, from int) {
+	var broken brokenLines
+	for i := range batch {
+		if err := broken.next(d, batch, i); i >= from && !refuseDependent(batch, graph, i) && batch[i].open() {
+			batch[i].Err = err
+		}
+	}
+}
+
+// beginWaits looks for the dependencies of the new tasks of a batch, which is on disk. Only the
+// write shows some refusals, such as a conflict with a task of another balancer. The dependents of
+// such a task were stored with it, and are deleted again.
+func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []waits.Edges) {
+	var deletion *group
+	d.mu.Lock()
+	for i := range batch {
+		b := &batch[i]
+		if b.Task.After() == nil || !b.open() {
+			continue
+		}
+		ref, _ := d.state.Find(b.Task.ID)
+		if _, waiting := d.state.Waiting(ref); waiting == nil {
+			continue // it was cancelled, or has expired
+		}
+		if !refuseDependent(batch, graph, i) {
+			d.waits.Add(waits.Task{Key: waitKey(ref), ID: b.Task.ID, Owner: b.Task.Owner, After: b.Task.After()})
+		} else if d.state.Withdraw(d.now(), ref) {
+			d.committer.add(task.Change{Forget: b.Task.ID, Unfinished: true})
+			deletion = d.committer.join()
+		}
+	}
+	d.settle()
+	d.mu.Unlock()
+	if deletion != nil {
+		_ = deletion.await(ctx) // after an error, the next write repeats it
+	}
+}
+
+func waitKey(ref balance.Ref) uint64 { return ticket(ref, 0).Task }
+
+// await carries out balance.Await. The caller holds d.mu.
+func (d *Dispatcher) await(e *balance.Effect) {
+	if owner, after := d.state.Waiting(e.Ref); after != nil {
+		d.waits.Add(waits.Task{Key: waitKey(e.Ref), ID: e.TaskID, Owner: owner, After: after})
+	}
+}
+
+// Waits returns the tracker of dependencies, for a cluster to connect it to other balancers.
+func (d *Dispatcher) Waits() *waits.Tracker { return d.waits }
+
+// Dependencies returns the dependencies of a stored task, in their order, with the outcomes that
+// it has copied. The error is ErrTaskNotFound or a *StoreError.
+func (d *Dispatcher) Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error) {
+	notes, err := (holder{d}).Notes(ctx, task.DependencyNotes(r.ID))
+	if err != nil {
+		return nil, err
+	}
+	if len(notes[r.ID]) == 0 {
+		return nil, ErrTaskNotFound
+	}
+	inputs, err := task.ParseInputs(notes[r.ID], r.After().Count)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	return inputs, nil
+}
+
+// PlanRetry returns the tasks that must be retried before r; see waits.PlanRetry.
+func (d *Dispatcher) PlanRetry(ctx context.Context, r *task.Record) ([][]*task.Record, error) {
+	return waits.PlanRetry(ctx, retained{d}, r)
+}
+
+// holder implements waits.Holder. Each read blocks for at most StoreLimit, and its error is a
+// *StoreError.
+type holder struct{ d *Dispatcher }
+
+func (h holder) Resolve(resolved []waits.Resolution) {
+	for part := range slices.Chunk(resolved, lookStep) {
+		h.d.mu.Lock()
+		now := h.d.now()
+		for _, r := range part {
+			h.d.state.Resolve(now, Ticket{Task: r.Key}.ref(), r.Index, r.Ending)
+		}
+		h.d.settle()
+		h.d.mu.Unlock()
+	}
+}
+
+func (h holder) Get(ctx context.Context, id string) (*task.Record, error) {
+	return h.d.loadRecord(ctx, id)
+}
+
+func (h holder) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+	if len(q.TaskIDs) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.d.opt.StoreLimit)
+	defer cancel()
+	notes, err := h.d.opt.Store.Notes(ctx, q)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	return notes, nil
+}
+
+func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error) {
+	seen, places := make([]waits.Sighting, len(ids)), map[string]int{}
+	var unknown []string
+	h.d.mu.Lock()
+	for i, id := range ids {
+		if owner, held := h.d.state.Owner(id); held {
+			seen[i] = waits.Sighting{Exists: true, Owner: owner}
+		} else if r := h.d.committer.unrecorded[id]; r != nil {
+			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
+		} else {
+			places[id], unknown = i, append(unknown, id)
+		}
+	}
+	h.d.mu.Unlock()
+	if len(unknown) == 0 {
+		return seen, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.d.opt.StoreLimit)
+	defer cancel()
+	stored, err := h.d.opt.Store.GetMany(ctx, unknown)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	for i := range stored {
+		r := &stored[i]
+		seen[places[r.ID]] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
+	}
+	return seen, nil
+}
+
+// retained is like holder, but sees tasks as clients do: not after their retention has passed.
+type retained holder
+
+func (r retained) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+	return holder(r).Notes(ctx, q)
+}
+
+func (r retained) Look(ctx context.Context, ids []string) ([]waits.Sighting, error) {
+	seen, err := holder(r).Look(ctx, ids)
+	r.d.mu.Lock()
+	defer r.d.mu.Unlock()
+	for i, s := range seen {
+		if s.Stored != nil && s.Stored.State.Terminal() && r.d.lapsedLocked(s.Stored) {
+			seen[i] = waits.Sighting{}
+		}
+	}
+	return seen, err
+}

@@ -1,0 +1,288 @@
+package waits
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Peers are the other balancers of a shared store.
+type Peers interface {
+	// Holders identifies the process that holds each journal, except this one.
+	Holders() map[uint32]string
+	// Ask asks the holders of journals to report when tasks finish; see Tracker.Reported. The
+	// request may be lost.
+	Ask(ctx context.Context, ids map[uint32][]string)
+}
+
+// SetPeers makes the Tracker ask other balancers for the outcomes of their tasks.
+func (t *Tracker) SetPeers(p Peers) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.peers = p
+}
+
+// A sweep reads all dependencies again. The pause before the next one is idleToBusy times as long
+// as it took, so that many waits use little processor time. It is at least sharedPause, or
+// lonePause if the store is not shared and works.
+const (
+	idleToBusy  = 20
+	sharedPause = time.Second
+	lonePause   = 10 * time.Second
+)
+
+const (
+	readStep  = 1000    // tasks in one read
+	readBytes = 8 << 20 // of notes in one read, unless it is for one task
+	maxGets   = 16      // results that are read at a time
+)
+
+// Run reads notes and dependencies until ctx ends.
+func (t *Tracker) Run(ctx context.Context) {
+	r := reading{Tracker: t}
+	timer := time.NewTimer(sharedPause)
+	defer timer.Stop()
+	for rested := time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.ready:
+			r.readDue(ctx)
+		case <-timer.C:
+			pause := sharedPause
+			if r.failed || t.shared() || time.Since(rested) >= lonePause {
+				pause = max(pause, idleToBusy*r.sweep(ctx))
+				rested = time.Now()
+			}
+			timer.Reset(pause)
+		}
+	}
+}
+
+func (t *Tracker) shared() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.peers != nil
+}
+
+// reading is the state of Run.
+type reading struct {
+	*Tracker
+	failed bool      // a read has failed since the last sweep began
+	again  []*waiter // their notes could not be read
+	logged time.Time
+}
+
+// sweep repeats the reads that have failed, and reads all dependencies. Urgent reads go on
+// meanwhile. It returns how long its successful reads took.
+func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
+	began := time.Now()
+	r.mu.Lock()
+	r.unread, r.again, r.failed = append(r.unread, r.again...), nil, false
+	all := slices.Collect(maps.Values(r.dependencies))
+	r.mu.Unlock()
+	busy = time.Since(began)
+	r.readDue(ctx)
+	for part := range slices.Chunk(all, readStep) {
+		if began = time.Now(); len(inParts(ctx, r, part, r.readDependencies)) == 0 {
+			busy += time.Since(began)
+		}
+		r.readDue(ctx)
+	}
+	return busy
+}
+
+// readDue reads the notes and the dependencies that are due now.
+func (r *reading) readDue(ctx context.Context) {
+	r.mu.Lock()
+	unread := r.unread
+	r.unread = nil
+	r.mu.Unlock()
+	for len(unread) > 0 {
+		n := 0
+		for bytes := 0; n < min(len(unread), readStep) && bytes < readBytes; n++ {
+			bytes += unread[n].After.Bytes + unread[n].After.Open*task.DependencyBytes
+		}
+		r.again, unread = append(r.again, inParts(ctx, r, unread[:n], r.readNotes)...), unread[n:]
+	}
+	r.mu.Lock()
+	due := r.due
+	for _, d := range due {
+		d.due = false
+	}
+	r.due = nil
+	r.mu.Unlock()
+	for part := range slices.Chunk(due, readStep) {
+		inParts(ctx, r, part, r.readDependencies) // the next sweep repeats what fails
+	}
+}
+
+// maxFailures is how many reads inParts lets fail: enough to isolate two among readStep tasks.
+const maxFailures = 22
+
+// inParts calls read for all items. One damaged task fails the whole read, so it then reads the
+// halves. It returns the items that were not read.
+func inParts[T any](ctx context.Context, r *reading, items []T, read func(context.Context, []T) error) (unread []T) {
+	failures := 0
+	for parts := [][]T{items}; len(parts) > 0; parts = parts[1:] {
+		part := parts[0]
+		if failures >= maxFailures || ctx.Err() != nil {
+			unread = append(unread, part...)
+			continue
+		}
+		err := read(ctx, part)
+		if err == nil {
+			continue
+		}
+		r.fail(ctx, err)
+		if failures++; errors.Is(err, context.DeadlineExceeded) {
+			failures = maxFailures
+		}
+		if half := len(part) / 2; half > 0 {
+			parts = append(parts, part[:half], part[half:])
+		} else {
+			unread = append(unread, part...)
+		}
+	}
+	return unread
+}
+
+func (r *reading) fail(ctx context.Context, err error) {
+	if r.failed = true; ctx.Err() == nil && time.Since(r.logged) >= lonePause {
+		r.logged = time.Now()
+		r.log.Warn("the dependencies of waiting tasks can't be read; the balancer tries again", "error", err)
+	}
+}
+
+// readNotes subscribes tasks to the dependencies that their notes show as open.
+func (r *reading) readNotes(ctx context.Context, waiters []*waiter) error {
+	r.mu.Lock()
+	waiters = slices.DeleteFunc(slices.Clone(waiters), func(w *waiter) bool { return r.waiters[w.Key] != w || w.open != nil })
+	r.mu.Unlock()
+	ids := make([]string, len(waiters))
+	for i, w := range waiters {
+		ids[i] = w.ID
+	}
+	notes, err := r.holder.Notes(ctx, task.DependencyNotes(ids...))
+	if err != nil {
+		return err
+	}
+	for _, w := range waiters {
+		inputs, err := task.ParseInputs(notes[w.ID], w.After.Count)
+		if err != nil {
+			return fmt.Errorf("task %s: %w", w.ID, err)
+		}
+		open := make([]string, len(inputs))
+		for i := range inputs {
+			if inputs[i].State == task.None {
+				open[i] = inputs[i].TaskID
+			}
+		}
+		r.mu.Lock()
+		if r.waiters[w.Key] == w {
+			r.subscribe(w, open)
+		}
+		r.mu.Unlock()
+	}
+	return nil
+}
+
+// readDependencies resolves those of the dependencies that have ended, and asks other balancers to
+// report the end of theirs.
+func (r *reading) readDependencies(ctx context.Context, all []*dependency) error {
+	r.mu.Lock()
+	all = slices.DeleteFunc(slices.Clone(all), func(d *dependency) bool { return d.live == 0 })
+	r.reads++
+	read, peers := r.reads, r.peers
+	r.mu.Unlock()
+	ids := make([]string, len(all))
+	for i, d := range all {
+		ids[i] = d.id
+	}
+	seen, err := r.holder.Look(ctx, ids)
+	if err != nil {
+		return err
+	}
+	var resolved []Resolution
+	var succeeded []*dependency // tasks still wait for their results
+	r.mu.Lock()
+	for i, d := range all {
+		s := seen[i]
+		if d.live == 0 {
+			continue
+		}
+		f := finding{read: read, missing: !s.Exists, owner: s.Owner}
+		if s.Stored != nil && s.Stored.State.Terminal() {
+			f.outcome = s.Stored
+		}
+		if resolved = r.end(resolved, d, f); d.live > 0 && f.outcome != nil && f.outcome.State == task.Succeeded {
+			succeeded = append(succeeded, d)
+		}
+	}
+	r.mu.Unlock()
+	r.resolve(resolved)
+	if peers != nil {
+		askPeers(ctx, peers, all, seen)
+	}
+	if err := r.readResults(ctx, succeeded, read); err != nil {
+		r.fail(ctx, err) // smaller parts would not help
+	}
+	return nil
+}
+
+func (r *reading) resolve(resolved []Resolution) {
+	if len(resolved) > 0 {
+		r.holder.Resolve(resolved)
+	}
+}
+
+// askPeers asks each holder once for the outcome of each of its tasks.
+func askPeers(ctx context.Context, peers Peers, all []*dependency, seen []Sighting) {
+	holders, ids := peers.Holders(), map[uint32][]string{}
+	for i, d := range all {
+		if r := seen[i].Stored; r != nil && !r.State.Terminal() {
+			if holder := holders[r.Journal.ID]; holder != "" && holder != d.asked {
+				d.asked, ids[r.Journal.ID] = holder, append(ids[r.Journal.ID], d.id)
+			}
+		}
+	}
+	if len(ids) > 0 {
+		peers.Ask(ctx, ids)
+	}
+}
+
+// readResults resolves dependencies that have succeeded. It returns the last error.
+func (r *reading) readResults(ctx context.Context, all []*dependency, read uint64) (failed error) {
+	for part := range slices.Chunk(all, maxGets) {
+		records, errs := make([]*task.Record, len(part)), make([]error, len(part))
+		var getting sync.WaitGroup
+		for i, d := range part {
+			getting.Go(func() { records[i], errs[i] = r.holder.Get(ctx, d.id) })
+		}
+		getting.Wait()
+		var resolved []Resolution
+		r.mu.Lock()
+		for i, d := range part {
+			switch got := records[i]; {
+			case errs[i] != nil:
+				failed = errs[i]
+			case d.live == 0:
+			case got == nil:
+				resolved = r.end(resolved, d, finding{read: read, missing: true})
+			case got.State.Terminal():
+				resolved = r.end(resolved, d, finding{read: read, owner: got.Owner, outcome: got, whole: true})
+			}
+		}
+		r.mu.Unlock()
+		if r.resolve(resolved); ctx.Err() != nil || errors.Is(failed, context.DeadlineExceeded) {
+			break
+		}
+	}
+	return failed
+}

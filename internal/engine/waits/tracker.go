@@ -1,0 +1,274 @@
+// Package waits finds the outcomes of the tasks that other tasks wait for, their dependencies.
+//
+// The balancer that holds a waiting task does all the work; a dependency knows nothing of its
+// dependents. A Tracker first subscribes to the dependencies and then reads them, so no outcome
+// falls in between. From time to time it reads those again that are not in this balancer's
+// memory, so a lost message only delays a task. It stores nothing: after a restart or an
+// adoption, the same tasks are added again.
+//
+//	t := waits.New(holder, log)
+//	go t.Run(ctx)
+//	t.Add(waits.Task{…})             // once the task is on disk
+//	resolved := t.Written(changes)   // after each write of this balancer
+//	t.Remove(key)                    // if it ends while it waits
+package waits
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"reparto/internal/core/task"
+)
+
+// Reader reads tasks, whichever balancer holds them.
+type Reader interface {
+	// Look returns what is known of each task, in the order of ids, which has no duplicates.
+	Look(ctx context.Context, ids []string) ([]Sighting, error)
+	// Notes is described in dispatch.StoredTasks.
+	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
+}
+
+// Holder holds the waiting tasks. The Tracker never calls it under its own lock.
+type Holder interface {
+	Reader
+	// Get returns a stored task with its result, or nil.
+	Get(ctx context.Context, id string) (*task.Record, error)
+	// Resolve gives outcomes to the tasks that wait for them.
+	Resolve(resolved []Resolution)
+}
+
+// Sighting is what is known of a task.
+type Sighting struct {
+	Exists bool
+	Owner  string
+	// Stored has the fields of a listing. It is nil if the task is in the Holder's memory; then its
+	// outcome will be passed to Tracker.Written.
+	Stored *task.Record
+}
+
+// Task is a task that waits.
+type Task struct {
+	Key       uint64 // chosen by the Holder; differs each time that a task begins to wait
+	ID, Owner string
+	After     *task.After
+}
+
+// Resolution gives a waiting task the outcome of the dependency with this index.
+type Resolution struct {
+	Key    uint64
+	Index  int
+	Ending *task.Ending
+}
+
+// Tracker holds the subscriptions of one balancer. Its methods may be called concurrently, and
+// only Run blocks.
+type Tracker struct {
+	holder Holder
+	log    *slog.Logger
+	ready  chan struct{} // wakes Run
+	active atomic.Bool   // dependencies is not empty
+
+	mu           sync.Mutex // guards what follows
+	waiters      map[uint64]*waiter
+	dependencies map[string]*dependency
+	unread       []*waiter     // their notes must be read
+	due          []*dependency // must be read soon
+	reads        uint64        // counts the reads of dependencies that have begun
+	peers        Peers
+}
+
+// waiter is a waiting task with its subscriptions.
+type waiter struct {
+	Task
+	open  []*dependency // by index; nil where there is no subscription
+	left  int           // how many of them are not nil
+	since uint64        // Tracker.reads when it subscribed; only later reads count for it
+}
+
+// dependency is a task that others wait for.
+type dependency struct {
+	id          string
+	subscribers []subscriber // some may have ended; see subscriber.live
+	live        int
+	due         bool   // it is in Tracker.due
+	asked       string // the balancer that was asked to report the outcome
+}
+
+type subscriber struct {
+	waiter *waiter
+	index  int
+}
+
+func (s subscriber) live() bool { return s.waiter.open[s.index] != nil }
+
+// New returns a Tracker without tasks. Call Run.
+func New(h Holder, log *slog.Logger) *Tracker {
+	return &Tracker{holder: h, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
+}
+
+// Add begins to look for the outcomes of a task's open dependencies. It ignores a known Key.
+func (t *Tracker) Add(added Task) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.waiters[added.Key] != nil {
+		return
+	}
+	w := &waiter{Task: added}
+	t.waiters[w.Key] = w
+	if a := w.After; len(a.IDs) == a.Count && a.Open == a.Count { // the notes would say the same
+		t.subscribe(w, a.IDs)
+	} else {
+		t.unread = append(t.unread, w)
+	}
+	t.wake()
+}
+
+// subscribe subscribes w to the tasks with these IDs, except empty ones. The caller holds t.mu.
+func (t *Tracker) subscribe(w *waiter, ids []string) {
+	w.open, w.since = make([]*dependency, len(ids)), t.reads
+	w.After = &task.After{OmitResults: w.After.OmitResults} // without the memory of the IDs
+	for i, id := range ids {
+		if id == "" {
+			continue
+		}
+		d := t.dependencies[id]
+		if d == nil {
+			d = &dependency{id: id}
+			t.dependencies[id] = d
+		}
+		d.subscribers, w.open[i] = append(d.subscribers, subscriber{w, i}), d
+		d.live++
+		w.left++
+		t.readSoon(d)
+	}
+	t.active.Store(len(t.dependencies) > 0)
+}
+
+// Remove ends the subscriptions of a task. It ignores an unknown key.
+func (t *Tracker) Remove(key uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w := t.waiters[key]
+	if w == nil {
+		return
+	}
+	delete(t.waiters, key)
+	for i, d := range w.open {
+		if d != nil {
+			t.unsubscribe(subscriber{w, i})
+			t.tidy(d)
+		}
+	}
+}
+
+// unsubscribe ends a live subscription. The caller holds t.mu, and must call tidy.
+func (t *Tracker) unsubscribe(s subscriber) {
+	w := s.waiter
+	w.open[s.index].live--
+	w.open[s.index] = nil
+	if w.left--; w.left == 0 {
+		delete(t.waiters, w.Key)
+	}
+}
+
+// tidy frees the memory of ended subscriptions, once they are the greater part.
+func (t *Tracker) tidy(d *dependency) {
+	switch {
+	case d.live == 0:
+		d.subscribers = nil
+		delete(t.dependencies, d.id)
+		t.active.Store(len(t.dependencies) > 0)
+	case d.live < len(d.subscribers)/2:
+		d.subscribers = slices.DeleteFunc(d.subscribers, func(s subscriber) bool { return !s.live() })
+	}
+}
+
+// Written returns what follows from the changes of a write, which must be on disk. The caller
+// passes that on to the waiting tasks.
+func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
+	if !t.active.Load() {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range changes {
+		if r := changes[i].Record; r != nil && r.State.Terminal() {
+			if d := t.dependencies[r.ID]; d != nil {
+				resolved = t.end(resolved, d, finding{owner: r.Owner, outcome: r, whole: true, read: t.reads + 1})
+			}
+		}
+	}
+	return resolved
+}
+
+// Reported makes the Tracker read these tasks soon: another balancer says that they have finished.
+func (t *Tracker) Reported(ids []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range ids {
+		if d := t.dependencies[id]; d != nil {
+			t.readSoon(d)
+			t.wake()
+		}
+	}
+}
+
+func (t *Tracker) readSoon(d *dependency) {
+	if !d.due {
+		d.due, t.due = true, append(t.due, d)
+	}
+}
+
+func (t *Tracker) wake() {
+	select {
+	case t.ready <- struct{}{}:
+	default:
+	}
+}
+
+// finding is what a read or a write has shown of a dependency.
+type finding struct {
+	read    uint64 // the number of the read
+	missing bool
+	owner   string
+	outcome *task.Record // nil while the task is unfinished
+	whole   bool         // outcome has its result
+}
+
+// end appends the resolutions that follow from a finding, and ends their subscriptions. For a
+// task of another owner, the dependency counts as missing: its ID was used again. The caller
+// holds t.mu.
+func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolution {
+	var missing, with, without *task.Ending
+	for _, s := range d.subscribers {
+		var e *task.Ending
+		switch w := s.waiter; {
+		case !s.live() || w.since >= f.read:
+			continue
+		case f.missing || f.owner != w.Owner:
+			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })
+		case f.outcome == nil:
+			continue
+		case w.After.OmitResults || f.outcome.State != task.Succeeded:
+			e = once(&without, func() *task.Ending { return f.outcome.Ending(true) })
+		case f.whole:
+			e = once(&with, func() *task.Ending { return f.outcome.Ending(false) })
+		default:
+			continue
+		}
+		resolved = append(resolved, Resolution{s.waiter.Key, s.index, e})
+		t.unsubscribe(s)
+	}
+	t.tidy(d)
+	return resolved
+}
+
+func once(e **task.Ending, prepare func() *task.Ending) *task.Ending {
+	if *e == nil {
+		*e = prepare()
+	}
+	return *e
+}

@@ -209,7 +209,7 @@ func (o *settings) serve(cmd *cobra.Command, s *server.Server) error {
 var reloadable = []string{
 	"log-level",
 	"max-lost", "max-lost-durable", "submit-share", "max-queued-tasks", "max-function-queued-tasks", "max-function-queued-bytes", "max-bytes",
-	"max-function-keys", "max-durable-tasks", "max-resident", "backoff", "max-backoff", "keep-outcomes", "max-kept-bytes",
+	"max-function-keys", "max-durable-tasks", "max-warm-tasks", "max-resident", "backoff", "max-backoff", "keep-outcomes", "max-kept-bytes",
 	"principal-tasks", "principal-bytes", "principal-blob-bytes", "principal-rate", "principal-burst", "principal-streams", "principal-connections",
 	"address-streams", "address-tasks", "address-bytes", "address-rate", "address-burst",
 }

@@ -16,6 +16,7 @@ func (o *settings) addMemoryFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.RPC.IntakeLimit, "intake-limit", 0, "bytes in the heap above which messages larger than --stream-window wait to be received; 0: half of --memory")
 	f.IntVar(&o.RPC.Window, "stream-window", 0, "bytes of a call or stream that are received before they are read; 0: by --memory, 64 KiB to 1 MiB")
 	f.IntVar(&o.API.MaxEnqueueBytes, "max-enqueue-bytes", 0, "bytes of tasks in Enqueue calls that wait for the disk; 0: by --memory, up to 256 MiB")
+	f.IntVar(&o.Dispatch.Balance.MaxWarmTasks, "max-warm-tasks", 0, "durable tasks in memory; the rest of a backlog is only in the store; 0: by --memory, up to 2,000,000")
 	f.IntVar(&o.Disk.Memory, "store-memory", 0, "bytes that the store on disk may have in memory; 0: by --memory, up to 128 MiB")
 }
 
@@ -51,6 +52,7 @@ func (o *settings) size() error {
 	set(&o.Dispatch.MaxReads, l.Reads)
 	set(&o.RPC.MaxStreams, l.Streams)
 	set(&b.MaxDurableTasks, l.DurableTasks)
+	set(&b.MaxWarmTasks, l.DurableTasks)
 	set(&b.MaxBytes, l.Tasks)
 	set(&b.MaxFunctionQueuedBytes, min(l.FunctionTasks, b.MaxBytes))
 	set(&b.MaxResident, l.Resident)
@@ -74,6 +76,6 @@ func (o *settings) limitMemory() {
 		"intake-limit", o.RPC.IntakeLimit, "stream-window", o.RPC.Window,
 		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
 		"max-enqueue-bytes", o.API.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,
-		"max-durable-tasks", b.MaxDurableTasks, "max-streams", o.RPC.MaxStreams,
+		"max-durable-tasks", b.MaxDurableTasks, "max-warm-tasks", b.MaxWarmTasks, "max-streams", o.RPC.MaxStreams,
 		"max-outbox", o.RPC.MaxOutbox, "store-memory", o.Disk.Memory, "store-reads", o.Dispatch.MaxReads)
 }

@@ -58,6 +58,7 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 		return nil, err
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
+	o.Cold, o.Contents = p, p
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, s.cluster.Features
 	s.o.API.Cluster = s.cluster
 	s.o.API.Scheduler.Delay, s.o.API.Scheduler.Rank = s.tickDelay, s.cluster.Rank

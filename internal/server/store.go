@@ -46,6 +46,7 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 			return nil, fmt.Errorf("%w: %w", ErrStore, err)
 		}
 		o.Store, o.StoreFull, o.Survives = f, f.Full, func() bool { return true }
+		o.Cold, o.Contents = f, f
 		s.o.API.Checkpoint = f.Checkpoint
 		return f.Close, nil
 	case "postgres", "postgresql":

@@ -14,6 +14,35 @@ import (
 type coldChanges struct {
 	marks  map[string]*mark       // of the tasks that it has read or written; nil: not cold
 	counts map[string]*shelfCount // the differences in the present batch, by shelf; they may wrap around
+
+	// records reads c/ as it was before the present batch. The IDs of a Write mostly ascend, and an
+	// iterator then finds each several times as fast as a Get.
+	records *pebble.Iterator
+	key     []byte
+}
+
+// read returns the mark under key, or nil. It blocks for the disk.
+func (c *coldChanges) read(db *pebble.DB) (_ *mark, err error) {
+	if c.records == nil {
+		if c.records, err = db.NewIter(&pebble.IterOptions{LowerBound: []byte(coldPrefix), UpperBound: after(coldPrefix)}); err != nil {
+			return nil, err
+		}
+	}
+	value, there := seek(c.records, c.key)
+	if !there {
+		return nil, c.records.Error()
+	}
+	m, shelf, err := parseMark(value)
+	m.shelf = string(shelf)
+	return &m, err
+}
+
+// endMarks closes the iterator of markOf.
+func (w *writer) endMarks() {
+	if it := w.cold.records; it != nil {
+		w.cold.records = nil
+		_ = w.blocking(it.Close) // markOf has returned any error of it
+	}
 }
 
 // markOf returns the index entry of a task, or nil if it is not cold. It changes nothing.
@@ -22,13 +51,9 @@ func (w *writer) markOf(id string) (*mark, error) {
 	if known {
 		return m, nil
 	}
-	key := appendKey(nil, coldPrefix, id)
-	err := w.blocking(func() error {
-		_, err := w.in.value(key, func(v []byte) error {
-			found, shelf, err := parseMark(v)
-			found.shelf, m = string(shelf), &found
-			return err
-		})
+	w.cold.key = appendKey(w.cold.key[:0], coldPrefix, id)
+	err := w.blocking(func() (err error) {
+		m, err = w.cold.read(w.in.db)
 		return err
 	})
 	if errors.Is(err, errDamaged) || pebble.IsCorruptionError(err) && !errors.Is(err, errGate) {
@@ -119,6 +144,7 @@ func (w *writer) countOf(m *mark) *shelfCount {
 
 // writeCounts adds the new counts of the changed shelves to the batch.
 func (w *writer) writeCounts() error {
+	w.endMarks()
 	for shelf, by := range w.cold.counts {
 		key := appendKey(nil, countPrefix, shelf)
 		var c shelfCount

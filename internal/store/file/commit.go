@@ -14,6 +14,7 @@ import (
 // write adds all changes to a batch and commits it.
 func (w *writer) write() error {
 	defer w.in.gap.endBatch()
+	defer w.endMarks()
 	for i := range w.changes {
 		if w.mustLook(&w.changes[i]) {
 			w.seen, w.forgotten = map[string]keyPair{}, map[string]struct{}{}

@@ -50,7 +50,7 @@ func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) ([]tas
 // seek returns the value of a key, which is valid until the iterator moves. If the key is not
 // there, check it.Error.
 func seek(it *pebble.Iterator, key []byte) (value []byte, there bool) {
-	if !it.SeekGE(key) || string(it.Key()) != string(key) {
+	if !it.SeekPrefixGE(key) { // unlike SeekGE, it does not step over deleted keys
 		return nil, false
 	}
 	return it.Value(), it.Error() == nil

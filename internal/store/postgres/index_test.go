@@ -2,7 +2,12 @@ package postgres
 
 import (
 	"errors"
+	"regexp"
+	"strconv"
 	"testing"
+	"time"
+
+	"github.com/google/uuid"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
@@ -57,4 +62,55 @@ func TestMigrate_LargeTablesAndAnOlderBalancer_AllTasksAreListedInOrder(t *testi
 		t.Fatal("the old store has used the new columns")
 	}
 	storetest.WantOrders(t, s, append(all, replaced), 300)
+}
+
+func TestList_LongHistory_ReadsOnlyTheRowsOfItsPage(t *testing.T) {
+	url := database(t)
+	s := open(t, url, "a")
+	queries := append(storetest.LongHistory(t, s), task.Query{EnqueuedFrom: time.Now(), Limit: 10})
+	for order := task.ByID; order <= task.ByFinished; order++ {
+		queries = append(queries, task.Query{Order: order, Limit: 10})
+	}
+	queries = append(queries, task.Query{Order: task.ByEnqueued, Function: "f", Before: task.TimePosition(storetest.Epoch.UnixNano(), "id-00100"), Limit: 10})
+	read := regexp.MustCompile(`(?:actual .*rows=|Rows Removed by Filter: )(\d+)`)
+	for _, statistics := range []string{"SELECT", "ANALYZE"} {
+		execute(t, url, statistics)
+		all := plans(t, url, s, func() {
+			for _, q := range queries {
+				if _, _, err := s.List(t.Context(), q); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+		if len(all) < len(queries) || len(all) > 2*len(queries) {
+			t.Errorf("%d statements for %d pages", len(all), len(queries))
+		}
+		for _, plan := range all {
+			for _, found := range read.FindAllStringSubmatch(plan, -1) {
+				if rows, _ := strconv.Atoi(found[1]); rows > 11 {
+					t.Fatalf("after %s, %d rows were read:\n%s", statistics, rows, plan)
+				}
+			}
+		}
+	}
+}
+
+// The outcome of a failed task may be in the partition of another day than that of a success.
+func TestWrite_RepeatedCallHasFailedElsewhere_TaskDoesNotRunAgain(t *testing.T) {
+	const day = 24 * time.Hour
+	s, err := Open(t.Context(), database(t), Options{Node: "a", FailedRetention: 7 * day})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeStore(t, s)
+	for own, kept := range map[time.Duration]time.Duration{0: 7 * day, 3 * day: 3 * day} {
+		r := storetest.Small(uuid.Must(uuid.NewV7()).String(), task.Queued)
+		r.OwnID, r.FreshID, r.Durable = true, true, &task.Durable{Retention: day, FailedRetention: own}
+		failed := r.Clone()
+		failed.State, failed.ForgetAt = task.Failed, time.Now().Add(kept)
+		storetest.Write(t, s, storetest.New(failed))
+		if verdicts, err := s.Write(t.Context(), []task.Change{storetest.New(r)}); err != nil || len(verdicts) != 1 || verdicts[0].Code != task.Conflict {
+			t.Errorf("kept for %v: %+v, %v; want a conflict", kept, verdicts, err)
+		}
+	}
 }

@@ -105,6 +105,7 @@ var Cases = []Case{
 	{"a listing searches", listSearches},
 	{"every order, with every filter, follows the changes", listOrders},
 	{"a listing leaves out what has reached the end of its retention", listKept},
+	{"a listing finds a rare task at once", listRare},
 	{"a short page has a next", listShort},
 	{"what may be forgotten", listForgettable},
 	{"a listing leaves out what is long", listLeavesOut},

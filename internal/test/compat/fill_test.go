@@ -72,6 +72,7 @@ func (f *filler) detailed(name string) *pb.EnqueueTask {
 	task.Key, task.Priority, task.MaxAttempts = "tenant ñ", 2, 7
 	task.Backoff = &pb.Backoff{Initial: durationpb.New(5 * time.Hour), Multiplier: 3, Maximum: durationpb.New(20 * time.Hour), Jitter: 0.01}
 	task.AttemptTimeout, task.TimeToLive, task.Retention = durationpb.New(50*year), durationpb.New(95*year), durationpb.New(90*year)
+	task.FailedRetention = durationpb.New(91 * year)
 	task.OnFinish = &pb.Callback{Function: "notify", Metadata: map[string]string{"about": name}}
 	return task
 }

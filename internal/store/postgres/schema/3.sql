@@ -30,40 +30,33 @@ CREATE TABLE reparto.shelf (
 	PRIMARY KEY (journal, shelf)
 ) WITH (fillfactor = 50);
 
--- skip returns the position in a record after some fields: v is a varint, s a string, f 8 bytes.
-CREATE FUNCTION reparto.skip(r bytea, pos int, fields text) RETURNS int LANGUAGE plpgsql IMMUTABLE STRICT AS $$
-DECLARE
-	field text;
-	size  int;
-	shift int;
-BEGIN
-	FOREACH field IN ARRAY string_to_array(fields, NULL) LOOP
-		IF field = 'v' THEN
-			WHILE get_byte(r, pos) > 127 LOOP pos := pos + 1; END LOOP;
-			pos := pos + 1;
-		ELSIF field = 'f' THEN
-			pos := pos + 8;
-		ELSE
-			size := 0; shift := 0;
-			WHILE get_byte(r, pos) > 127 LOOP
-				size := size + ((get_byte(r, pos) & 127) << shift); shift := shift + 7; pos := pos + 1;
-			END LOOP;
-			pos := pos + 1 + size + (get_byte(r, pos) << shift);
-		END IF;
-	END LOOP;
-	RETURN pos;
-END $$;
+-- The following functions read a record (package record); pos is an offset in it. Those in SQL are
+-- inlined, and so cost little. A string has a length of up to three bytes.
+CREATE FUNCTION reparto.after_string(r bytea, pos int) RETURNS int LANGUAGE sql IMMUTABLE AS $$
+	SELECT pos + CASE WHEN get_byte(r, pos) < 128 THEN 1 + get_byte(r, pos)
+		WHEN get_byte(r, pos + 1) < 128 THEN 2 + get_byte(r, pos) - 128 + get_byte(r, pos + 1) * 128
+		ELSE 3 + get_byte(r, pos) - 128 + (get_byte(r, pos + 1) - 128) * 128 + get_byte(r, pos + 2) * 16384 END
+$$;
+CREATE FUNCTION reparto.after_number(r bytea, pos int) RETURNS int LANGUAGE sql IMMUTABLE AS $$
+	SELECT pos + CASE WHEN get_byte(r, pos) < 128 THEN 1 WHEN get_byte(r, pos + 1) < 128 THEN 2 WHEN get_byte(r, pos + 2) < 128 THEN 3
+		WHEN get_byte(r, pos + 3) < 128 THEN 4 WHEN get_byte(r, pos + 4) < 128 THEN 5 WHEN get_byte(r, pos + 5) < 128 THEN 6
+		WHEN get_byte(r, pos + 6) < 128 THEN 7 WHEN get_byte(r, pos + 7) < 128 THEN 8 WHEN get_byte(r, pos + 8) < 128 THEN 9 ELSE 10 END
+$$;
+CREATE FUNCTION reparto.time_at(r bytea, pos int) RETURNS bigint LANGUAGE sql IMMUTABLE AS $$
+	SELECT greatest(0, get_byte(r, pos)::bigint | (get_byte(r, pos + 1)::bigint << 8) | (get_byte(r, pos + 2)::bigint << 16)
+		| (get_byte(r, pos + 3)::bigint << 24) | (get_byte(r, pos + 4)::bigint << 32) | (get_byte(r, pos + 5)::bigint << 40)
+		| (get_byte(r, pos + 6)::bigint << 48) | (get_byte(r, pos + 7)::bigint << 56))
+$$;
 
--- record_key returns the key in a record (package record) of version 6 or later. Its head has
--- version, state, function, owner, journal and key.
+-- record_key returns the key in a record of version 6 or later. It follows version, state, function,
+-- owner and the two bytes of an empty journal.
 CREATE FUNCTION reparto.record_key(r bytea) RETURNS bytea LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
-	pos   int;
-	start int;
+	pos int;
 BEGIN
-	pos := reparto.skip(r, 2, 'ssvv');
-	start := reparto.skip(r, pos, 'v');
-	RETURN substr(r, start + 1, reparto.skip(r, pos, 's') - start);
+	pos := reparto.after_string(r, 2);
+	pos := reparto.after_string(r, pos) + 2;
+	RETURN substr(r, reparto.after_number(r, pos) + 1, reparto.after_string(r, pos) - reparto.after_number(r, pos));
 EXCEPTION WHEN data_exception THEN -- a damaged record must not stop an index
 	RETURN '';
 END $$;
@@ -73,36 +66,49 @@ CREATE FUNCTION reparto.record_time(stored bytea, finished bool) RETURNS bigint 
 DECLARE
 	r     bytea := stored || ''; -- decompresses it once
 	pos   int;
-	flags int := 0;
-	shift int := 0;
-	pairs int;
+	flags int;
 BEGIN
-	pos := reparto.skip(r, 2, (ARRAY['s', 'ss', 'ss', 'ssvv', 'ssvv', 'ssvvs', 'ssvvs', 'ssvvss'])[get_byte(r, 0)]);
-	IF pos IS NULL THEN -- an unknown version
-		RETURN 0;
+	pos := reparto.after_string(r, 2); -- the function
+	IF get_byte(r, 0) >= 2 THEN pos := reparto.after_string(r, pos); END IF; -- the owner
+	IF get_byte(r, 0) >= 4 THEN
+		pos := pos + 2; -- an empty journal
+		IF get_byte(r, 0) >= 6 THEN pos := reparto.after_string(r, pos); END IF; -- the key
+		IF get_byte(r, 0) >= 8 THEN pos := reparto.after_string(r, pos); END IF; -- tagged fields
 	END IF;
-	LOOP
-		flags := flags | ((get_byte(r, pos) & 127) << shift); shift := shift + 7; pos := pos + 1;
-		EXIT WHEN get_byte(r, pos - 1) < 128;
-	END LOOP;
+	flags := get_byte(r, pos) % 128 + CASE WHEN get_byte(r, pos) < 128 THEN 0 ELSE get_byte(r, pos + 1) % 128 * 128 END;
 	IF flags & (CASE WHEN finished THEN 1024 ELSE 128 END) = 0 THEN
 		RETURN 0;
 	END IF;
-	-- Fingerprint, deadline, three numbers; then the time to run, the backoff and two durations.
-	pos := reparto.skip(r, pos + (flags & 8) * 4 + (flags & 16) / 2,
-		CASE flags & 96 WHEN 96 THEN 'vvvfvfvfvv' WHEN 32 THEN 'vvvvfvfvv' ELSE 'vvv' END);
+	IF reparto.after_number(r, pos) > pos + 3 THEN
+		flags := flags + get_byte(r, pos + 3) % 2 * 2097152;
+	END IF;
+	pos := reparto.after_number(r, pos) + (flags & 8) * 4 + (flags & 16) / 2; -- fingerprint, deadline
+	pos := reparto.after_number(r, pos); -- the limit of an attempt
+	pos := reparto.after_number(r, pos); -- of their number
+	pos := reparto.after_number(r, pos); -- the priority
+	IF flags & 32 <> 0 THEN
+		pos := pos + (flags & 64) / 8; -- the time to run
+		pos := reparto.after_number(r, pos) + 8; -- the backoff has four fields
+		pos := reparto.after_number(r, pos) + 8;
+		pos := reparto.after_number(r, pos); -- the time to live
+		pos := reparto.after_number(r, pos); -- the retention
+	END IF;
 	IF flags & 2097152 <> 0 THEN -- a callback, with fewer than 128 pairs of metadata
-		pos := reparto.skip(r, pos, 'ssvv');
-		pairs := get_byte(r, pos);
-		pos := reparto.skip(r, pos + 1, repeat('ss', pairs));
+		pos := reparto.after_string(r, pos);
+		pos := reparto.after_string(r, pos);
+		pos := reparto.after_number(r, pos);
+		pos := reparto.after_number(r, pos) + 1;
+		FOR i IN 1 .. 2 * get_byte(r, pos - 1) LOOP
+			pos := reparto.after_string(r, pos);
+		END LOOP;
 	END IF;
-	pos := reparto.skip(r, pos, 'v'); -- the sequence number
-	IF finished THEN -- enqueued, due, two counts
-		pos := reparto.skip(r, pos + (flags & 128) / 16 + (flags & 256) / 32, 'vv');
+	pos := reparto.after_number(r, pos); -- the sequence number
+	IF finished THEN
+		pos := pos + (flags & 128) / 16 + (flags & 256) / 32; -- enqueued, due
+		pos := reparto.after_number(r, pos); -- failed attempts
+		pos := reparto.after_number(r, pos); -- lost ones
 	END IF;
-	RETURN greatest(0, get_byte(r, pos)::bigint | (get_byte(r, pos + 1)::bigint << 8) | (get_byte(r, pos + 2)::bigint << 16)
-		| (get_byte(r, pos + 3)::bigint << 24) | (get_byte(r, pos + 4)::bigint << 32) | (get_byte(r, pos + 5)::bigint << 40)
-		| (get_byte(r, pos + 6)::bigint << 48) | (get_byte(r, pos + 7)::bigint << 56));
+	RETURN reparto.time_at(r, pos);
 EXCEPTION WHEN data_exception THEN
 	RETURN 0;
 END $$;

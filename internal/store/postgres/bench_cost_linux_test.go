@@ -25,7 +25,7 @@ import (
 func BenchmarkCost(b *testing.B) {
 	programs := &testkit.Binaries{Programs: []string{"balancer", "worker"}}
 	defer programs.Remove()
-	for _, c := range []struct{ callers, each, bytes int }{{1024, 100, 100}, {1024, 50, 1000}, {32, 600, 100}, {1, 3000, 100}} {
+	for _, c := range []struct{ callers, each, bytes int }{{1024, 50, 8}, {1024, 100, 100}, {1024, 50, 1000}, {1024, 10, 10_000}, {32, 600, 100}, {1, 3000, 100}} {
 		b.Run(fmt.Sprintf("callers=%d/bytes=%d", c.callers, c.bytes), func(b *testing.B) {
 			server := servers.NewPostgres(b)
 			url := server.Database(b)

@@ -1,0 +1,57 @@
+# docs/operate/kubernetes.md explains these values.
+
+# Build it from deploy/Dockerfile, and push it to your registry.
+image: reparto:latest
+imagePullSecrets: []
+
+balancer:
+  # volume: one balancer with a disk. postgres: any number, with the URL in the secret below.
+  store: volume
+  replicas: 1
+  volume: {size: 10Gi, storageClass: ""}
+  # A Secret whose key balancer.yaml has the settings with passwords: store, and perhaps link.
+  secret: ""
+  # s3://BUCKET/PREFIX for large payloads, and a Secret whose key credentials is a file like
+  # ~/.aws/credentials. Without that, the role of the service account is used.
+  blobs: ""
+  blobsSecret: ""
+  serviceAccountName: ""
+  # A Secret whose key auth.yaml has the principals. Without it, every pod may do everything.
+  authSecret: ""
+  drainSeconds: 30
+  # Further flags, such as {max-payload: 8MiB}. A list repeats its flag.
+  flags: {}
+  # The balancer derives its own limits from that of the memory.
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 1Gi}
+
+# A Secret with tls.crt, tls.key and ca.crt, for the name of the release. Without it, nothing is encrypted.
+tlsSecret: ""
+
+worker:
+  enabled: true
+  # Your own program. The default runs the built-in functions.
+  image: ""
+  command: [worker]
+  env: []
+  # A Secret whose key token has the worker's token.
+  tokenSecret: ""
+  slots: 8
+  drainSeconds: 30
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  # Without autoscaling.
+  replicas: 1
+  # This needs KEDA, and a Prometheus that scrapes the balancers.
+  autoscaling:
+    enabled: false
+    prometheus: http://prometheus-server.monitoring
+    # The functions that this worker offers.
+    functions: []
+    # Matchers for the balancers' series. Default: their labels namespace and pod.
+    selector: ""
+    minReplicas: 0
+    maxReplicas: 20
+    # How long the last worker stays without tasks.
+    cooldownSeconds: 300

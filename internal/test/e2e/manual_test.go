@@ -13,13 +13,14 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-// TestManual_Commands_PrintWhatThePageShows follows the README and the tutorial.
+// TestManual_Commands_PrintWhatThePageShows follows the README, the tutorial and some guides, up to
+// a section "Details".
 //
 // Each line of a block of "sh" is a command that must succeed. In a block of "console", a
 // command begins with "$ " and is followed by its output, in which … stands for any text.
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"README.md", "docs/start/tutorial.md"} {
+	for _, page := range []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md"} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
 			term := newTerminal(t)
@@ -51,7 +52,8 @@ func stepsOf(t *testing.T, page string) (steps []pageStep) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(string(text), -1) {
+	path, _, _ := strings.Cut(string(text), "\n## Details\n")
+	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(path, -1) {
 		kind, body := block[1], strings.ReplaceAll(block[2], "\\\n", "")
 		if kind != "sh" && (kind != "console" || !strings.HasPrefix(body, "$ ")) {
 			t.Fatalf("this block is neither sh, nor console with a command at its start:\n%s", block[0])
@@ -86,6 +88,7 @@ func newTerminal(t *testing.T) *terminal {
 		// Unlike a port, a socket in the directory can't be taken while the balancer restarts.
 		"REPARTO_GRPC=unix:grpc.sock", "REPARTO_BALANCER=unix:grpc.sock",
 		"REPARTO_HTTP=127.0.0.1:0", "REPARTO_LEGACY_CLIENTS=127.0.0.1:0", "REPARTO_LEGACY_WORKERS=127.0.0.1:0",
+		"REPARTO_LEGACY_REPORT_INTERVAL=10ms",
 		"REPARTO_CONNECT_TIMEOUT=" + testkit.Patience.String(),
 	}}
 }
@@ -100,6 +103,14 @@ func (term *terminal) enter(s pageStep) {
 		term.balancer.Kill()
 	case s.command == "kill $(jobs -p)":
 		term.stopJobs()
+	case strings.HasPrefix(s.command, "python3 "):
+		term.startTextWorker(job)
+	case s.command == "client legacy":
+		testkit.Eventually(term.t, "the last tasks are reported", func() bool {
+			p := term.start(term.t, s.command)
+			return p.Exit() == 0 && p.Count(` (worker +\S+ +1|client +\S+ +0) +2 `) == 2
+		})
+		term.compare(s)
 	case background:
 		term.startJob(job)
 	default:
@@ -131,10 +142,23 @@ func (term *terminal) startJob(command string) {
 	if strings.HasPrefix(command, "balancer") {
 		term.balancer = p
 		p.WaitLine(`listening for gRPC`)
+		term.addresses = strings.NewReplacer("localhost 8888", "127.0.0.1 "+p.WaitLine(`listening for clients.*address=\S+:(\d+)`)[1],
+			"localhost:8889", p.WaitLine(`listening for workers.*address=(\S+)`)[1])
 	} else {
 		term.workers = append(term.workers, p)
 		p.WaitLine(`msg=registered`)
 	}
+}
+
+// startTextWorker starts a program of the repository, which ends with its connection.
+func (term *terminal) startTextWorker(command string) {
+	testkit.Program(term.t, "python3")
+	root, err := filepath.Abs("../../..")
+	if err != nil {
+		term.t.Fatal(err)
+	}
+	term.start(term.t, "cd '"+root+"' && exec "+command)
+	term.balancer.WaitLine(`worker registered`)
 }
 
 // stopJobs stops the balancer last, so that it acknowledges the workers' last results.
@@ -157,7 +181,9 @@ func (term *terminal) compare(s pageStep) {
 		p := term.start(t, s.command)
 		code := p.Exit()
 		term.compared++
-		fails := slices.ContainsFunc(s.output, func(line string) bool { return strings.HasPrefix(line, "ERROR: ") })
+		fails := slices.ContainsFunc(s.output, func(line string) bool {
+			return strings.HasPrefix(line, "ERROR: ") || strings.Contains(line, ", such as line ")
+		})
 		if fails && code != 1 || !fails && code != 0 {
 			t.Errorf("exit code %d", code)
 		}

@@ -88,12 +88,15 @@ func demo(ctx context.Context, stdout, stderr io.Writer, once bool) error {
 	workers, err := startWorkers(working, s, log)
 	if err == nil {
 		fmt.Fprint(stdout, `Its workers are
-  worker-1 and worker-2 (gRPC), which offer echo, sleep and sum,
+  worker-1 and worker-2 (gRPC), which offer echo, list, sleep and sum,
     and the gRPC service helloworld.Greeter
   worker_0badcafe (text), which offers sum
 
 `)
 		err = play(ctx, s, stdout)
+	}
+	if err == nil {
+		err = playGraph(ctx, s, stdout)
 	}
 	if err == nil && !once {
 		tryNext(stdout, s)
@@ -145,7 +148,7 @@ func startWorkers(ctx context.Context, s *server.Server, log *slog.Logger) (func
 	registered := make(chan struct{}, 16)
 	for _, id := range []string{"worker-1", "worker-2"} {
 		start(func() error {
-			return worker.Run(ctx, conn, worker.Merge(functions.BuiltIn(), serviceHandlers()), worker.Options{
+			return worker.Run(ctx, conn, worker.Merge(functions.BuiltIn(), serviceHandlers(), worker.Handlers{"list": list}), worker.Options{
 				ID: id, Log: log, DrainTimeout: 5 * time.Second,
 				OnRegistered: func(worker.Registration) {
 					select {

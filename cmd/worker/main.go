@@ -66,7 +66,8 @@ attempt, perhaps at another worker. Payload and result may have any size, if the
 balancer has a blob store (see docs/guides/payloads.md).
 
 The command's environment has REPARTO_TASK_ID, REPARTO_TASK_FUNCTION,
-REPARTO_TASK_ATTEMPT, and the metadata as JSON in REPARTO_TASK_METADATA. It has
+REPARTO_TASK_ATTEMPT, and the metadata as JSON in REPARTO_TASK_METADATA. For a
+task with --after, REPARTO_TASK_INPUTS is a directory with its inputs. It has
 the variables for the connection to the balancer, but not those of the worker's
 other flags. If the task is cancelled or its time is up, the command and all
 processes that it started get SIGTERM, and SIGKILL 5 s later. On Linux they also

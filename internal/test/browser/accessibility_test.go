@@ -27,13 +27,23 @@ func (b *balancer) fill() {
 	b.client("schedule", "put", "nightly", "--cron", "30 2 * * *", "--zone", "America/New_York", "--start", "2090-01-01", "--function", "echo")
 	b.client("wait", strings.TrimSpace(b.client("schedule", "trigger", "nightly")))
 	b.client("wait", "done-1", "json-1", "nasty-1")
+	b.failJoin()
+}
+
+// failJoin creates a graph whose last task, "invoice", is cancelled because one of three pages fails.
+func (b *balancer) failJoin() {
+	b.t.Helper()
+	b.client("enqueue", "--id", "page", "sum", "1,2", "3,x", "5,6")
+	b.client("enqueue", "--id", "total", "--after", "page-1,page-2,page-3", "sum")
+	b.client("enqueue", "--id", "invoice", "--after", "total", "--pipe", "echo")
+	_ = b.command("wait", "page-1", "page-3", "invoice").Run() // it fails
 }
 
 // pages are all pages, each as people meet it.
 var pages = []string{
 	"", "functions", "function?name=sum", "limits?name=sleep", "workers", "worker?id=worker-1", "tasks", "tasks?state=FAILED&owner=nobody", "tasks/done-1", "tasks/nasty-1", "tasks/runs-1",
 	"bulk?do=retry&state=FAILED", "failures", "try?task=done-1", "moving", "cluster", "settings", "tasks/missing", "signin",
-	"schedules", "schedule?id=nightly",
+	"schedules", "schedule?id=nightly", "tasks/invoice",
 }
 
 // TestPages_EachLanguageAndColourScheme_AreAccessible checks each page against the rules of

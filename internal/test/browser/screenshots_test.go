@@ -45,7 +45,11 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 		{"tasks", "tasks", "light", "order-1041", 540},
 		{"task", "tasks/order-1042", "light", "lamp", 860},
 		{"failures", "failures", "dark", "Delete", 220},
+		{"graph", "tasks/invoice", "light", "page-2", 760},
 	} {
+		if shot.name == "graph" {
+			b.failJoin()
+		}
 		must(w, chromedp.EmulateViewport(1200, shot.height))
 		w.colours(shot.colours)
 		w.open(shot.path)

@@ -20,7 +20,7 @@ import (
 // command begins with "$ " and is followed by its output, in which … stands for any text.
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md"} {
+	for _, page := range []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md"} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
 			term := newTerminal(t)
@@ -182,7 +182,7 @@ func (term *terminal) compare(s pageStep) {
 		code := p.Exit()
 		term.compared++
 		fails := slices.ContainsFunc(s.output, func(line string) bool {
-			return strings.HasPrefix(line, "ERROR: ") || strings.Contains(line, ", such as line ")
+			return strings.HasPrefix(line, "ERROR: ") || strings.HasPrefix(line, "client wait: ") || strings.Contains(line, ", such as line ")
 		})
 		if fails && code != 1 || !fails && code != 0 {
 			t.Errorf("exit code %d", code)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/internal/test/testkit"
+	"reparto/worker/internal/redial"
 )
 
 func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {
@@ -49,7 +50,7 @@ func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {
 					}
 					began := time.Now()
 					err := Run(ctx, conn, Handlers{"echo": echo}, o)
-					if took := time.Since(began); took < want || took > want+maxWait+time.Second || errors.Is(err, c.refusal) == (want == never) {
+					if took := time.Since(began); took < want || took > want+redial.MaxWait+time.Second || errors.Is(err, c.refusal) == (want == never) {
 						t.Errorf("Run returned %v after %v, want its end after %v", err, took, want)
 					}
 				})

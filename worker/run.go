@@ -16,6 +16,7 @@ import (
 	"reparto/internal/blob/transfer"
 	"reparto/internal/wire/dial"
 	"reparto/worker/internal/grpcmethod"
+	"reparto/worker/internal/redial"
 )
 
 // connectTimeout limits how long skipBackoff waits for a connection attempt.
@@ -33,7 +34,7 @@ type runner struct {
 	methods   grpcmethod.Info
 	// maxMessage is the balancer's limit for a message in the last session, in bytes.
 	maxMessage int
-	redial     redial
+	redial     redial.Waits
 	// runID and registrations let the balancer recognize a registration that was abandoned.
 	runID         string
 	registrations uint64
@@ -54,7 +55,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 	base, giveUp := context.WithCancelCause(values)
 	r := &runner{
 		conn: conn, opt: o, log: o.Log,
-		functions: o.functions(h), maxMessage: defaultMaxMessage, redial: newRedial(), runID: rand.Text(),
+		functions: o.functions(h), maxMessage: defaultMaxMessage, redial: redial.New(), runID: rand.Text(),
 	}
 	r.methods = grpcmethod.Describe(r.functions, o.Log)
 	r.pool = newPool(values, maps.Clone(h), &o, func(err error) {
@@ -106,7 +107,7 @@ func (r *runner) serve(ctx, base context.Context) error {
 		if !deliverBy.IsZero() && !time.Now().Before(deliverBy) {
 			return fmt.Errorf("%w for %v: %w", errUndeliverable, deliveryTimeout, end.err)
 		}
-		r.pause(ctx, base, end, r.redial.next(end))
+		r.pause(ctx, base, end, r.redial.Next(end.lasted, end.drained))
 		if base.Err() != nil {
 			return context.Cause(base)
 		}
@@ -120,7 +121,7 @@ func (r *runner) serve(ctx, base context.Context) error {
 func (r *runner) pause(ctx, base context.Context, end ending, wait time.Duration) {
 	leaving := ctx.Done()
 	if ctx.Err() != nil {
-		wait, leaving = min(wait, stoppingWait), nil
+		wait, leaving = min(wait, redial.StoppingWait), nil
 	}
 	wait += end.reconnectAfter
 	switch {

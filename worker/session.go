@@ -17,6 +17,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
+	"reparto/worker/internal/redial"
 )
 
 // session is one registered stream. It has three goroutines: one receives frames and
@@ -115,7 +116,7 @@ func (r *runner) open(ctx context.Context, s *session, openBy time.Time) (*pb.Wo
 	s.limits = limitsOf(ack.GetLimits())
 	r.pool.blobs.minResult.Store(ack.GetLimits().GetMinBlobBytes())
 	r.pool.blobs.maxInline.Store(int64(s.limits.payload))
-	r.redial.accepted(ack)
+	r.redial.Accepted(ack)
 	r.maxMessage = orDefault(ack.GetLimits().GetMaxMessageBytes(), defaultMaxMessage)
 	s.interval = defaultHeartbeat
 	if ms := ack.GetHeartbeatIntervalMs(); ms > 0 {
@@ -325,7 +326,7 @@ func (s *session) handle(f *pb.WorkResponse) error {
 		s.pool.cancel(c.GetToken(), c.GetReason())
 	}
 	if d := f.GetDrain(); d != nil {
-		s.reconnectAfter = milliseconds(d.GetReconnectAfterMs())
+		s.reconnectAfter = redial.Milliseconds(d.GetReconnectAfterMs())
 		if d.GetLeave() {
 			s.log.Info("asked to leave by the balancer")
 			s.stop()

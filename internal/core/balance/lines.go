@@ -182,9 +182,7 @@ func (s *State) dissolveLines(now time.Time, f *function) {
 	}
 	f.lines = nil
 	for _, m := range all {
-		if m.entry.fn == f { // else it was replaced meanwhile
-			s.stepForward(now, m.entry)
-		}
+		s.stepForward(now, m.entry)
 	}
 }
 

@@ -1,4 +1,4 @@
-// One client or worker of the benchmark, in a process of its own. run.mjs controls it.
+// One client or worker of the benchmark, in a process of its own. harness.mjs controls it.
 
 import { createClient as createStub } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
@@ -80,14 +80,19 @@ const roles = {
     const client = createClient({ balancer });
     return (fn, callers, clock) => loops(callers, clock, () => client.submit(fn, payload));
   },
+  durableClient() {
+    const client = createClient({ balancer });
+    return (fn, callers, clock) => loops(callers, clock, () => client.run(fn, payload));
+  },
   sdkWorker: () =>
     new Worker({ balancer, slots: SLOTS, ...options }).task(name, async (task) => task.bytes()).run(),
   async bullClient() {
     const { Queue, QueueEvents } = await import("bullmq");
-    const queue = new Queue("bull", { connection: redis });
+    const queue = new Queue(name, { connection: redis });
+    if (options?.globalConcurrency) await queue.setGlobalConcurrency(options.globalConcurrency);
     // One listener for all jobs is faster than job.waitUntilFinished.
     const waiters = new Map();
-    new QueueEvents("bull", { connection: redis, lastEventId: "0" }).on(
+    new QueueEvents(name, { connection: redis, lastEventId: "0" }).on(
       "completed",
       ({ jobId, returnvalue }) => {
         waiters.get(jobId)({ size: returnvalue.length });
@@ -105,7 +110,7 @@ const roles = {
   },
   async bullWorker() {
     const bull = await import("bullmq");
-    new bull.Worker("bull", async (job) => job.data, { connection: redis, concurrency: SLOTS });
+    new bull.Worker(name, async (job) => job.data, { connection: redis, concurrency: SLOTS });
   },
 };
 

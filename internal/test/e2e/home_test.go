@@ -51,7 +51,7 @@ func TestHome_EveryWayToMakeATask_ReachesIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close()
 	if body, _ := io.ReadAll(resp.Body); string(body) != "xxxxx" {
 		t.Errorf("HTTP: %s, %q", resp.Status, body)
 	}
@@ -62,7 +62,7 @@ func TestHome_EveryWayToMakeATask_ReachesIt(t *testing.T) {
 	}
 
 	c := dialClient(t, other.grpc)
-	defer c.Close() //nolint:errcheck // nothing is under way
+	defer c.Close()
 	other.client("run", "--id", "parent", "--on-finish", "f", "first", "7")
 	parent, err := c.Get(t.Context(), "parent")
 	if err != nil {

@@ -1,0 +1,69 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+)
+
+// losingAnswers is a store whose next write takes effect, but returns an error, if lose is set.
+type losingAnswers struct {
+	*memory.Store
+	lose atomic.Bool
+}
+
+func (s *losingAnswers) Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error) {
+	verdicts, err := s.Store.Write(ctx, changes)
+	if s.lose.Swap(false) {
+		return nil, errors.New("the answer was lost")
+	}
+	return verdicts, err
+}
+
+func TestHome_FailedWriteHasStoredATask_NoLaterOneOvertakesIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &losingAnswers{Store: memory.New()}
+		d, err := Open(Options{
+			Store: store, Reload: func() {}, Forward: func(context.Context, []LateResult) error { return nil },
+			FileLimits: map[string]task.FunctionLimits{"f": {KeyOrder: task.StrictOrder}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		journals, err := store.Beat(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		own := journals[0].Journal
+		d.SetHomes(map[string]uint32{"f": own.ID})
+		d.SetJournals([]task.Journal{own})
+		enqueue := func(id string) Enqueuing {
+			batch := []Enqueuing{{Task: task.Task{
+				ID: id, Function: "f", Deadline: time.Now().Add(time.Hour), MaxAttempts: 1, Durable: &task.Durable{TTL: time.Hour, Retention: time.Hour},
+			}}}
+			d.Enqueue(t.Context(), batch)
+			return batch[0]
+		}
+		store.lose.Store(true)
+		if enqueue("first").Err == nil {
+			t.Fatal("the write has not failed")
+		}
+		time.Sleep(time.Second) // until a write succeeds
+		if err := enqueue("second").Err; !errors.Is(err, ErrNotHome) {
+			t.Fatalf("before the journal is loaded again: %v", err)
+		}
+		if _, err := d.Adopt(t.Context(), own.ID); err != nil {
+			t.Fatal(err)
+		}
+		if b := enqueue("second"); b.Err != nil || !d.Holds("first") {
+			t.Errorf("afterwards: %v; the first task is loaded: %v", b.Err, d.Holds("first"))
+		}
+	})
+}

@@ -130,7 +130,7 @@ func (c *contender) add(b *testing.B, f func()) {
 	c.used += c.cpu(b) - before
 }
 
-// BenchmarkIndexes gives the processor time of a task's three writes in PostgreSQL: for each kind of
+// BenchmarkIndexes gives the processor time of a task's three writes in PostgreSQL, and the size of its outcome: for each kind of
 // task, and for plain ones without each of their indexes.
 func BenchmarkIndexes(b *testing.B) {
 	var all []*contender
@@ -150,6 +150,9 @@ func BenchmarkIndexes(b *testing.B) {
 	}
 	for _, c := range all {
 		b.ReportMetric(c.used.Seconds()*1e6/float64(b.N*batch), c.name+"-cpu-µs/task")
+		var size float64
+		check(b, c.conn.QueryRow(b.Context(), "SELECT sum(pg_total_relation_size(relid))::float8 FROM pg_partition_tree('reparto.outcome')").Scan(&size))
+		b.ReportMetric(size/float64(b.N*batch), c.name+"-disk-B/task")
 	}
 }
 

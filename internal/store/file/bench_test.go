@@ -171,10 +171,10 @@ func BenchmarkDiskUse(b *testing.B) {
 					kept += u.size
 				}
 			}
-			if err := db.Compact(b.Context(), []byte("a"), []byte("z"), false); err != nil {
+			if err := db.Compact(b.Context(), []byte("A"), []byte("z"), false); err != nil {
 				b.Fatal(err)
 			}
-			tables, err := db.EstimateDiskUsage([]byte("a"), []byte("z"))
+			tables, err := db.EstimateDiskUsage([]byte("A"), []byte("z"))
 			if err != nil {
 				b.Fatal(err)
 			}

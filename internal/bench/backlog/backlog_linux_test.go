@@ -101,7 +101,7 @@ func (r *run) measure(n int) {
 
 func (r *run) start() {
 	r.balancer, r.address = testkit.StartBalancer(r.b, r.programs.Path(r.b, "balancer"), "--store", r.store,
-		"--memory", strconv.Itoa(512<<20), "--max-durable-tasks", "100000000", "--max-function-keys", "1000000")
+		"--memory", strconv.Itoa(512<<20), "--max-durable-tasks", "100000000", "--max-function-keys", "1000000", "--store-limit", "1m")
 	c, err := client.Dial(r.address)
 	if err != nil {
 		r.b.Fatal(err)

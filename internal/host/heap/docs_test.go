@@ -24,7 +24,7 @@ func documented() string {
 	}{
 		{"tasks that wait or run: `--max-bytes`", func(l Limits) int { return l.Tasks }, size},
 		{"tasks that wait for one function: `--max-function-queued-bytes`", func(l Limits) int { return l.FunctionTasks }, size},
-		{"durable tasks without an outcome: `--max-durable-tasks`", func(l Limits) int { return l.DurableTasks }, number},
+		{"durable tasks without an outcome, and those in memory: `--max-durable-tasks`, `--max-warm-tasks`", func(l Limits) int { return l.DurableTasks }, number},
 		{"their payloads in memory: `--max-resident`", func(l Limits) int { return l.Resident }, size},
 		{"tasks that `Enqueue` writes: `--max-enqueue-bytes`", func(l Limits) int { return l.Enqueues }, size},
 		{"payloads read from disk at a time: `--store-reads`", func(l Limits) int { return l.Reads }, number},

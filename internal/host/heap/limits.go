@@ -25,8 +25,8 @@ type Limits struct {
 	Outbox int
 	// Store is the memory for the tables and the cache of the store of durable tasks.
 	Store int
-	// DurableTasks is the maximum number of unfinished durable tasks. Without its
-	// payload, each takes about 650 bytes.
+	// DurableTasks is the maximum number of unfinished durable tasks, and of those in memory.
+	// Without its payload, each takes about 650 bytes there.
 	DurableTasks int
 	// Streams is the maximum number of open calls per connection. Each waiting call takes
 	// about 10 KiB.

@@ -54,7 +54,7 @@ var durableRows = []Row{
 	}},
 	{"enqueue/store-unavailable", "A task that is refused with STORE_UNAVAILABLE is repeated with its id, on another connection.", must, enqueueWithoutStore},
 	{"enqueue/no-store", "If that lasts for 3 s, the caller gets the refusal.", must, enqueueWithoutAnyStore},
-	{"wait/store-unavailable", "A wait that is refused with STORE_UNAVAILABLE is repeated on another connection.", must, waitWithoutStore},
+	{"wait/store-unavailable", "A wait that is refused with STORE_UNAVAILABLE is repeated on another connection, also after 3 s.", must, waitWithoutStore},
 	{"wait/loop", "A wait continues after an answer without `done`, after DRAINING, and after the balancer was killed.", must, func(x *scene) {
 		x.connect()
 		c := x.call("wait", "a", script.Call{})

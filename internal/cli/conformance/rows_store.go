@@ -49,6 +49,9 @@ func waitWithoutStore(x *scene) {
 	first.end(x.refusal(codes.Unavailable, reason.StoreUnavailable))
 	second := x.waitCall("a")
 	x.check(second.from != first.from, "the repeat came on the same connection")
+	for began := time.Now(); time.Since(began) < 4*time.Second; second = x.waitCall("a") {
+		second.end(x.refusal(codes.Unavailable, reason.StoreUnavailable))
+	}
 	second.send(&pb.WaitTaskResponse{Done: true, Task: &pb.Task{TaskId: "a", State: pb.TaskState_TASK_STATE_SUCCEEDED, Result: []byte(resultOf(c))}})
 	x.returned(c)
 }

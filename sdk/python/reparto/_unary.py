@@ -54,10 +54,11 @@ class Unary:
                 expired_before, expired = expired, error.reason == "TOKEN_EXPIRED"
                 if expired and not expired_before:
                     continue
-                if error.reason == _store_refusals.REASON and (pause := store.next_wait()):
+                store_fails = error.reason == _store_refusals.REASON
+                if store_fails and (pause := store.next_wait()):
                     await asyncio.sleep(pause)
                     continue
-                if not is_temporary(error):
+                if not (is_temporary(error) or store_fails and forever):
                     raise
                 wait = self.next_wait(waits, error)
                 if not forever and time.monotonic() + wait > self.connect_timeout.end(began):

@@ -13,7 +13,7 @@ from typing import Any
 
 import grpc
 
-from . import _status
+from . import _status, _store_refusals
 from ._channels import patiences
 from ._errors import NoVerdict
 from ._threads import post, resolve
@@ -152,13 +152,15 @@ class Watches:
                 error = await self._follow(watch, next(limits))
             except NoVerdict as problem:
                 error = problem
-            if not (is_temporary(error) or watch.heard_at and error.reason == "TOKEN_EXPIRED"):
+            passes = is_temporary(error) or error.reason == _store_refusals.REASON
+            if not (passes or watch.heard_at and error.reason == "TOKEN_EXPIRED"):
                 break
             if watch.heard_at:
                 limits, since = patiences(), time.monotonic()
             wait = self._unary.next_wait(waits, error)
             self._unary.log_retry("TaskService/WatchTasks", error, since, wait)
             await asyncio.sleep(wait)
+            await self._unary.channels.move()
         log.info("TaskService/WatchTasks: %s; polling instead", error)
         for task_id in list(watch.ids):
             self._release(task_id, None)

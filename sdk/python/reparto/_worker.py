@@ -190,10 +190,13 @@ class Worker:
         if not self._handlers:
             raise RuntimeError('the worker has no handlers: add one with @worker.task("name")')
         settings = dataclasses.replace(self._settings, id=self._settings.id or random_id())
-        self._runner = (Runners if self._all_addresses else Runner)(settings, self._handlers)
+        if self._all_addresses:
+            self._runner = Runners(settings, self._handlers)
+        else:
+            self._runner = Runner(settings, self._handlers)
         if self._stop_early:
             self._stop_early = False
-            self._runner.stop()
+            self._started().stop()
         return self
 
     async def __aexit__(self, *exception: object) -> None:
@@ -227,8 +230,7 @@ class Worker:
         """
         refuse_fork()
         self._stop_early = True  # first, since another thread may be starting the worker
-        runner = self._runner
-        if runner is not None:
+        if runner := self._runner:
             self._stop_early = False
             post(runner.loop, runner.stop)
 

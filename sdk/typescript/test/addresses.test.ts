@@ -1,8 +1,8 @@
 import dns from "node:dns";
+import { Worker } from "@reparto/sdk/node";
 import { Code } from "@connectrpc/connect";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { TaskService } from "../src/gen/reparto/v1/task_pb.js";
-import { Worker } from "../src/node.js";
 import { lookups } from "../src/worker/runners.js";
 import { fake, refusal } from "./fake.js";
 import { balancer, client, echo, logger, proxy, worker } from "./setup.js";

@@ -129,7 +129,7 @@ export class Caller {
           renewed = true;
           continue;
         }
-        const storeFailed = error.reason === "STORE_UNAVAILABLE";
+        const storeFailed = isStoreFailure(error);
         if (storeFailed && creates !== "once") {
           storeUntil ??= performance.now() + Math.min(STORE_PATIENCE_MS, this.settings.connectTimeout, capMs);
           if (performance.now() < storeUntil) {
@@ -139,7 +139,8 @@ export class Caller {
         }
         // A write that has failed may yet take effect.
         mayExist ||= !!policy.durable && storeUntil !== undefined && !storeFailed;
-        if (!isTemporary(error) || (creates === "once" && !neverRan(error))) {
+        const passes = isTemporary(error) || (storeFailed && limitMs === Infinity);
+        if (!passes || (creates === "once" && !neverRan(error))) {
           const impossible = [Code.InvalidArgument, Code.AlreadyExists].includes(error.code);
           throw mayExist && policy.durable && !impossible ? fateUnknown(error, taskId) : error;
         }
@@ -155,7 +156,7 @@ export class Caller {
   /** Learns from an error of any call or stream. */
   note(error: NoVerdict): void {
     if (error.reason === "DRAINING") this.#drainingAt = performance.now();
-    if (error.reason === "STORE_UNAVAILABLE") this.onStoreFailed();
+    if (isStoreFailure(error)) this.onStoreFailed();
     if (isTemporary(error)) this.features.forget();
   }
 
@@ -189,6 +190,11 @@ export class Caller {
 /** Reports whether the error is about the way to a balancer, and not about the request. */
 export function isTemporary(error: NoVerdict): boolean {
   return isBreak(error) || ["NO_CONNECTION", "DRAINING", "ISSUER_UNREACHABLE"].includes(error.reason);
+}
+
+/** Reports whether the balancer can't use its store. A wait or a watch outlasts that. */
+export function isStoreFailure({ reason }: NoVerdict): boolean {
+  return reason === "STORE_UNAVAILABLE";
 }
 
 /** Allows for a slow network, and for a blob store that joins the parts of an upload. */

@@ -7,7 +7,7 @@ import type { EnqueueTask, StreamTask, SubmitRequest, Task } from "../gen/repart
 import { Patience } from "../liveness.js";
 import { milliseconds } from "../time.js";
 import { Batcher, split } from "./batcher.js";
-import { ANSWER_MS, isTemporary, type Caller, type Policy } from "./caller.js";
+import { ANSWER_MS, isStoreFailure, isTemporary, type Caller, type Policy } from "./caller.js";
 import { enqueueTask, parserOf, payloadOf, streamTask, submitRequest } from "./convert.js";
 import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
 import { infoOf, requireResult, Result, type TaskInfo } from "./info.js";
@@ -238,7 +238,7 @@ export class Client {
         this.#caller.throwIfEnded(signal);
         const error = fromCall(thrown);
         if (error.reason === "TASK_NOT_FOUND") throw thrown instanceof NoVerdict ? thrown : error;
-        if (!opened && !isTemporary(error)) throw error;
+        if (!opened && !isTemporary(error) && !isStoreFailure(error)) throw error;
         await this.#caller.pauseAfter(error, failures, signal);
       }
     }

@@ -4,7 +4,7 @@ import { onAbort, Scope } from "../abort.js";
 import { fromCall } from "../errors.js";
 import { TaskState, type Task } from "../gen/reparto/v1/task_pb.js";
 import { Patience } from "../liveness.js";
-import { isTemporary, type Caller } from "./caller.js";
+import { isStoreFailure, isTemporary, type Caller } from "./caller.js";
 
 const MAX_IDS = 1000;
 /** A browser has six connections for HTTP/1.1. */
@@ -157,7 +157,7 @@ export class Watches {
       } catch (thrown) {
         if (closed.aborted) break;
         const error = fromCall(thrown);
-        if (isTemporary(error) || (opened && error.reason === "TOKEN_EXPIRED")) {
+        if (isTemporary(error) || isStoreFailure(error) || (opened && error.reason === "TOKEN_EXPIRED")) {
           await this.caller.pauseAfter(error, failures, closed);
           continue;
         }

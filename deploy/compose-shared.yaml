@@ -4,9 +4,9 @@
 #   docker compose -f deploy/compose-shared.yaml up --build --detach
 #   docker compose -f deploy/compose-shared.yaml exec balancer-a client nodes
 #
-# Clients and workers know only the proxy. The balancers share their durable tasks through
-# PostgreSQL, and their workers through RabbitMQ. To run without RabbitMQ, remove it and
-# REPARTO_LINK, and let the workers connect to both balancers.
+# Clients know only the proxy, and each worker serves both balancers. The balancers share their
+# durable tasks through PostgreSQL, and free slots through RabbitMQ. To run without RabbitMQ,
+# remove it and REPARTO_LINK.
 #
 # Payloads and results above 256 KiB go directly to S3 and from there, at s3.localhost:7070.
 # If a client on this machine can't find that host, add "127.0.0.1 s3.localhost" to /etc/hosts.
@@ -101,8 +101,8 @@ services:
 
   worker:
     image: reparto
-    command: [worker, --balancer, "proxy:9090", --insecure]
-    depends_on: [proxy]
+    command: [worker, --balancer, "balancer-a:9090", --balancer, "balancer-b:9090", --insecure]
+    depends_on: [balancer-a, balancer-b]
     healthcheck:
       disable: true
     deploy:
@@ -137,12 +137,22 @@ configs:
           parse-resolv-conf
       frontend reparto
           bind :9090 proto h2
+          acl needs_store path_beg /reparto.v1.TaskService/ /reparto.v1.ScheduleService/ /reparto.v1.PayloadService/PrepareDownload
+          acl submits path_beg /reparto.v1.TaskService/Submit
+          use_backend durable if needs_store !submits { nbsrv(durable) gt 0 }
           default_backend balancers
       backend balancers
           balance leastconn
           # A balancer that stops gets no new calls. One whose database is away still does.
           option httpchk GET /readyz
           http-check expect ! rstring ^draining
+          default-server check port 8080 inter 1s fall 2 rise 2 proto h2 resolvers docker resolve-prefer ipv4 init-addr libc,none
+          server balancer-a balancer-a:9090 check-proto h1
+          server balancer-b balancer-b:9090 check-proto h1
+      backend durable
+          balance leastconn
+          # Only balancers that reach the database.
+          option httpchk GET /readyz
           default-server check port 8080 inter 1s fall 2 rise 2 proto h2 resolvers docker resolve-prefer ipv4 init-addr libc,none
           server balancer-a balancer-a:9090 check-proto h1
           server balancer-b balancer-b:9090 check-proto h1

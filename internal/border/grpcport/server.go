@@ -117,7 +117,11 @@ func NewServer(services *api.Services, o Options) *Server {
 // enqueueHealth is the service name for health checks of whether Enqueue can write.
 const enqueueHealth = "reparto.v1.TaskService/Enqueue"
 
-// StoreHealth sets the health of "reparto.v1.TaskService/Enqueue". Call it whenever the
+// sharedStoreHealth is like enqueueHealth, but only a store that balancers share counts. A proxy
+// must not send the clients of any other store elsewhere, since no other balancer knows their tasks.
+const sharedStoreHealth = "reparto.v1.TaskService/SharedStore"
+
+// StoreHealth sets enqueueHealth and sharedStoreHealth. Call it whenever the
 // store fails or recovers. The health of all other services is unaffected, because Submit
 // works without a store. The initial value comes from the backend's Info; after Drain or
 // Close it stays NOT_SERVING. StoreHealth may be called concurrently and does not block.
@@ -127,6 +131,10 @@ func (s *Server) StoreHealth(ok bool) {
 		status = healthpb.HealthCheckResponse_SERVING
 	}
 	s.health.SetServingStatus(enqueueHealth, status)
+	if s.services.Options().Cluster == nil {
+		status = healthpb.HealthCheckResponse_SERVING
+	}
+	s.health.SetServingStatus(sharedStoreHealth, status)
 }
 
 // maxHeaders is the maximum size of a call's headers, in bytes. That is ample for a

@@ -18,16 +18,22 @@ import (
 // the test ends. It returns the addresses for clients and workers.
 func startCaddy(t *testing.T, balancer string) (clients, workers string) {
 	t.Helper()
+	return startCaddyWith(t, balancer, balancer, strings.Clone)
+}
+
+// startCaddyWith is startCaddy for two balancers, and for a configuration that rewrite has changed.
+func startCaddyWith(t *testing.T, balancer1, balancer2 string, rewrite func(string) string) (clients, workers string) {
+	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "caddy", "Caddyfile"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	clients, workers = testkit.FreePort(t), testkit.FreePort(t)
-	text := string(raw)
+	text := rewrite(string(raw))
 	for _, change := range [][2]string{
 		{"{\n\tservers {\n", "{\n\tadmin off\n\tauto_https off\n\tservers {\n"},
 		{"http://:9090 ", "http://" + clients + " "}, {"http://:9091 ", "http://" + workers + " "}, {"http://:9092 ", "http://" + testkit.FreePort(t) + " "},
-		{"10.0.0.11:9090", balancer}, {"10.0.0.12:9090", balancer},
+		{"10.0.0.11:9090", balancer1}, {"10.0.0.12:9090", balancer2},
 	} {
 		if !strings.Contains(text, change[0]) {
 			t.Fatalf("deploy/caddy/Caddyfile has no %q any more: change the test with it", change[0])

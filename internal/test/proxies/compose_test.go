@@ -36,7 +36,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 		if !strings.Contains(text, change[i]) {
 			t.Fatalf("compose-shared.yaml has no %q any more: change the test with it", change[i])
 		}
-		text = strings.Replace(text, change[i], change[i+1], 1)
+		text = strings.ReplaceAll(text, change[i], change[i+1])
 	}
 	p.config = filepath.Join(p.dir, "haproxy.cfg")
 	if err := os.WriteFile(p.config, []byte(text), 0o600); err != nil {
@@ -47,7 +47,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 }
 
 // TestCompose_ProxyPostgresRabbitMQ_WorkTogether runs what deploy/compose-shared.yaml
-// describes, with one worker. It serves both balancers, though it is connected to one.
+// describes, but with one worker that is connected to only one balancer. It serves both by the link.
 func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

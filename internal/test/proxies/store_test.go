@@ -55,7 +55,7 @@ func refusal(t *testing.T, tasks pb.TaskServiceClient) string {
 	return resp.GetResults()[0].GetError().GetReason()
 }
 
-// always waits until ten tries in a row succeed.
+// always waits until so many tries in a row succeed that it is no chance.
 func always(t *testing.T, what string, try func() bool) {
 	t.Helper()
 	inARow := 0
@@ -63,7 +63,7 @@ func always(t *testing.T, what string, try func() bool) {
 		if inARow++; !try() {
 			inARow = 0
 		}
-		return inARow == 10
+		return inARow == 30
 	})
 }
 

@@ -28,7 +28,8 @@ func startTraefik(t *testing.T, balancer1, balancer2 string, rewrite func(string
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := rewrite(string(raw))
+		_, noWeb, _ := strings.Cut(testkit.FreePort(t), ":")
+		text := strings.ReplaceAll(rewrite(string(raw)), "port: 8080", "port: "+noWeb)
 		for _, change := range changes {
 			if !strings.Contains(text, change[0]) {
 				t.Fatalf("deploy/traefik/%s has no %q any more: change the test with it", file, change[0])

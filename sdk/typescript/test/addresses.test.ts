@@ -3,7 +3,6 @@ import { Worker } from "@reparto/sdk/node";
 import { Code } from "@connectrpc/connect";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { TaskService } from "../src/gen/reparto/v1/task_pb.js";
-import { lookups } from "../src/worker/runners.js";
 import { fake, refusal } from "./fake.js";
 import { balancer, client, echo, logger, proxy, worker } from "./setup.js";
 
@@ -19,12 +18,7 @@ async function nameFor(first: string, second: string) {
       const found = name.listed.map((address) => ({ address, family: address.includes(":") ? 6 : 4 }));
       done(found.length > 0 ? null : new Error("no such host"), found);
     })) as never);
-  const { intervalMs } = lookups;
-  lookups.intervalMs = 50;
-  onTestFinished(() => {
-    lookup.mockRestore();
-    lookups.intervalMs = intervalMs;
-  });
+  onTestFinished(() => lookup.mockRestore());
   return name;
 }
 

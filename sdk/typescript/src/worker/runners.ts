@@ -5,7 +5,7 @@ import type { Settings } from "./options.js";
 import type { Runner } from "./runner.js";
 
 /** The time between two lookups. */
-export const lookups = { intervalMs: 5000 };
+const INTERVAL_MS = 5000;
 
 /** Returns the addresses of IPv4, or those of IPv6 if there are none. A balancer may have one of each. */
 function addressesOf(host: string): Promise<string[]> {
@@ -56,7 +56,7 @@ export class Runners {
       });
       failing = !found;
       if (found && !stopping.aborted) this.#update(found);
-      await pause(this.#members.size > 0 ? lookups.intervalMs : lookups.intervalMs / 5, stopping);
+      await pause(this.#members.size > 0 ? INTERVAL_MS : INTERVAL_MS / 5, stopping);
     }
     await Promise.all([...this.#members.values()].map(({ ended }) => ended));
     if (this.#errors.length > 0) throw this.#errors[0];

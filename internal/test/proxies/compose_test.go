@@ -31,7 +31,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 	p := &proxy{t: t, program: "haproxy", dir: t.TempDir(), address: testkit.FreePort(t)}
 	text := file.Configs["haproxy"].Content
 	change = append(change, " bind :9090 ", " bind "+p.address+" ", "inter 1s", "inter 100ms",
-		"global\n", "global\n    stats socket "+filepath.Join(p.dir, "admin.sock")+"\n")
+		"global\n    log", "global\n    stats socket "+filepath.Join(p.dir, "admin.sock")+"\n    log")
 	for i := 0; i < len(change); i += 2 {
 		if !strings.Contains(text, change[i]) {
 			t.Fatalf("compose-shared.yaml has no %q any more: change the test with it", change[i])

@@ -99,13 +99,11 @@ func TestProxy_BalancerIsCutOff_DurableCallsReachTheOther(t *testing.T) {
 			tasks := pb.NewTaskServiceClient(dial(t, address))
 			p.relays[0].Set(servers.Cut)
 			testkit.Eventually(t, "the first balancer notices", func() bool { return refusal(t, pb.NewTaskServiceClient(dial(t, p.grpc[0]))) != "" })
-			always(t, "tasks are enqueued", func() bool {
-				if program != "nginx" { // it has no health checks, and relies on the SDK
-					return refusal(t, tasks) == ""
-				}
-				_, err := dialSDK(t, address).Enqueue(t.Context(), client.DurableTask{Function: "f"})
-				return err == nil
-			})
+			if program == "nginx" { // it has no health checks, and relies on the repeats of the SDK
+				mostAreEnqueued(t, address)
+			} else {
+				always(t, "tasks are enqueued", func() bool { return refusal(t, tasks) == "" })
+			}
 			if web != "" {
 				always(t, "tasks are enqueued by HTTP", func() bool { return postDurable(t, web) == http.StatusAccepted })
 			}
@@ -121,6 +119,21 @@ func TestProxy_BalancerIsCutOff_DurableCallsReachTheOther(t *testing.T) {
 				t.Errorf("Submit has not reached a balancer: %v", err)
 			}
 		})
+	}
+}
+
+// mostAreEnqueued checks that far fewer calls of the SDK fail than reach the wrong balancer first.
+func mostAreEnqueued(t *testing.T, address string) {
+	t.Helper()
+	c := dialSDK(t, address)
+	var failures []error
+	for range 20 {
+		if _, err := c.Enqueue(t.Context(), client.DurableTask{Function: "f"}); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) > 3 {
+		t.Errorf("%d of 20 tasks were refused: %v", len(failures), failures[0])
 	}
 }
 

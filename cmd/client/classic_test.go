@@ -76,7 +76,6 @@ func TestSubmit_LogClassicAndInterrupt_PrintsWhatTheOldClientDid(t *testing.T) {
 }
 
 func TestSubmit_LogClassicAndLostBalancer_PrintsWhatTheOldClientDid(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct{ flag, reason string }{
 		{"--idempotent", `\[Errno 111\] Connection refused`}, // while it submits the task again
 		{"--idempotent=false", `\[Errno 1\d\d\] Connection re(set by peer|fused)`},
@@ -89,8 +88,16 @@ func TestSubmit_LogClassicAndLostBalancer_PrintsWhatTheOldClientDid(t *testing.T
 			return nil, ctx.Err()
 		}})
 		var stopping sync.WaitGroup
-		stopping.Go(func() { <-hanging; b.stop() })
+		ended := make(chan struct{})
+		stopping.Go(func() {
+			select {
+			case <-hanging:
+			case <-ended: // without a task; the output shows why
+			}
+			b.stop()
+		})
 		code, out, errs := submit(t, b, "", "--log", "classic", c.flag, "--connect-timeout", "1s", "hang", "x", "y")
+		close(ended)
 		stopping.Wait()
 		want := `\[CLIENT\] Enviando tarea task_ID: x
 \[CLIENT\] Error en comunicación: ` + c.reason + `

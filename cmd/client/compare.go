@@ -31,8 +31,8 @@ read them. Each task runs again, with its side effects.
 The file is checked before anything is submitted. A last line that is not
 complete is skipped.
 
-Exit codes: 0 all answers are the same, 1 some differ or the comparison could not
-be finished, 2 wrong usage or a damaged file, 3 no connection.`
+Exit codes: 0 all answers are the same, 1 some differ or the comparison could
+not be finished, 2 wrong usage or a damaged file, 3 no connection.`
 
 // compareFlags are the command's flags.
 type compareFlags struct {

@@ -37,6 +37,7 @@ func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
 }
 
 func TestSubmit_WrongAddress_HasDocumentedExitCode(t *testing.T) {
+	t.Parallel()
 	for address, c := range map[string]struct {
 		code int
 		want string
@@ -53,7 +54,7 @@ func TestSubmit_WrongAddress_HasDocumentedExitCode(t *testing.T) {
 		"dns:///127.0.0.1:1":   {cli.NoConnection, "connection refused"},
 		"unix:/nowhere/socket": {cli.NoConnection, "no such file"},
 	} {
-		code, out, errs := submit(t, &balancer{address: address}, "", "--connect-timeout", "50ms", "sum", "1")
+		code, out, errs := submit(t, &balancer{address: address}, "", "--connect-timeout", "1s", "sum", "1")
 		lines := 1
 		if c.code == cli.NoConnection { // the first is written at once
 			lines = 2

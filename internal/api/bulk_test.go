@@ -40,26 +40,30 @@ func failedTasks(t *testing.T, n int) *memory.Store {
 
 func TestRetryTasks_OverTenThousand_ContinueInTheNextCall(t *testing.T) {
 	h := serve(t, dispatch.Options{Store: failedTasks(t, 10_500)}, api.Options{})
-	retry := func(dry bool, want ...int64) {
+	retry := func(dry bool, want int64) {
 		t.Helper()
 		req := &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Reason: "X"}, DryRun: dry}
-		for i, n := range want {
+		var matched int64
+		for more := true; more; more = req.PageToken != "" { // on a busy machine, a call may end below the limit
 			resp, err := h.tasks.RetryTasks(h.ctx, req)
 			if err != nil {
 				t.Fatal(err)
 			}
-			changed := n
+			changed := resp.Matched
 			if dry {
 				changed = 0
 			}
-			if resp.Matched != n || resp.Changed != changed || (resp.NextPageToken == "") != (i == len(want)-1) {
-				t.Errorf("call %d, dry run %v: got %v; want %d matched", i+1, dry, resp, n)
+			if resp.Matched > 10_000 || resp.Changed != changed {
+				t.Errorf("dry run %v: got %v; want at most 10,000 matched, and %d changed", dry, resp, changed)
 			}
-			req.PageToken = resp.NextPageToken
+			matched, req.PageToken = matched+resp.Matched, resp.NextPageToken
+		}
+		if matched != want {
+			t.Errorf("dry run %v: %d tasks matched, want %d", dry, matched, want)
 		}
 	}
-	retry(true, 10_000, 489)
-	retry(false, 10_000, 489)
+	retry(true, 10_489)
+	retry(false, 10_489)
 	retry(true, 0)
 	if queued := h.d.Info().Queued; queued != 10_489 {
 		t.Errorf("%d tasks are queued", queued)

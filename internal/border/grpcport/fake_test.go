@@ -80,7 +80,7 @@ func openHouse(t testing.TB, do dispatch.Options, port Options, newServices func
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	served.Go(func() { services.Run(running) })
 	served.Go(func() {
-		if err := h.s.Serve(h.lis); err != nil {
+		if err := h.s.Serve(h.lis); err != nil && !errors.Is(err, grpc.ErrServerStopped) { // a short test may end first
 			t.Errorf("Serve: %v", err)
 		}
 	})

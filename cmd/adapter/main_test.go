@@ -179,6 +179,7 @@ func TestFlags_Zero_MeansNoLimit(t *testing.T) {
 	f := flags{balancer: cli.Peer{Target: cli.DefaultBalancer}, legacy: textport.Options{
 		ClientAddress: "localhost:0", MaxLine: 64, MaxConnections: 1, MaxInFlight: 1, MaxInFlightBytes: 1,
 		Quiet: time.Second, MessageTimeout: time.Second, WriteTimeout: time.Second, TaskTimeout: time.Second, ConnectTimeout: time.Second, KeepAlive: time.Second, MaxPeers: 1,
+		RecordSample: 1, RecordMax: 1 << 20,
 	}}
 	if err := f.check(); err != nil {
 		t.Fatal(err)

@@ -307,6 +307,9 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 	if w, ok := m.(*pb.WorkRequest); ok { // a first frame contains only the registration
 		w.TaskResults, w.Progress, w.Heartbeat, w.Drain = nil, nil, nil, nil
 	}
+	if put, ok := m.(*pb.PutScheduleRequest); ok && !strings.Contains(path, ".after.") { // a schedule's task can't wait for others
+		put.Schedule.Task.After = nil
+	}
 	err := b.send[method](m)
 	if ignored && err == nil {
 		return

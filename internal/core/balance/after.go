@@ -74,6 +74,15 @@ func (s *State) Waiting(ref Ref) (owner string, _ *task.After) {
 	return "", nil
 }
 
+// KeptSuccess returns a durable task with its result, if that is on disk and still kept in memory
+// for a client that repeats the task. Otherwise it returns nil.
+func (s *State) KeptSuccess(now time.Time, id string) *task.Record {
+	if e := s.tasks.byID[id]; e != nil && e.state == task.Succeeded && e.keptUntil().After(now) {
+		return s.Record(e.ref)
+	}
+	return nil
+}
+
 // Resolve gives a waiting task the outcome of the open dependency with this index. The outcome
 // must be on disk. Resolve does nothing if the task does not wait any more, or has had that index.
 func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {

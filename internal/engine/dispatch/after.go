@@ -203,11 +203,14 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 	seen, places := make([]waits.Sighting, len(ids)), map[string]int{}
 	var unknown []string
 	h.d.mu.Lock()
+	now := h.d.now()
 	for i, id := range ids {
 		if owner, held := h.d.state.Owner(id); held {
 			seen[i] = waits.Sighting{Exists: true, Owner: owner}
 		} else if r := h.d.committer.unrecorded[id]; r != nil {
 			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
+		} else if r := h.d.state.KeptSuccess(now, id); r != nil && !h.d.shared() { // another balancer may have deleted it
+			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r, Whole: true}
 		} else {
 			places[id], unknown = i, append(unknown, id)
 		}

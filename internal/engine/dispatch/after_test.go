@@ -107,6 +107,76 @@ func TestAfter_Chain_TakesTwoWritesPerHopAndNoTime(t *testing.T) {
 	})
 }
 
+func TestAfter_DependencyHasJustSucceeded_IsNotReadAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.NewFaulty(memory.New())
+		d := open(t, Options{Store: store})
+		enqueueGraph(t, d, dependent("a"))
+		runNode(t, d, "a")
+		store.OnGet(func(_ context.Context, id string) error {
+			if id == "a" {
+				t.Error("the dependency is read")
+			}
+			return nil
+		})
+		enqueueGraph(t, d, dependent("b", "a"))
+		wantInputs(t, runNode(t, d, "b"), "a")
+		store.OnGet(nil)
+		r, _ := d.Task(t.Context(), "a")
+		if err := d.DeleteTask(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		if errs := tryGraph(t, d, dependent("c", "a")); errs[0] == nil {
+			t.Error("a deleted task counts as a dependency")
+		}
+	})
+}
+
+func TestAfter_ColdDependencies_AreFoundAndStayCold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memory.New()
+		options := Options{Store: store, Cold: store, Balance: balance.Options{Window: 40}}
+		d := open(t, options)
+		var ids []string
+		for i := range 200 {
+			ids = append(ids, fmt.Sprint("t", i))
+			page := dependent(ids[i])
+			page.Function = "page"
+			enqueueGraph(t, d, page)
+		}
+		enqueueGraph(t, d, dependent("join", ids...))
+		d.Close()
+		d = open(t, options)
+		time.Sleep(time.Minute)
+		if d.Holds("t199") || !d.Holds("join") {
+			t.Fatalf("in memory: the last dependency %v, the join %v", d.Holds("t199"), d.Holds("join"))
+		}
+		began := time.Now()
+		for range ids {
+			runNode(t, d, "page")
+		}
+		if wantInputs(t, runNode(t, d, "join"), ids...); time.Since(began) >= time.Second {
+			t.Errorf("the outcomes were found only after %v", time.Since(began))
+		}
+	})
+}
+
+func TestEnqueue_TasksWithoutDependencies_PayNothingForWaits(t *testing.T) {
+	d := open(t, Options{Store: memory.New()})
+	batch := []Enqueuing{{Task: dependent("a")}, {Task: dependent("b")}}
+	enqueueGraph(t, d, dependent("x"), dependent("y", "x"))
+	changes := []task.Change{{Record: &task.Record{Task: batch[0].Task, State: task.Succeeded}}}
+	ctx := t.Context()
+	if n := testing.AllocsPerRun(1000, func() {
+		if d.checkGraph(ctx, batch) != nil {
+			t.Error("the batch has a graph")
+		}
+		holder{d}.Resolve(d.waits.Written(changes))
+	}); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
 func TestAfter_DependencyOfAnotherOwner_CountsAsNotFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := open(t, Options{Store: memory.New()})
@@ -154,6 +224,7 @@ func TestAfter_StoreFailsMeanwhile_NoOutcomeIsLost(t *testing.T) {
 		enqueueGraph(t, d, dependent("a"), dependent("b"))
 		runNode(t, d, "a")
 		runNode(t, d, "b")
+		time.Sleep(2 * time.Minute) // their outcomes leave the memory
 		reads, broken := 0, errors.New("broken")
 		store.OnGet(func(_ context.Context, id string) error {
 			if reads++; id == "a" && reads > 3 { // the check of the request succeeds

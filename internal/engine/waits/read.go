@@ -217,7 +217,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		if d.live == 0 {
 			continue
 		}
-		f := finding{read: read, missing: !s.Exists, owner: s.Owner}
+		f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole}
 		if s.Stored != nil && s.Stored.State.Terminal() {
 			f.outcome = s.Stored
 		}

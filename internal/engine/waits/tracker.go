@@ -47,6 +47,8 @@ type Sighting struct {
 	// Stored has the fields of a listing. It is nil if the task is in the Holder's memory; then its
 	// outcome will be passed to Tracker.Written.
 	Stored *task.Record
+	// Whole means that Stored also has its result.
+	Whole bool
 }
 
 // Task is a task that waits.

@@ -24,7 +24,8 @@ import (
 // data is valid without changes: Pebble still replays a log of its own.
 //
 // Format 6 has indexes by time, which an older balancer would not keep up. The indexer adds older data
-// to them. It may have cold tasks, which an older balancer would not find.
+// to them. It may have cold tasks, which an older balancer would not find, and notes, which it would
+// never delete.
 const format = 6
 
 // oldestReadable is the oldest format that can be read without an upgrade.

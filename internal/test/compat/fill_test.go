@@ -5,6 +5,7 @@ package compat
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,6 +116,7 @@ func failure(message string, retry bool) *pb.TaskResult {
 func (f *filler) addTasks(blobs bool) {
 	f.addWaitingTasks()
 	f.addAttemptedTasks()
+	f.addGraphs()
 	if !blobs {
 		return
 	}
@@ -188,6 +190,28 @@ func (f *filler) addAttemptedTasks() {
 	f.await(lost.TaskId, queued)
 }
 
+// addGraphs adds tasks with dependencies in each of their states, if the balancer knows such tasks.
+func (f *filler) addGraphs() {
+	if info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t); !slices.Contains(info.Features, "after") {
+		return
+	}
+	add := func(name string, after *pb.After, dependencies ...string) string {
+		task := f.detailed(name)
+		if task.After = after; after.Pipe {
+			task.Payload = nil
+		}
+		for _, name := range dependencies {
+			after.TaskIds = append(after.TaskIds, f.plain(name).TaskId)
+		}
+		return f.add(shop, task).TaskId
+	}
+	f.await(add("after-pipe", &pb.After{Pipe: true}, "succeeded"), queued)
+	f.await(add("after-always", &pb.After{Always: true}, "succeeded", "failed", "empty-result"), queued)
+	f.await(add("after-failed", &pb.After{}, "failed"), pb.TaskState_TASK_STATE_CANCELLED)
+	waiting := add("after-waiting", &pb.After{OmitResults: true}, "succeeded", "delayed")
+	testkit.Eventually(f.t, "one outcome is copied", func() bool { return len(f.get(waiting).Waiting.GetTaskIds()) == 1 })
+}
+
 func (f *filler) awaitNoWorkers() {
 	f.t.Helper()
 	testkit.Eventually(f.t, "the workers have left", func() bool {
@@ -210,6 +234,13 @@ func (f *filler) addSettings() {
 			OnLimit:    pb.OnLimit_ON_LIMIT_WAIT, Admit: pb.Admit_ADMIT_WOULD_MEET_DEADLINE,
 		},
 		"limited-and-idle": {KeyMaxRunning: 1, OnLimit: pb.OnLimit_ON_LIMIT_KEEP_LATEST},
+		// Earlier versions ignore the fields of these.
+		"ordered-and-idle": {
+			Scope: pb.Scope_SCOPE_CLUSTER, KeyOrder: pb.KeyOrder_KEY_ORDER_STRICT,
+			KeyMaxRunningFor: []*pb.KeyMaxRunning{{Pattern: "gold-*", MaxRunning: 4}},
+			KeyRateFor:       []*pb.KeyRate{{Pattern: "acme", Rate: &pb.Rate{Count: 7, Per: minute, Burst: 2}}},
+		},
+		"debounced-and-idle": {KeyDebounce: minute},
 	} {
 		f.knows(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))
 	}

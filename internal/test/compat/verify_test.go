@@ -93,7 +93,7 @@ func (b *balancer) wantRepeatsToJoin(r *report) {
 			if answer := b.enqueue(owner, again); answer.Error != nil || !answer.Existed {
 				b.t.Errorf("the repeat of %s, of function %s, does not join it: %v", task.TaskId, task.Function, answer)
 			}
-			if task.PayloadRef != "" {
+			if task.PayloadRef != "" || task.After != nil { // the variants below would be refused for other reasons
 				continue
 			}
 			changed := proto.CloneOf(task)

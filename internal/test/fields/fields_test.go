@@ -119,6 +119,22 @@ func TestEnqueue_EveryField_IsStoredAndReported(t *testing.T) {
 	}))
 }
 
+func TestEnqueue_EachOptionOfAfter_IsStoredAndReported(t *testing.T) {
+	_, c := start(t)
+	first, err := c.Enqueue(t.Context(), client.DurableTask{Function: "f"})
+	check(t, err)
+	var all client.After
+	testkit.Fill(t, &all, "Pipe") // it excludes the others
+	for _, sent := range []client.After{all, {Pipe: true}} {
+		sent.IDs = []string{first}
+		id, err := c.Enqueue(t.Context(), client.DurableTask{Function: "f", After: sent})
+		check(t, err)
+		info, err := c.Get(t.Context(), id)
+		check(t, err)
+		report(t, "in Get", testkit.Differences(info.After, sent))
+	}
+}
+
 func TestEnqueue_DelayAndExpireAt_BecomeTimes(t *testing.T) {
 	_, c := start(t)
 	sent := client.DurableTask{Function: "f", Delay: time.Hour, ExpireAt: time.Now().Add(2 * time.Hour)}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
 )
 
 func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
@@ -67,7 +68,7 @@ func (r *coldRig) act(rng *rand.Rand, tasks *int) (refusals []error) {
 // TestCold_WindowOfAFewTasks_ChangesNothing gives the same facts to a State that has all tasks in
 // memory and to one that has hardly any.
 func TestCold_WindowOfAFewTasks_ChangesNothing(t *testing.T) {
-	for seed := range uint64(coldSeeds) {
+	for seed := range testkit.Scale[uint64](5, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			o := Options{MaxDurableTasks: 100, Aging: 10 * time.Second}
 			warm := newColdRig(t, o)
@@ -94,8 +95,6 @@ func TestCold_WindowOfAFewTasks_ChangesNothing(t *testing.T) {
 		})
 	}
 }
-
-const coldSeeds = 12
 
 // coldChaos lets reads and writes overlap and fail, while clients repeat tasks and the balancer
 // restarts. Its keys don't fit into memory.
@@ -184,7 +183,7 @@ func (c *coldChaos) act() {
 
 func TestCold_OverlappingAndFailingCalls_EachTaskEndsOnce(t *testing.T) {
 	overflowed := false
-	for seed := range uint64(coldSeeds) {
+	for seed := range testkit.Scale[uint64](10, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := &coldChaos{coldRig: newColdRig(t, Options{Window: 3, MaxWarmTasks: 48}), rng: rand.New(rand.NewPCG(seed, 1)), acknowledged: map[string]bool{}}
 			for range 1500 {

@@ -243,7 +243,7 @@ func (s *State) checkFunction(f *function) error {
 		if apart := free && ses.trial == nil; f.ring.withoutTrial.has(pos) != apart {
 			return fmt.Errorf("%s may get a suspect: %v, the ring says otherwise", ses.WorkerID, apart)
 		}
-		if free && s.next(f, ses.acceptedQueues(f), ses.capacity()) != nil {
+		if free && !f.awaitsRead() && s.next(f, ses.acceptedQueues(f), ses.capacity()) != nil {
 			return fmt.Errorf("%d tasks wait while %s is free", f.queue.len, ses.WorkerID)
 		}
 		if err := f.ring.checkLimits(pos, free); err != nil {
@@ -271,7 +271,7 @@ func (s *State) checkRemote(f *function, pos int, ses *Session) error {
 		return fmt.Errorf("%s is remote with %d free slots (draining %v), the ring says otherwise", ses.WorkerID, ses.free(), ses.draining)
 	}
 	e := s.next(f, ses.acceptedQueues(f), ses.capacity())
-	if !free || e == nil {
+	if !free || e == nil || f.awaitsRead() {
 		return nil
 	}
 	if at := f.handoverAt; at.IsZero() || s.handovers.next.After(at) || !slices.Contains(s.handovers.functions, f) {

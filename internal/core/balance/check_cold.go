@@ -37,6 +37,17 @@ func (s *State) checkShelf(sh *shelf) error {
 	return nil
 }
 
+// awaitsRead reports whether a read will end with the assignment of the tasks of f. Until then, those
+// that a placeholder has held up may wait although the turn has moved on.
+func (f *function) awaitsRead() bool {
+	for _, sh := range f.shelves {
+		if sh.wanted && sh.name.Key != overflowKey {
+			return true
+		}
+	}
+	return false
+}
+
 // gaveUpID reports whether a cold task has taken the ID of a submitted one; see load.
 func (e *entry) gaveUpID() bool { return e.d == nil && e.task.FreshID && !e.task.OwnID }
 

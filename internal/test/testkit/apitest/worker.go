@@ -19,7 +19,7 @@ type Worker struct {
 // Send sends a frame.
 func (w *Worker) Send(f *pb.WorkRequest) {
 	w.T.Helper()
-	if err := w.Stream.Send(f); err != nil && err != io.EOF { // on EOF, Recv returns the reason
+	if err := w.Stream.Send(f); err != nil && !errors.Is(err, io.EOF) { // on EOF, Recv returns the reason
 		w.T.Fatal(err)
 	}
 }

@@ -89,7 +89,7 @@ func TestWorker_CommandsFindWhatIsForThem(t *testing.T) {
 	} {
 		t.Setenv(name, value)
 	}
-	start(t, "--exec", "env=env | grep -E '^(REPARTO_|OTHER)' | grep -v REPARTO_TEST_ | sort")
+	start(t, "--exec", "env=env | grep -E '^(REPARTO_|OTHER)' | grep -v -e REPARTO_TEST_ -e REPARTO_TASK_INPUTS | sort")
 	metadata := map[string]string{"room": "a b", "REPARTO_ID": "evil"}
 	resp, err := b.tasks.Submit(t.Context(), &pb.SubmitRequest{Function: "env", TaskId: "t1", Metadata: metadata, Payload: []byte("x")})
 	if err != nil {
@@ -101,7 +101,6 @@ REPARTO_INSECURE=true
 REPARTO_TASK_ATTEMPT=1
 REPARTO_TASK_FUNCTION=env
 REPARTO_TASK_ID=t1
-REPARTO_TASK_INPUTS=
 REPARTO_TASK_METADATA={"REPARTO_ID":"evil","room":"a b"}
 REPARTO_TIMEOUT=3s
 `

@@ -101,8 +101,8 @@ func ParseExec(spec string) (name, command string, err error) {
 // REPARTO_ATTEMPT repeat two of them, for commands of version 0.1.0; our programs ignore them
 // while they do.
 //
-// If the task has inputs, REPARTO_TASK_INPUTS is a directory with a file for each; see
-// writeInputs. Otherwise that variable is empty.
+// REPARTO_TASK_INPUTS is a directory with a file for each input; see writeInputs. The
+// variable is never empty, since "$REPARTO_TASK_INPUTS"/* would then name all of /.
 //
 // Exit status 0 means success, 75 a failure with a request for another attempt, and any
 // other a final failure. The failure's message is the last line of standard error, its
@@ -147,13 +147,14 @@ func (o ExecOptions) run(ctx context.Context, command string, t worker.Task, pay
 	stdout := &resultWriter{to: result, limit: o.MaxOutput, stop: cancel}
 	stderr := &lineLogger{ctx: ctx, room: o.MaxLog, log: o.Log.With("task_id", t.ID, "function", t.Function, "attempt", t.Attempt)}
 
-	inputs := ""
-	if len(t.Inputs) > 0 {
-		var err error
-		if inputs, err = writeInputs(ctx, t.Inputs); err != nil {
-			return err
-		}
+	inputs, err := writeInputs(ctx, t.Inputs)
+	switch {
+	case err == nil:
 		defer func() { _ = os.RemoveAll(inputs) }() // what can't be removed is left to the system
+	case len(t.Inputs) == 0:
+		inputs = os.DevNull // such a task must also run on a read-only file system
+	default:
+		return err
 	}
 
 	started := time.Now()

@@ -32,3 +32,13 @@ func TestExec_InputIDWithASlash_WritesNoFile(t *testing.T) {
 		t.Errorf("%v; files: %v", err, left)
 	}
 }
+
+func TestExec_NoInputs_TheirPatternMatchesNothing(t *testing.T) {
+	for _, c := range []struct{ tmp, want string }{{t.TempDir(), "directory\n"}, {"/no/such/directory", ""}} {
+		t.Setenv("TMPDIR", c.tmp)
+		h := Exec(`test -d "$REPARTO_TASK_INPUTS" && echo directory; ls -d "$REPARTO_TASK_INPUTS"/*; true`, ExecOptions{})
+		if out, err := h(t.Context(), worker.Task{}); err != nil || string(out) != c.want {
+			t.Errorf("with TMPDIR=%s: %q, %v; want %q", c.tmp, out, err, c.want)
+		}
+	}
+}

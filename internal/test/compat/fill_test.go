@@ -35,12 +35,19 @@ func write(t *testing.T, by programs, k kind, dir string) (version int) {
 	f.addTasks(by.hasFlag(t, "--blobs"))
 	// After a clean stop and a kill, each kind of task is both in the store's tables and in its log.
 	stop(t, f.Process)
-	f.balancer, f.round = by.open(t, location, dir), "late"
+	var small []string
+	if by.hasFlag(t, "--max-warm-tasks") {
+		small = []string{"--max-warm-tasks", "200"}
+	}
+	f.balancer, f.round = by.open(t, location, dir, small...), "late"
 	f.addTasks(by.hasFlag(t, "--blobs"))
 	f.addSettings()
 	f.addSchedules()
 	running := f.add(shop, f.detailed("running"))
 	f.report.running = f.register(running.Function).next()
+	if small != nil {
+		f.addBacklog()
+	}
 	f.report.contents = f.contents()
 	f.Kill()
 	f.report.save(t, dir)
@@ -132,6 +139,18 @@ func (f *filler) addTasks(blobs bool) {
 	ref := f.upload(operator, &pb.PrepareUploadRequest{Function: a.Function, TaskId: a.TaskId, Result: true}, content("result", 400<<10))
 	w.answer(a, &pb.TaskResult{ResultRef: ref})
 	f.await(a.TaskId, succeeded)
+}
+
+// addBacklog adds so many queued and delayed tasks that most of them are cold.
+func (f *filler) addBacklog() {
+	for i := range 100 {
+		task := f.plain(fmt.Sprint("backlog-", i))
+		task.Function, task.Key = "backlog", "tenant"
+		if i%10 == 9 {
+			task.Delay = durationpb.New(60 * year)
+		}
+		f.add(shop, task)
+	}
 }
 
 // addWaitingTasks adds the tasks that no worker has seen.

@@ -78,7 +78,11 @@ func (p programs) start(t *testing.T, name string, args ...string) *testkit.Proc
 // hasFlag reports whether the balancer of this version has a flag.
 func (p programs) hasFlag(t *testing.T, name string) bool {
 	t.Helper()
-	return strings.Contains(string(must(p.command("balancer", "--help").CombinedOutput())(t)), name+" ")
+	help, err := p.command("balancer", "--help-all").CombinedOutput()
+	if err != nil { // older versions list all flags with --help
+		help = must(p.command("balancer", "--help").CombinedOutput())(t)
+	}
+	return strings.Contains(string(help), name+" ")
 }
 
 // balancer is a running balancer, and a connection to it.

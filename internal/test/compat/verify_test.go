@@ -44,6 +44,23 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantRunningTaskToFinish(r)
 	b.wantQueuedTaskToRun(r.request("early.queued"))
 	b.wantQueuedTaskToRun(r.request("late.queued"))
+	b.wantBacklogToRunInOrder(r)
+}
+
+func (b *balancer) wantBacklogToRunInOrder(r *report) {
+	b.t.Helper()
+	w := b.register("backlog")
+	defer w.leave()
+	for _, task := range r.requests[shop].Tasks {
+		if task.Function != "backlog" || task.Delay != nil {
+			continue
+		}
+		a := w.next()
+		if a.TaskId != task.TaskId || !slices.Equal(a.Payload, task.Payload) {
+			b.t.Fatalf("%s runs with %q; want %s with %q", a.TaskId, a.Payload, task.TaskId, task.Payload)
+		}
+		w.answer(a, &pb.TaskResult{})
+	}
 }
 
 func (r *report) request(id string) *pb.EnqueueTask {

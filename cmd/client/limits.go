@@ -88,6 +88,9 @@ func (f *limitsFlags) apply(l *task.FunctionLimits) error {
 			}
 		}
 	}
+	if f.given["scope"] != "" {
+		return limitform.CheckGivenScope(l)
+	}
 	return nil
 }
 

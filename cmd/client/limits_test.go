@@ -35,6 +35,7 @@ func TestFunctionsLimits_EachCommand_ShowsTheirEffect(t *testing.T) {
 		{"functions limits f --key-max-running 0 --key-burst b=4", cli.OK, `key-max-running +a\*=9\nkey-rate +b=1/s\nkey-burst +b=4\n`},
 		{"functions limits f --key-burst c=4", cli.Usage, `.*give key-rate that pattern too.*`},
 		{"functions limits f --key-max-running= --key-rate= --key-order strict", cli.OK, `scope +cluster\nkey-order +strict\n`},
+		{"functions limits f --scope balancer", cli.Usage, `.*leave the scope out.*`},
 		{"functions limits f --key-debounce 10s", cli.Usage, `.*remove one of them.*`},
 		{"functions limits f --key-debounce 10s --key-order none --output json", cli.OK, `.*"key_debounce":"10s".*`},
 		{"functions limits f --key-debounce 0", cli.OK, `f has no limits\n`},

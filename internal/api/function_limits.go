@@ -31,6 +31,9 @@ func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimits
 	if err := limitform.Check(req.GetFunction(), &l); err != nil {
 		return nil, Refuse(err)
 	}
+	if err := limitform.CheckGivenScope(&l); err != nil && req.GetLimits().GetScope() == pb.Scope_SCOPE_BALANCER {
+		return nil, Refuse(err)
+	}
 	if missing := (feature.ClusterLimits.If(l.ClusterWide()) | feature.KeyPatterns.If(l.LimitsByPattern())) &^ s.features(); missing != 0 {
 		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old for "+missing.List()[0].Option+": update that balancer first")

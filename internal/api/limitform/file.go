@@ -79,6 +79,7 @@ func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
 		}
 	}
 	var names []string
+	_, hasScope := values["scope"]
 	for _, f := range Fields {
 		value, given := values[f.Key()]
 		if f.Under == "" {
@@ -99,7 +100,10 @@ func parseEntry(entry *yaml.Node) (l task.FunctionLimits, line int, err error) {
 	if unknown := slices.Sorted(maps.Keys(values)); len(unknown) > 0 {
 		return l, values[unknown[0]].Line, fmt.Errorf("there is no key %.64q; the keys are %s%s", unknown[0], strings.Join(names, ", "), parse.Suggestion(unknown[0], names))
 	}
-	return l, entry.Line, l.Check()
+	if err = l.Check(); err == nil && hasScope {
+		err = CheckGivenScope(&l)
+	}
+	return l, entry.Line, err
 }
 
 // textOf returns a value in the form that Field.Set reads.

@@ -145,3 +145,12 @@ func Check(function string, l *task.FunctionLimits) error {
 	}
 	return cmp.Or(task.CheckFunction(function), l.Check())
 }
+
+// CheckGivenScope is for limits whose scope was named, rather than left at its default. It returns
+// a *task.InvalidError if another of their settings would override it.
+func CheckGivenScope(l *task.FunctionLimits) error {
+	if l.Scope == task.ScopeBalancer && l.Lined() {
+		return &task.InvalidError{Field: "limits", Problem: "key_order and key_debounce hold for the whole cluster, and scope is balancer; leave the scope out, or remove them"}
+	}
+	return nil
+}

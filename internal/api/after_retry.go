@@ -1,11 +1,15 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
 
+	"google.golang.org/grpc/codes"
+
+	"reparto/gen/reason"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -15,6 +19,8 @@ import (
 // that fails again meanwhile. Its methods may be called concurrently.
 type retrier struct {
 	backend TaskBackend
+	// bulk leaves out tasks whose dependencies stand in lines, since it takes them in any order.
+	bulk bool
 	// graph is held while dependencies are retried, so that tasks of one graph don't all search it.
 	graph sync.Mutex
 	done  sync.Map // the IDs of the tasks that were retried
@@ -35,12 +41,16 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 	if err != nil {
 		return err
 	}
-	if who := admission.From(ctx); who.MayChange("") != nil {
-		for _, dependency := range slices.Concat(steps...) {
-			if err := mayCause(who, &dependency.Task); err != nil {
-				return err
-			}
+	all, ordered := slices.Concat(steps...), false
+	for _, dependency := range all {
+		strict, err := r.mayRetry(admission.From(ctx), dependency)
+		if ordered = ordered || strict; err != nil {
+			return err
 		}
+	}
+	if ordered { // each gets a new place in its line, so one at a time, as they were enqueued
+		slices.SortStableFunc(all, func(a, b *task.Record) int { return cmp.Or(a.Enqueued.Compare(b.Enqueued), cmp.Compare(a.Seq, b.Seq)) })
+		steps = slices.Collect(slices.Chunk(all, 1))
 	}
 	for _, step := range steps {
 		for some := range slices.Chunk(step, maxChanging) {
@@ -50,6 +60,22 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 		}
 	}
 	return nil
+}
+
+// mayRetry returns an error unless a task may be retried as a dependency of another. strict reports
+// whether its function has a strict order.
+func (r *retrier) mayRetry(who *admission.Caller, t *task.Record) (strict bool, _ error) {
+	if who.MayChange("") != nil {
+		if err := mayCause(who, &t.Task); err != nil {
+			return false, err
+		}
+	}
+	lined, strict := r.backend.Lined(t.Function)
+	if t.Reason() == task.CancelSuperseded || lined && (!strict || r.bulk) {
+		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed,
+			"its dependency "+t.ID+" would run after newer tasks of its key; if it should, retry that task first")
+	}
+	return strict, nil
 }
 
 // all retries tasks at the same time, so that the store writes them together.

@@ -1,11 +1,17 @@
 package api_test
 
 import (
+	"errors"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 )
 
@@ -79,6 +85,47 @@ func TestRetryTask_DependencyWasDeleted_IsRefusedUntilItIsEnqueuedAgain(t *testi
 		t.Fatal(err)
 	}
 	h.succeeds("book", wholeBook)
+}
+
+// cancelledGraph returns a house with a limited function "lined", and a graph whose first task was cancelled.
+func cancelledGraph(t *testing.T, l task.FunctionLimits, graph ...*pb.EnqueueTask) *house {
+	h := serve(t, dispatch.Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"lined": l}}, api.Options{})
+	h.graph(graph...)
+	if _, err := h.tasks.CancelTask(h.ctx, &pb.CancelTaskRequest{TaskId: graph[0].TaskId}); err != nil {
+		t.Fatal(err)
+	}
+	for _, dependent := range graph[1:] {
+		h.ends(dependent.TaskId, pb.TaskState_TASK_STATE_CANCELLED, "DEPENDENCY_FAILED")
+	}
+	return h
+}
+
+func TestRetryTask_DependenciesWithAStrictOrder_KeepItAndAreLeftOutInBulk(t *testing.T) {
+	h := cancelledGraph(t, task.FunctionLimits{KeyOrder: task.StrictOrder}, step("a", "f"), step("b", "f", "a"),
+		step("z1", "lined", "b"), step("z2", "lined", "a"), step("z3", "lined", "a"), step("join", "merge", "z3", "z2", "z1"))
+	resp, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "merge"}})
+	if err != nil || resp.Changed != 0 || h.node("a").FinishTime == nil {
+		t.Fatalf("in bulk: %v, %v; want no change", resp, err)
+	}
+	if err := h.retryNode("join"); err != nil {
+		t.Fatal(err)
+	}
+	h.joiner("f").Work(describe)
+	w := h.joiner("lined")
+	for _, want := range []string{"z1", "z2", "z3"} {
+		a := w.Task()
+		if w.Answer(a, ""); a.TaskId != want {
+			t.Fatalf("got %s, want %s", a.TaskId, want)
+		}
+	}
+}
+
+func TestRetryTask_DebouncedDependency_IsRetriedOnlyByItself(t *testing.T) {
+	h := cancelledGraph(t, task.FunctionLimits{KeyDebounce: time.Hour}, step("a", "lined"), step("b", "f", "a"))
+	wants(t, h.retryNode("b"), refused{code: codes.FailedPrecondition, reason: "DEPENDENCY_FAILED"})
+	if err := errors.Join(h.retryNode("a"), h.retryNode("b")); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestRetryTask_ReusedIDClosesACycle_IsRefused(t *testing.T) {

@@ -81,7 +81,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		}
 		return !lined
 	}
-	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{backend: s.backend}).listed)
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{backend: s.backend, bulk: true}).listed)
 	if err != nil {
 		return nil, err
 	}

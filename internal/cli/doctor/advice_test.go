@@ -210,7 +210,7 @@ func TestHAProxy_HTTP1ToBalancer_AdvisesProto(t *testing.T) {
 func TestHAProxy_ScattersCalls_IsReported(t *testing.T) {
 	t.Parallel()
 	one, other := freshBalancer(t), freshBalancer(t)
-	config := configOfHAProxy + "    server balancer2 " + other.address + " proto h2\n"
+	config := strings.ReplaceAll(configOfHAProxy, "  1s\n", "  1m\n") + "    server balancer2 " + other.address + " proto h2\n"
 	b := one.behind(t, "haproxy", with(config))
 	r := b.examine(t, Options{Largest: -1})
 	r.want(t, "spread", Warn, "calls of one connection reach 2 balancers", "one balancer")

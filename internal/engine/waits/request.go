@@ -1,6 +1,7 @@
 package waits
 
 import (
+	"errors"
 	"fmt"
 
 	"reparto/internal/core/task"
@@ -24,7 +25,7 @@ func (e *DependencyError) Error() string {
 // Refused returns the error for a task whose dependency was refused with err. If that was because
 // of a dependency too, it names the first one, so that the errors of a chain stay short.
 func Refused(dependency string, err error) *DependencyError {
-	if first, is := err.(*DependencyError); is {
+	if first, is := errors.AsType[*DependencyError](err); is {
 		return first
 	}
 	return &DependencyError{dependency, err}

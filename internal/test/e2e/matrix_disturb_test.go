@@ -48,6 +48,7 @@ type matrix struct {
 	left     int    // uploads that no task followed
 	load     *clientLoad
 	keyed    *keyedLoad
+	graphs   *graphLoad
 
 	processes    map[*supervised]*testkit.Process // as of the last call of exits
 	availability *availability
@@ -95,10 +96,12 @@ func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string) *matri
 		behaviors: behaviors[:5], // without those that kill workers
 	}
 	m.load.start(rng.Uint64())
+	stepsAt := addresses[:2] // the third must hand its tasks over
 	if !linked {
-		addresses = []string{strings.Join(addresses, ",")}
+		stepsAt, addresses = addresses, []string{strings.Join(addresses, ",")}
 	}
 	m.keyed = m.startKeyedLoad(testkit.Scale(100, 1000), addresses...)
+	m.graphs = m.startGraphLoad(stepsAt...)
 	return m
 }
 
@@ -314,6 +317,7 @@ func (m *matrix) check() {
 	began := time.Now()
 	m.load.stop()
 	m.ready()
+	m.graphs.check()
 	m.keyed.check()
 	for _, n := range m.nodes {
 		m.load.model.check(m.t, n.address)

@@ -104,7 +104,8 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 // at each balancer, and must not run more often than the disturbances explain. At the end,
 // the test checks all promises to clients at each balancer, and the rows that the database
 // still has. Meanwhile, functions with a home must keep their order and their limits; see
-// keyedLoad. No worker may exit. The test prints how long each kind of fault stopped clients.
+// keyedLoad. Tasks must wait for their dependencies, and no longer; see graphLoad.
+// No worker may exit. The test prints how long each kind of fault stopped clients.
 func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 	testkit.Slow(t)
 	seed := *matrixSeed

@@ -29,6 +29,7 @@ type database struct{ url string }
 
 func (d *database) addFlag(s *pflag.FlagSet) {
 	s.StringVar(&d.url, "from", "", "`URL` of the application's PostgreSQL, as for psql: postgres://USER:PASSWORD@HOST/DATABASE. Other users can read a command line: set a password in the environment or a file")
+	cli.OwnVariable(s, "from", "REPARTO_OUTBOX_FROM") // REPARTO_FROM names the queues of amqp
 }
 
 func (d *database) server() (pgdial.Server, error) {

@@ -35,6 +35,11 @@ func annotation(f *pflag.Flag, key string) (value string, ok bool) {
 // NoVariable makes a flag ignore the environment.
 func NoVariable(flags *pflag.FlagSet, flag string) { annotate(flags.Lookup(flag), ownVariable, "") }
 
+// OwnVariable gives a flag another variable than that with its name, which means something else.
+func OwnVariable(flags *pflag.FlagSet, flag, variable string) {
+	annotate(flags.Lookup(flag), ownVariable, variable)
+}
+
 // PreferVariable gives a flag a variable of its own, because the one with its name has another
 // type elsewhere. Released programs read that one, so the flag falls back on it if the value has
 // the flag's type.

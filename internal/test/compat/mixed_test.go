@@ -93,7 +93,7 @@ func (p *pairing) useClient() {
 		{"get unknown", 1, `no such task`},
 		{"enqueue --id later --delay 1h copy delayed", 0, `^later$`},
 		{"explain later", 0, `later SCHEDULED`},
-		{"list --state scheduled", 0, `^ID.*\nlater +copy +SCHEDULED.*$`},
+		{"list --state scheduled", 0, `(?m)^ID.*\nlater +copy +SCHEDULED.*$`},
 		{"cancel later", 0, `later CANCELLED`},
 		{"pause copy", 0, `copy`},
 		{"retry later", 0, `later QUEUED`},

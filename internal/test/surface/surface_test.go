@@ -93,7 +93,7 @@ func TestVariables_AllCommands_HaveOneTypeEach(t *testing.T) {
 				continue
 			}
 			this := use{c.name + " --" + f.name, f.kind()}
-			if this.flag == "client cancel --state" || this.flag == "client retry --state" {
+			if this.flag == "client cancel --state" || this.flag == "client retry --state" || this.flag == "client delete --state" {
 				continue // they take some of the states of list, and read the variable only with --all
 			}
 			if other, seen := first[names[0]]; !seen {

@@ -315,7 +315,8 @@ func (r *RabbitMQ) Eval(t T, code string) string {
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
-	cmd := r.command("erl_call", "-c", string(cookie), "-n", r.node(), "-e")
+	// Without -R all calls have one name, which the server refuses while it remembers the last call.
+	cmd := r.command("erl_call", "-R", "-c", string(cookie), "-n", r.node(), "-e")
 	cmd.Stdin = strings.NewReader(code + "\n")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !bytes.HasPrefix(out, []byte("{ok, ")) {

@@ -140,6 +140,9 @@ func TestBalancer_SuspendedForThreeHeartbeats_NothingRunsTwice(t *testing.T) {
 		startWorker(t, b, fmt.Sprint("w", i))
 	}
 	m := startMass(b, 12, 6*time.Second)
+	for range 6 { // a worker that answers a later task has received its earlier ones
+		outcome(t, submit(t.Context(), b.conn, "echo", "x"))
+	}
 	b.Signal(syscall.SIGSTOP)
 	time.Sleep(3500 * time.Millisecond) // the length of the suspension is what the test is about
 	b.Signal(syscall.SIGCONT)

@@ -67,7 +67,7 @@ type node struct {
 	mayBeFenced atomic.Bool
 }
 
-func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string) *matrix {
+func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string, keys int) *matrix {
 	m := &matrix{t: t, rng: rng, postgres: servers.NewPostgres(t), journals: t.TempDir(), blobs: blobs}
 	m.url = m.postgres.Database(t)
 	if linked {
@@ -100,7 +100,7 @@ func startMatrix(t *testing.T, rng *rand.Rand, linked bool, blobs string) *matri
 	if !linked {
 		stepsAt, addresses = addresses, []string{strings.Join(addresses, ",")}
 	}
-	m.keyed = m.startKeyedLoad(testkit.Scale(100, 1000), addresses...)
+	m.keyed = m.startKeyedLoad(keys, addresses...)
 	m.graphs = m.startGraphLoad(stepsAt...)
 	return m
 }

@@ -113,6 +113,7 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 		seed = rand.Uint64()
 	}
 	cells, groups := cmp.Or(*matrixRounds, testkit.Scale(2, 36)), cmp.Or(*matrixGroups, 4)
+	keys := testkit.Scale(100, 1000)
 	if cells <= 2 {
 		t.Parallel() // more would be disturbed by the other tests
 		groups = cmp.Or(*matrixGroups, 1)
@@ -142,7 +143,7 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 				if onS3 {
 					blobs = servers.SharedS3(t).Bucket(t)
 				}
-				m := startMatrix(t, rng, linked, blobs)
+				m := startMatrix(t, rng, linked, blobs, keys)
 				m.availability = &measured
 				for i, c := range rounds {
 					began := time.Now()

@@ -51,6 +51,8 @@ function isPublic(member) {
  */
 function describe(path, type, input, outer) {
   facts.add(path);
+  // NoInfer<T> takes the same values as T.
+  if (type.flags & ts.TypeFlags.Substitution) type = /** @type {ts.SubstitutionType} */ (type).baseType;
   const members = type.isUnion() ? type.types : [type];
   const shapes = members.filter((member) => member.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection));
   for (const member of members) {

@@ -134,7 +134,10 @@ func TestBacklog_TenTimesTheTasks_StartReadsTheSame(t *testing.T) {
 			s := newBacklogStore(m)
 			d = s.open(t)
 			synctest.Wait()
-			reads[i] = fmt.Sprintf("%d calls, %d rows, %d tasks in memory", s.calls.Load(), s.rows.Load(), warmTasks(d))
+			reads[i] = fmt.Sprintf("%d rows, %d tasks in memory", s.rows.Load(), warmTasks(d))
+			if calls := s.calls.Load(); calls > 5 { // two reads may or may not share a call
+				t.Errorf("%d tasks need %d calls", n, calls)
+			}
 			if got := d.Info().Queued; got != n || warmTasks(d) > 2*testWindow {
 				t.Fatalf("%d of %d tasks are counted after %s", got, n, reads[i])
 			}

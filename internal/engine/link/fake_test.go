@@ -179,8 +179,8 @@ func start(t testing.TB, n *network, name string, o dispatch.Options, lo Options
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	b.stop = stop
 	b.running.Go(func() { b.err = b.Run(ctx) })
-	t.Cleanup(b.close)
 	t.Cleanup(b.handlers.Wait)
+	t.Cleanup(b.close)
 	return b
 }
 
@@ -282,7 +282,7 @@ func (b *node) work(t testing.TB, id string, slots int, run func(dispatch.Assign
 		t.Fatal(err)
 	}
 	w := &worker{Session: ses}
-	go func() {
+	b.handlers.Go(func() { // it starts handlers, and ends when the balancer closes
 		var f dispatch.Frame
 		for ses.Next(&f) == nil {
 			ses.Heard()
@@ -302,7 +302,7 @@ func (b *node) work(t testing.TB, id string, slots int, run func(dispatch.Assign
 				})
 			}
 		}
-	}()
+	})
 	go func() { // heartbeats
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()

@@ -41,7 +41,7 @@ test("options that another call would obey are refused, like values that are no 
   );
   await expect(offline.enqueue("f", "", { timeout: 1 } as never)).rejects.toThrow("timeToLive");
   await expect(offline.retry("a", { delay: "1h" } as never)).rejects.toThrow('no option "delay"');
-  await expect(first(offline.list({ key: "k" } as never))).rejects.toThrow("use signal, state, function");
+  await expect(first(offline.list({ view: "k" } as never))).rejects.toThrow("use signal, state, function");
   await expect(offline.submit("f", "", 5000 as never)).rejects.toThrow("pass an object");
   await expect(offline.wait("a", AbortSignal.abort() as never)).rejects.toThrow("pass { signal }");
   await expect(offline.submit("f", "", { metadata: new Map() as never })).rejects.toThrow("fromEntries");

@@ -150,6 +150,10 @@ const (
 	HandlerError Reason = "HANDLER_ERROR"
 	// The handler crashed, and the worker goes on.
 	Panic Reason = "PANIC"
+	// The process or thread that ran the handler died, and the worker goes on.
+	ProcessDied Reason = "PROCESS_DIED"
+	// The process or thread that ran the handler exceeded its memory limit, and was ended.
+	MemoryExceeded Reason = "MEMORY_EXCEEDED"
 	// The worker has no such function.
 	UnknownFunction Reason = "UNKNOWN_FUNCTION"
 	// The payload can't be decoded as what the function takes.
@@ -390,6 +394,8 @@ func (r Reason) Known() bool {
 		PayloadTooLargeForText,
 		HandlerError,
 		Panic,
+		ProcessDied,
+		MemoryExceeded,
 		UnknownFunction,
 		InvalidPayload,
 		ExitStatus,

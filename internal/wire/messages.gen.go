@@ -177,6 +177,9 @@ func (w *writer) hintOfWorkRequest(m *pb.WorkRequest) int {
 	if m.Drain != nil {
 		n += flatHint
 	}
+	for _, e := range m.Output {
+		n += taskHint + w.hintOfOutput(e)
+	}
 	return n
 }
 
@@ -192,6 +195,12 @@ func (w *writer) writeWorkRequest(m *pb.WorkRequest) {
 	}
 	if m.Drain != nil {
 		w.flat(5, m.Drain)
+	}
+	for _, e := range m.Output {
+		hint := w.hintOfOutput(e)
+		at := w.open(7, hint)
+		w.writeOutput(e)
+		w.close(at, hint)
 	}
 }
 
@@ -211,6 +220,10 @@ func (d *decoder) readWorkRequest(m *pb.WorkRequest) {
 			d.flat(orNew(&m.Heartbeat), v)
 		case 5<<3 | bytes:
 			d.flat(orNew(&m.Drain), v)
+		case 7<<3 | bytes:
+			var e *pb.Output
+			d.readOutput(orNew(&e), v)
+			m.Output = append(m.Output, e)
 		default:
 			d.useLibrary = true
 			return
@@ -234,6 +247,7 @@ func (w *writer) hintOfWorkResponse(m *pb.WorkResponse) int {
 		n += flatHint
 	}
 	n += numberHint * len(m.AckedTokens)
+	n += 2 * baseHint * len(m.OutputAcks)
 	return n
 }
 
@@ -255,6 +269,9 @@ func (w *writer) writeWorkResponse(m *pb.WorkResponse) {
 	}
 	if len(m.AckedTokens) > 0 {
 		putFixed64s(w, 6, m.AckedTokens)
+	}
+	for _, e := range m.OutputAcks {
+		w.flat(8, e)
 	}
 }
 
@@ -280,6 +297,10 @@ func (d *decoder) readWorkResponse(m *pb.WorkResponse) {
 			d.flat(orNew(&m.Drain), v)
 		case 6<<3 | bytes:
 			m.AckedTokens = appendFixed64s(d, m.AckedTokens, v)
+		case 8<<3 | bytes:
+			var e *pb.OutputAck
+			d.flat(orNew(&e), v)
+			m.OutputAcks = append(m.OutputAcks, e)
 		default:
 			d.useLibrary = true
 			return
@@ -759,7 +780,7 @@ func (d *decoder) readStreamOutcome(m *pb.StreamOutcome, b []byte) {
 }
 
 func (w *writer) hintOfTaskResult(m *pb.TaskResult) int {
-	n := 16
+	n := 20
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.Failure != nil {
@@ -789,6 +810,9 @@ func (w *writer) writeTaskResult(m *pb.TaskResult) {
 	if len(m.ResultRef) > 0 {
 		w.string(6, m.ResultRef)
 	}
+	if m.OutputItems != 0 {
+		w.varint(8, m.OutputItems)
+	}
 	if len(m.ResultMetadata) > 0 {
 		w.entries(35, m.ResultMetadata)
 	}
@@ -811,6 +835,8 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 			d.flat(orNew(&m.Failure), v)
 		case 6<<3 | bytes:
 			m.ResultRef = d.string(v)
+		case 8<<3 | varint:
+			m.OutputItems = n
 		case 35<<3 | bytes:
 			d.entry(&m.ResultMetadata, v)
 		default:
@@ -820,8 +846,44 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 	}
 }
 
+func (w *writer) hintOfOutput(m *pb.Output) int {
+	n := 9
+	n += 2 * baseHint * len(m.Items)
+	return n
+}
+
+func (w *writer) writeOutput(m *pb.Output) {
+	if m.Token != 0 {
+		w.fixed64(1, m.Token)
+	}
+	for _, e := range m.Items {
+		w.flat(2, e)
+	}
+}
+
+func (d *decoder) readOutput(m *pb.Output, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | fixed64:
+			m.Token = n
+		case 2<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.OutputItem
+			d.flat(orNew(&e), v)
+			m.Items = append(m.Items, e)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 25
+	n := 29
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -832,6 +894,7 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 	for _, e := range m.Inputs {
 		n += taskHint + w.hintOfInput(e)
 	}
+	n += len(m.Key)
 	return n
 }
 
@@ -875,6 +938,15 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 		w.writeInput(e)
 		w.close(at, hint)
 	}
+	if m.TakesOutput {
+		w.varint(13, protowire.EncodeBool(m.TakesOutput))
+	}
+	if len(m.Key) > 0 {
+		w.string(14, m.Key)
+	}
+	if m.Priority != 0 {
+		w.varint(15, uint64(m.Priority))
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -909,6 +981,12 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			var e *pb.Input
 			d.readInput(orNew(&e), v)
 			m.Inputs = append(m.Inputs, e)
+		case 13<<3 | varint:
+			m.TakesOutput = n != 0
+		case 14<<3 | bytes:
+			m.Key = d.string(v)
+		case 15<<3 | varint:
+			m.Priority = int32(n)
 		default:
 			d.useLibrary = true
 			return

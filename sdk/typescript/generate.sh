@@ -7,4 +7,4 @@ out=${1:-src/gen}
 mkdir -p "$out"
 PATH=$PWD/node_modules/.bin:$PATH protoc -I ../../proto -I proto \
   --es_out="$out" --es_opt=target=ts,import_extension=js error_details.proto health.proto server_info.proto \
-  reparto/v1/payload.proto reparto/v1/reason.proto reparto/v1/task.proto reparto/v1/worker.proto
+  reparto/v1/payload.proto reparto/v1/reason.proto reparto/v1/schedule.proto reparto/v1/task.proto reparto/v1/worker.proto

@@ -2838,10 +2838,12 @@ type GetServerInfoResponse struct {
 	//	                the balancer that answers
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention
+	//	keep-paused     PutScheduleRequest.keep_paused
 	//	key-filter      TaskFilter.key
 	//	key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
 	//	keys            key
 	//	linger          linger, linger_ms
+	//	output          TaskService.ReadOutput
 	//	task-filters    ListTasksRequest.filter, beyond `state` and `function`
 	//	task-order      ListTasksRequest.order
 	//

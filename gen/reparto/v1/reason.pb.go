@@ -175,6 +175,10 @@ const (
 	Reason_HANDLER_ERROR Reason = 85
 	// The handler crashed, and the worker goes on.
 	Reason_PANIC Reason = 86
+	// The process or thread that ran the handler died, and the worker goes on.
+	Reason_PROCESS_DIED Reason = 95
+	// The process or thread that ran the handler exceeded its memory limit, and was ended.
+	Reason_MEMORY_EXCEEDED Reason = 96
 	// The worker has no such function.
 	Reason_UNKNOWN_FUNCTION Reason = 87
 	// The payload can't be decoded as what the function takes.
@@ -416,6 +420,8 @@ var (
 		84:  "PAYLOAD_TOO_LARGE_FOR_TEXT",
 		85:  "HANDLER_ERROR",
 		86:  "PANIC",
+		95:  "PROCESS_DIED",
+		96:  "MEMORY_EXCEEDED",
 		87:  "UNKNOWN_FUNCTION",
 		88:  "INVALID_PAYLOAD",
 		89:  "EXIT_STATUS",
@@ -600,6 +606,8 @@ var (
 		"PAYLOAD_TOO_LARGE_FOR_TEXT":   84,
 		"HANDLER_ERROR":                85,
 		"PANIC":                        86,
+		"PROCESS_DIED":                 95,
+		"MEMORY_EXCEEDED":              96,
 		"UNKNOWN_FUNCTION":             87,
 		"INVALID_PAYLOAD":              88,
 		"EXIT_STATUS":                  89,
@@ -757,7 +765,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xc3\x1a\n" +
+	"reparto.v1*\xea\x1a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -824,7 +832,9 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x1cPAYLOAD_TOO_LARGE_FOR_WORKER\x10S\x12\x1e\n" +
 	"\x1aPAYLOAD_TOO_LARGE_FOR_TEXT\x10T\x12\x11\n" +
 	"\rHANDLER_ERROR\x10U\x12\t\n" +
-	"\x05PANIC\x10V\x12\x14\n" +
+	"\x05PANIC\x10V\x12\x10\n" +
+	"\fPROCESS_DIED\x10_\x12\x13\n" +
+	"\x0fMEMORY_EXCEEDED\x10`\x12\x14\n" +
 	"\x10UNKNOWN_FUNCTION\x10W\x12\x13\n" +
 	"\x0fINVALID_PAYLOAD\x10X\x12\x0f\n" +
 	"\vEXIT_STATUS\x10Y\x12\x0f\n" +

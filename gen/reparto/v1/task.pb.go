@@ -93,6 +93,66 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_reparto_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
+// NoRetry is why a failed attempt was the last.
+type NoRetry int32
+
+const (
+	NoRetry_NO_RETRY_UNSPECIFIED NoRetry = 0
+	// The handler did not ask for a retry.
+	NoRetry_NO_RETRY_NOT_REQUESTED NoRetry = 1
+	// `max_attempts` attempts have failed.
+	NoRetry_NO_RETRY_ATTEMPTS_USED NoRetry = 2
+	// The time to live ended before the next attempt, or would have.
+	NoRetry_NO_RETRY_TIME_TO_LIVE NoRetry = 3
+	// Too many workers were lost while they ran the task.
+	NoRetry_NO_RETRY_WORKERS_LOST NoRetry = 4
+)
+
+// Enum value maps for NoRetry.
+var (
+	NoRetry_name = map[int32]string{
+		0: "NO_RETRY_UNSPECIFIED",
+		1: "NO_RETRY_NOT_REQUESTED",
+		2: "NO_RETRY_ATTEMPTS_USED",
+		3: "NO_RETRY_TIME_TO_LIVE",
+		4: "NO_RETRY_WORKERS_LOST",
+	}
+	NoRetry_value = map[string]int32{
+		"NO_RETRY_UNSPECIFIED":   0,
+		"NO_RETRY_NOT_REQUESTED": 1,
+		"NO_RETRY_ATTEMPTS_USED": 2,
+		"NO_RETRY_TIME_TO_LIVE":  3,
+		"NO_RETRY_WORKERS_LOST":  4,
+	}
+)
+
+func (x NoRetry) Enum() *NoRetry {
+	p := new(NoRetry)
+	*p = x
+	return p
+}
+
+func (x NoRetry) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (NoRetry) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_task_proto_enumTypes[1].Descriptor()
+}
+
+func (NoRetry) Type() protoreflect.EnumType {
+	return &file_reparto_v1_task_proto_enumTypes[1]
+}
+
+func (x NoRetry) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use NoRetry.Descriptor instead.
+func (NoRetry) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
 // TaskView selects which fields of a task are returned.
 type TaskView int32
 
@@ -133,11 +193,11 @@ func (x TaskView) String() string {
 }
 
 func (TaskView) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_task_proto_enumTypes[1].Descriptor()
+	return file_reparto_v1_task_proto_enumTypes[2].Descriptor()
 }
 
 func (TaskView) Type() protoreflect.EnumType {
-	return &file_reparto_v1_task_proto_enumTypes[1]
+	return &file_reparto_v1_task_proto_enumTypes[2]
 }
 
 func (x TaskView) Number() protoreflect.EnumNumber {
@@ -146,7 +206,7 @@ func (x TaskView) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskView.Descriptor instead.
 func (TaskView) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
 }
 
 // TaskOrder is the order of a listing. Tasks with equal times are in the order by id.
@@ -190,11 +250,11 @@ func (x TaskOrder) String() string {
 }
 
 func (TaskOrder) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_task_proto_enumTypes[2].Descriptor()
+	return file_reparto_v1_task_proto_enumTypes[3].Descriptor()
 }
 
 func (TaskOrder) Type() protoreflect.EnumType {
-	return &file_reparto_v1_task_proto_enumTypes[2]
+	return &file_reparto_v1_task_proto_enumTypes[3]
 }
 
 func (x TaskOrder) Number() protoreflect.EnumNumber {
@@ -203,7 +263,60 @@ func (x TaskOrder) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskOrder.Descriptor instead.
 func (TaskOrder) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{3}
+}
+
+// OutputKind names one kind of OutputItem.content.
+type OutputKind int32
+
+const (
+	OutputKind_OUTPUT_KIND_UNSPECIFIED OutputKind = 0
+	OutputKind_OUTPUT_KIND_DATA        OutputKind = 1
+	OutputKind_OUTPUT_KIND_LOG         OutputKind = 2
+	OutputKind_OUTPUT_KIND_PROGRESS    OutputKind = 3
+)
+
+// Enum value maps for OutputKind.
+var (
+	OutputKind_name = map[int32]string{
+		0: "OUTPUT_KIND_UNSPECIFIED",
+		1: "OUTPUT_KIND_DATA",
+		2: "OUTPUT_KIND_LOG",
+		3: "OUTPUT_KIND_PROGRESS",
+	}
+	OutputKind_value = map[string]int32{
+		"OUTPUT_KIND_UNSPECIFIED": 0,
+		"OUTPUT_KIND_DATA":        1,
+		"OUTPUT_KIND_LOG":         2,
+		"OUTPUT_KIND_PROGRESS":    3,
+	}
+)
+
+func (x OutputKind) Enum() *OutputKind {
+	p := new(OutputKind)
+	*p = x
+	return p
+}
+
+func (x OutputKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OutputKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_task_proto_enumTypes[4].Descriptor()
+}
+
+func (OutputKind) Type() protoreflect.EnumType {
+	return &file_reparto_v1_task_proto_enumTypes[4]
+}
+
+func (x OutputKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OutputKind.Descriptor instead.
+func (OutputKind) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 // SubmitRequest is one task.
@@ -561,6 +674,10 @@ type Failure struct {
 	// How long to wait before that attempt, in milliseconds. 0: the balancer's
 	// backoff.
 	RetryAfterMs int64 `protobuf:"varint,4,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	// Where the handler failed: a stack trace with its chain of causes, or the end of a command's
+	// standard error. At most 8 KiB; the middle of a longer one is cut. Only in TaskResult and,
+	// from GetTask, in Attempt. It is visible like log lines: not to end users.
+	Stack string `protobuf:"bytes,5,opt,name=stack,proto3" json:"stack,omitempty"`
 	// With reason RPC_STATUS: the google.rpc.Status that a gRPC method returned. Only in
 	// TaskResult and SubmitResponse. With more than 16 KiB, the task fails with
 	// METADATA_TOO_LARGE.
@@ -625,6 +742,13 @@ func (x *Failure) GetRetryAfterMs() int64 {
 		return x.RetryAfterMs
 	}
 	return 0
+}
+
+func (x *Failure) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
 }
 
 func (x *Failure) GetStatus() []byte {
@@ -2240,12 +2364,16 @@ type Task struct {
 	CallbackTaskId string `protobuf:"bytes,41,opt,name=callback_task_id,json=callbackTaskId,proto3" json:"callback_task_id,omitempty"`
 	// Set while the task waits for dependencies.
 	Waiting *Waiting `protobuf:"bytes,42,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The latest progress of the last attempt. Only from GetTask; it is visible like the result.
+	Progress *TaskProgress `protobuf:"bytes,44,opt,name=progress,proto3" json:"progress,omitempty"`
 	// As in EnqueueTask. GetTask returns all of its ids, other calls the first 16.
 	After *After `protobuf:"bytes,45,opt,name=after,proto3" json:"after,omitempty"`
 	// How many dependencies the task has.
 	AfterCount int32 `protobuf:"varint,46,opt,name=after_count,json=afterCount,proto3" json:"after_count,omitempty"`
 	// Set if the reason of `failure` is DEPENDENCY_FAILED.
-	Cause         *Cause `protobuf:"bytes,47,opt,name=cause,proto3" json:"cause,omitempty"`
+	Cause *Cause `protobuf:"bytes,47,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Why no attempt followed the last one, if that failed and the task is FAILED or EXPIRED.
+	NoRetry       NoRetry `protobuf:"varint,48,opt,name=no_retry,json=noRetry,proto3,enum=reparto.v1.NoRetry" json:"no_retry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2455,6 +2583,13 @@ func (x *Task) GetWaiting() *Waiting {
 	return nil
 }
 
+func (x *Task) GetProgress() *TaskProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
 func (x *Task) GetAfter() *After {
 	if x != nil {
 		return x.After
@@ -2474,6 +2609,13 @@ func (x *Task) GetCause() *Cause {
 		return x.Cause
 	}
 	return nil
+}
+
+func (x *Task) GetNoRetry() NoRetry {
+	if x != nil {
+		return x.NoRetry
+	}
+	return NoRetry_NO_RETRY_UNSPECIFIED
 }
 
 // Attempt is one assignment of a task to a worker.
@@ -4433,6 +4575,336 @@ func (x *WatchTasksResponse) GetTask() *Task {
 	return nil
 }
 
+// TaskProgress is how far a running task is.
+type TaskProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 to 100.
+	Percent float64 `protobuf:"fixed64,1,opt,name=percent,proto3" json:"percent,omitempty"`
+	// At most 1024 bytes; the rest is cut.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskProgress) Reset() {
+	*x = TaskProgress{}
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskProgress) ProtoMessage() {}
+
+func (x *TaskProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
+func (*TaskProgress) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *TaskProgress) GetPercent() float64 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *TaskProgress) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+// OutputItem is one item of a task's output. Its position is "ATTEMPT:NUMBER", such as "2:17".
+type OutputItem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set by the balancer.
+	Attempt int32 `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// From 1 in each attempt.
+	Number uint64 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// Types that are valid to be assigned to Content:
+	//
+	//	*OutputItem_Data
+	//	*OutputItem_Log
+	//	*OutputItem_Progress
+	Content       isOutputItem_Content `protobuf_oneof:"content"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputItem) Reset() {
+	*x = OutputItem{}
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputItem) ProtoMessage() {}
+
+func (x *OutputItem) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
+func (*OutputItem) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *OutputItem) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *OutputItem) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *OutputItem) GetContent() isOutputItem_Content {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *OutputItem) GetData() []byte {
+	if x != nil {
+		if x, ok := x.Content.(*OutputItem_Data); ok {
+			return x.Data
+		}
+	}
+	return nil
+}
+
+func (x *OutputItem) GetLog() string {
+	if x != nil {
+		if x, ok := x.Content.(*OutputItem_Log); ok {
+			return x.Log
+		}
+	}
+	return ""
+}
+
+func (x *OutputItem) GetProgress() *TaskProgress {
+	if x != nil {
+		if x, ok := x.Content.(*OutputItem_Progress); ok {
+			return x.Progress
+		}
+	}
+	return nil
+}
+
+type isOutputItem_Content interface {
+	isOutputItem_Content()
+}
+
+type OutputItem_Data struct {
+	// A partial result, at most 16 KiB.
+	Data []byte `protobuf:"bytes,3,opt,name=data,proto3,oneof"`
+}
+
+type OutputItem_Log struct {
+	// A line without its line break, at most 16 KiB.
+	Log string `protobuf:"bytes,4,opt,name=log,proto3,oneof"`
+}
+
+type OutputItem_Progress struct {
+	Progress *TaskProgress `protobuf:"bytes,5,opt,name=progress,proto3,oneof"`
+}
+
+func (*OutputItem_Data) isOutputItem_Content() {}
+
+func (*OutputItem_Log) isOutputItem_Content() {}
+
+func (*OutputItem_Progress) isOutputItem_Content() {}
+
+// ReadOutputRequest selects the output of one task.
+type ReadOutputRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SubmitRequest.
+	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// Only items after this position: that of a response, or of an item. Empty: all.
+	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	// Only items of these kinds. Empty: all that the caller may see.
+	Kinds []OutputKind `protobuf:"varint,3,rep,packed,name=kinds,proto3,enum=reparto.v1.OutputKind" json:"kinds,omitempty"`
+	// Wait for further items until the task has its outcome.
+	Follow        bool `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadOutputRequest) Reset() {
+	*x = ReadOutputRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadOutputRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadOutputRequest) ProtoMessage() {}
+
+func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
+func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *ReadOutputRequest) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *ReadOutputRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ReadOutputRequest) GetKinds() []OutputKind {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *ReadOutputRequest) GetFollow() bool {
+	if x != nil {
+		return x.Follow
+	}
+	return false
+}
+
+// ReadOutputResponse has items of one attempt, at most 1 MiB of them.
+type ReadOutputResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Items []*OutputItem          `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	// Pass it as `after` to continue behind this response. Empty: there has been no item yet.
+	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	// A later attempt begins with this response: discard what was built from earlier items. It may
+	// be set in a response without items.
+	Restarted bool `protobuf:"varint,3,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	// How many items, of any kind, are missing before `items`, or before `task`: they were
+	// dropped, or are older than what the task keeps.
+	Skipped uint64 `protobuf:"varint,4,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// The task with its outcome, as in RunTaskResponse. Only in the last response.
+	Task          *Task `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadOutputResponse) Reset() {
+	*x = ReadOutputResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadOutputResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadOutputResponse) ProtoMessage() {}
+
+func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
+func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *ReadOutputResponse) GetItems() []*OutputItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+func (x *ReadOutputResponse) GetPosition() string {
+	if x != nil {
+		return x.Position
+	}
+	return ""
+}
+
+func (x *ReadOutputResponse) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
+}
+
+func (x *ReadOutputResponse) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *ReadOutputResponse) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
 var File_reparto_v1_task_proto protoreflect.FileDescriptor
 
 const file_reparto_v1_task_proto_rawDesc = "" +
@@ -4472,12 +4944,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\x8f\x01\n" +
+	"\roptional_text\"\xa5\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05retry\x18\x03 \x01(\bR\x05retry\x12$\n" +
-	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x16\n" +
+	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x14\n" +
+	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x16\n" +
 	"\x06status\x18# \x01(\fR\x06status\"j\n" +
 	"\x13SubmitStreamRequest\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.reparto.v1.StreamTaskR\x05tasks\x12%\n" +
@@ -4610,7 +5083,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x121\n" +
 	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12\x18\n" +
 	"\aordered\x18\n" +
-	" \x01(\bR\aordered\"\xe3\t\n" +
+	" \x01(\bR\aordered\"\xc9\n" +
+	"\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -4641,11 +5115,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
 	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12(\n" +
 	"\x10callback_task_id\x18) \x01(\tR\x0ecallbackTaskId\x12-\n" +
-	"\awaiting\x18* \x01(\v2\x13.reparto.v1.WaitingR\awaiting\x12'\n" +
+	"\awaiting\x18* \x01(\v2\x13.reparto.v1.WaitingR\awaiting\x124\n" +
+	"\bprogress\x18, \x01(\v2\x18.reparto.v1.TaskProgressR\bprogress\x12'\n" +
 	"\x05after\x18- \x01(\v2\x11.reparto.v1.AfterR\x05after\x12\x1f\n" +
 	"\vafter_count\x18. \x01(\x05R\n" +
 	"afterCount\x12'\n" +
-	"\x05cause\x18/ \x01(\v2\x11.reparto.v1.CauseR\x05cause\x1a;\n" +
+	"\x05cause\x18/ \x01(\v2\x11.reparto.v1.CauseR\x05cause\x12.\n" +
+	"\bno_retry\x180 \x01(\x0e2\x13.reparto.v1.NoRetryR\anoRetry\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
@@ -4797,7 +5273,29 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tafter_seq\x18\x03 \x01(\x04R\bafterSeq\"L\n" +
 	"\x12WatchTasksResponse\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
-	"\x04task\x18\x02 \x01(\v2\x10.reparto.v1.TaskR\x04task*\xd3\x01\n" +
+	"\x04task\x18\x02 \x01(\v2\x10.reparto.v1.TaskR\x04task\"B\n" +
+	"\fTaskProgress\x12\x18\n" +
+	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xab\x01\n" +
+	"\n" +
+	"OutputItem\x12\x18\n" +
+	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
+	"\x04data\x18\x03 \x01(\fH\x00R\x04data\x12\x12\n" +
+	"\x03log\x18\x04 \x01(\tH\x00R\x03log\x126\n" +
+	"\bprogress\x18\x05 \x01(\v2\x18.reparto.v1.TaskProgressH\x00R\bprogressB\t\n" +
+	"\acontent\"\x88\x01\n" +
+	"\x11ReadOutputRequest\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\x12,\n" +
+	"\x05kinds\x18\x03 \x03(\x0e2\x16.reparto.v1.OutputKindR\x05kinds\x12\x16\n" +
+	"\x06follow\x18\x04 \x01(\bR\x06follow\"\xbc\x01\n" +
+	"\x12ReadOutputResponse\x12,\n" +
+	"\x05items\x18\x01 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\x12\x1a\n" +
+	"\bposition\x18\x02 \x01(\tR\bposition\x12\x1c\n" +
+	"\trestarted\x18\x03 \x01(\bR\trestarted\x12\x18\n" +
+	"\askipped\x18\x04 \x01(\x04R\askipped\x12$\n" +
+	"\x04task\x18\x05 \x01(\v2\x10.reparto.v1.TaskR\x04task*\xd3\x01\n" +
 	"\tTaskState\x12\x1a\n" +
 	"\x16TASK_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14TASK_STATE_SCHEDULED\x10\x01\x12\x15\n" +
@@ -4806,7 +5304,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x14TASK_STATE_SUCCEEDED\x10\x04\x12\x15\n" +
 	"\x11TASK_STATE_FAILED\x10\x05\x12\x18\n" +
 	"\x14TASK_STATE_CANCELLED\x10\x06\x12\x16\n" +
-	"\x12TASK_STATE_EXPIRED\x10\a*N\n" +
+	"\x12TASK_STATE_EXPIRED\x10\a*\x91\x01\n" +
+	"\aNoRetry\x12\x18\n" +
+	"\x14NO_RETRY_UNSPECIFIED\x10\x00\x12\x1a\n" +
+	"\x16NO_RETRY_NOT_REQUESTED\x10\x01\x12\x1a\n" +
+	"\x16NO_RETRY_ATTEMPTS_USED\x10\x02\x12\x19\n" +
+	"\x15NO_RETRY_TIME_TO_LIVE\x10\x03\x12\x19\n" +
+	"\x15NO_RETRY_WORKERS_LOST\x10\x04*N\n" +
 	"\bTaskView\x12\x19\n" +
 	"\x15TASK_VIEW_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eTASK_VIEW_FULL\x10\x01\x12\x13\n" +
@@ -4815,7 +5319,13 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x16TASK_ORDER_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13TASK_ORDER_ENQUEUED\x10\x01\x12\x17\n" +
 	"\x13TASK_ORDER_FINISHED\x10\x02\x12\x11\n" +
-	"\rTASK_ORDER_ID\x10\x032\x80\f\n" +
+	"\rTASK_ORDER_ID\x10\x03*n\n" +
+	"\n" +
+	"OutputKind\x12\x1b\n" +
+	"\x17OUTPUT_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10OUTPUT_KIND_DATA\x10\x01\x12\x13\n" +
+	"\x0fOUTPUT_KIND_LOG\x10\x02\x12\x18\n" +
+	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xd9\f\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
 	"\xea\xf1(\x06submit\x12a\n" +
@@ -4848,7 +5358,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aRunTask\x12\x1a.reparto.v1.RunTaskRequest\x1a\x1b.reparto.v1.RunTaskResponse\"\n" +
 	"\xea\xf1(\x06submit\x12W\n" +
 	"\n" +
-	"WatchTasks\x12\x1d.reparto.v1.WatchTasksRequest\x1a\x1e.reparto.v1.WatchTasksResponse\"\b\xea\xf1(\x04read0\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
+	"WatchTasks\x12\x1d.reparto.v1.WatchTasksRequest\x1a\x1e.reparto.v1.WatchTasksResponse\"\b\xea\xf1(\x04read0\x01\x12W\n" +
+	"\n" +
+	"ReadOutput\x12\x1d.reparto.v1.ReadOutputRequest\x1a\x1e.reparto.v1.ReadOutputResponse\"\b\xea\xf1(\x04read0\x01B\"Z reparto/gen/reparto/v1;repartov1b\x06proto3"
 
 var (
 	file_reparto_v1_task_proto_rawDescOnce sync.Once
@@ -4862,206 +5374,220 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_task_proto_rawDescData
 }
 
-var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
-	(TaskView)(0),                      // 1: reparto.v1.TaskView
-	(TaskOrder)(0),                     // 2: reparto.v1.TaskOrder
-	(*SubmitRequest)(nil),              // 3: reparto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 4: reparto.v1.SubmitResponse
-	(*Failure)(nil),                    // 5: reparto.v1.Failure
-	(*SubmitStreamRequest)(nil),        // 6: reparto.v1.SubmitStreamRequest
-	(*StreamTask)(nil),                 // 7: reparto.v1.StreamTask
-	(*SubmitStreamResponse)(nil),       // 8: reparto.v1.SubmitStreamResponse
-	(*ClientLimits)(nil),               // 9: reparto.v1.ClientLimits
-	(*StreamOutcome)(nil),              // 10: reparto.v1.StreamOutcome
-	(*Error)(nil),                      // 11: reparto.v1.Error
-	(*EnqueueRequest)(nil),             // 12: reparto.v1.EnqueueRequest
-	(*EnqueueTask)(nil),                // 13: reparto.v1.EnqueueTask
-	(*After)(nil),                      // 14: reparto.v1.After
-	(*Input)(nil),                      // 15: reparto.v1.Input
-	(*Waiting)(nil),                    // 16: reparto.v1.Waiting
-	(*Cause)(nil),                      // 17: reparto.v1.Cause
-	(*Callback)(nil),                   // 18: reparto.v1.Callback
-	(*Backoff)(nil),                    // 19: reparto.v1.Backoff
-	(*EnqueueResponse)(nil),            // 20: reparto.v1.EnqueueResponse
-	(*EnqueueStreamRequest)(nil),       // 21: reparto.v1.EnqueueStreamRequest
-	(*EnqueueStreamResponse)(nil),      // 22: reparto.v1.EnqueueStreamResponse
-	(*Enqueued)(nil),                   // 23: reparto.v1.Enqueued
-	(*Task)(nil),                       // 24: reparto.v1.Task
-	(*Attempt)(nil),                    // 25: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 26: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 27: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 28: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 29: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 30: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 31: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 32: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 33: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 34: reparto.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),           // 35: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 36: reparto.v1.RetryTaskResponse
-	(*DeleteTaskRequest)(nil),          // 37: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 38: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 39: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 40: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 41: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 42: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 43: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 44: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 45: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 46: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 47: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 48: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 49: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 50: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 51: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 52: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 53: reparto.v1.WatchTasksResponse
-	nil,                                // 54: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 55: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 56: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 57: reparto.v1.Error.MetadataEntry
-	nil,                                // 58: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 59: reparto.v1.Callback.MetadataEntry
-	nil,                                // 60: reparto.v1.Task.MetadataEntry
-	nil,                                // 61: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 62: google.protobuf.Duration
-	(*Download)(nil),                   // 63: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 64: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 65: reparto.v1.Blob
+	(NoRetry)(0),                       // 1: reparto.v1.NoRetry
+	(TaskView)(0),                      // 2: reparto.v1.TaskView
+	(TaskOrder)(0),                     // 3: reparto.v1.TaskOrder
+	(OutputKind)(0),                    // 4: reparto.v1.OutputKind
+	(*SubmitRequest)(nil),              // 5: reparto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 6: reparto.v1.SubmitResponse
+	(*Failure)(nil),                    // 7: reparto.v1.Failure
+	(*SubmitStreamRequest)(nil),        // 8: reparto.v1.SubmitStreamRequest
+	(*StreamTask)(nil),                 // 9: reparto.v1.StreamTask
+	(*SubmitStreamResponse)(nil),       // 10: reparto.v1.SubmitStreamResponse
+	(*ClientLimits)(nil),               // 11: reparto.v1.ClientLimits
+	(*StreamOutcome)(nil),              // 12: reparto.v1.StreamOutcome
+	(*Error)(nil),                      // 13: reparto.v1.Error
+	(*EnqueueRequest)(nil),             // 14: reparto.v1.EnqueueRequest
+	(*EnqueueTask)(nil),                // 15: reparto.v1.EnqueueTask
+	(*After)(nil),                      // 16: reparto.v1.After
+	(*Input)(nil),                      // 17: reparto.v1.Input
+	(*Waiting)(nil),                    // 18: reparto.v1.Waiting
+	(*Cause)(nil),                      // 19: reparto.v1.Cause
+	(*Callback)(nil),                   // 20: reparto.v1.Callback
+	(*Backoff)(nil),                    // 21: reparto.v1.Backoff
+	(*EnqueueResponse)(nil),            // 22: reparto.v1.EnqueueResponse
+	(*EnqueueStreamRequest)(nil),       // 23: reparto.v1.EnqueueStreamRequest
+	(*EnqueueStreamResponse)(nil),      // 24: reparto.v1.EnqueueStreamResponse
+	(*Enqueued)(nil),                   // 25: reparto.v1.Enqueued
+	(*Task)(nil),                       // 26: reparto.v1.Task
+	(*Attempt)(nil),                    // 27: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 28: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 29: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 30: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 31: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 32: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 33: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 34: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 35: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 36: reparto.v1.CancelTaskResponse
+	(*RetryTaskRequest)(nil),           // 37: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 38: reparto.v1.RetryTaskResponse
+	(*DeleteTaskRequest)(nil),          // 39: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 40: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 41: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 42: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 43: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 44: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 45: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 46: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 47: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 48: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 49: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 50: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 51: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 52: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 53: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 54: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 55: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 56: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 57: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 58: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 59: reparto.v1.ReadOutputResponse
+	nil,                                // 60: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 61: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 62: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 63: reparto.v1.Error.MetadataEntry
+	nil,                                // 64: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 65: reparto.v1.Callback.MetadataEntry
+	nil,                                // 66: reparto.v1.Task.MetadataEntry
+	nil,                                // 67: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 68: google.protobuf.Duration
+	(*Download)(nil),                   // 69: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 70: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 71: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	54,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	62,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	62,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	62,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
-	5,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	63,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	55,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
-	7,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	56,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
-	9,   // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
-	10,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
-	5,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
-	11,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	57,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	13,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	58,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	64,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	62,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	19,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	62,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	64,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	62,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	62,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	62,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
-	18,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	14,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
+	60,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	68,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	68,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	68,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	7,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
+	69,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	61,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	9,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
+	62,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	11,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
+	12,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
+	7,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
+	13,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
+	63,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	15,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	64,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	70,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	68,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	21,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	68,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	70,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	68,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	68,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	68,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	20,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	16,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
 	0,   // 26: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	63,  // 27: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
-	5,   // 28: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	69,  // 27: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	7,   // 28: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 29: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
-	5,   // 30: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	59,  // 31: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	62,  // 32: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	62,  // 33: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	23,  // 34: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	13,  // 35: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	23,  // 36: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	11,  // 37: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	7,   // 30: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	65,  // 31: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	68,  // 32: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	68,  // 33: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	25,  // 34: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	15,  // 35: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	25,  // 36: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	13,  // 37: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 38: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	64,  // 39: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	70,  // 39: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 40: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	64,  // 41: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	64,  // 42: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	64,  // 43: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	64,  // 44: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	64,  // 45: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	25,  // 46: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	60,  // 47: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	5,   // 48: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	65,  // 49: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	65,  // 50: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	18,  // 51: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	16,  // 52: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	14,  // 53: reparto.v1.Task.after:type_name -> reparto.v1.After
-	17,  // 54: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
-	64,  // 55: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	64,  // 56: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	5,   // 57: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	1,   // 58: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	24,  // 59: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	62,  // 60: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	1,   // 61: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	24,  // 62: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 63: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	31,  // 64: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	2,   // 65: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 66: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	64,  // 67: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	64,  // 68: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	61,  // 69: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	24,  // 70: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	24,  // 71: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	24,  // 72: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	31,  // 73: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	31,  // 74: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	31,  // 75: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	31,  // 76: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	47,  // 77: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	64,  // 78: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 79: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	64,  // 80: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	62,  // 81: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	62,  // 82: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	64,  // 83: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	16,  // 84: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	17,  // 85: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	13,  // 86: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	62,  // 87: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	24,  // 88: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	24,  // 89: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	3,   // 90: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	6,   // 91: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	12,  // 92: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	21,  // 93: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	26,  // 94: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	28,  // 95: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	30,  // 96: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	33,  // 97: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	35,  // 98: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	37,  // 99: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	39,  // 100: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	41,  // 101: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	43,  // 102: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	45,  // 103: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	48,  // 104: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	50,  // 105: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	52,  // 106: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	4,   // 107: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	8,   // 108: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	20,  // 109: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	22,  // 110: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	27,  // 111: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	29,  // 112: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	32,  // 113: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	34,  // 114: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	36,  // 115: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	38,  // 116: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	40,  // 117: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	42,  // 118: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	44,  // 119: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	46,  // 120: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	49,  // 121: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	51,  // 122: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	53,  // 123: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	107, // [107:124] is the sub-list for method output_type
-	90,  // [90:107] is the sub-list for method input_type
-	90,  // [90:90] is the sub-list for extension type_name
-	90,  // [90:90] is the sub-list for extension extendee
-	0,   // [0:90] is the sub-list for field type_name
+	70,  // 41: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	70,  // 42: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	70,  // 43: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	70,  // 44: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	70,  // 45: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	27,  // 46: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	66,  // 47: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	7,   // 48: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	71,  // 49: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	71,  // 50: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	20,  // 51: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	18,  // 52: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	56,  // 53: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	16,  // 54: reparto.v1.Task.after:type_name -> reparto.v1.After
+	19,  // 55: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	1,   // 56: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
+	70,  // 57: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	70,  // 58: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	7,   // 59: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	2,   // 60: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	26,  // 61: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	68,  // 62: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	2,   // 63: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	26,  // 64: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 65: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	33,  // 66: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	3,   // 67: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 68: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	70,  // 69: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	70,  // 70: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	67,  // 71: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	26,  // 72: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	26,  // 73: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	26,  // 74: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	33,  // 75: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 76: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 77: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 78: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	49,  // 79: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	70,  // 80: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 81: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	70,  // 82: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	68,  // 83: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	68,  // 84: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	70,  // 85: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	18,  // 86: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	19,  // 87: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	15,  // 88: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	68,  // 89: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	26,  // 90: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	26,  // 91: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	56,  // 92: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	4,   // 93: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	57,  // 94: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	26,  // 95: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	5,   // 96: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	8,   // 97: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	14,  // 98: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	23,  // 99: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	28,  // 100: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	30,  // 101: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	32,  // 102: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	35,  // 103: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	37,  // 104: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	39,  // 105: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	41,  // 106: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	43,  // 107: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	45,  // 108: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	47,  // 109: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	50,  // 110: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	52,  // 111: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	54,  // 112: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	58,  // 113: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	6,   // 114: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	10,  // 115: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	22,  // 116: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	24,  // 117: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	29,  // 118: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	31,  // 119: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	34,  // 120: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	36,  // 121: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	38,  // 122: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	40,  // 123: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	42,  // 124: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	44,  // 125: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	46,  // 126: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	48,  // 127: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	51,  // 128: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	53,  // 129: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	55,  // 130: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	59,  // 131: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	114, // [114:132] is the sub-list for method output_type
+	96,  // [96:114] is the sub-list for method input_type
+	96,  // [96:96] is the sub-list for extension type_name
+	96,  // [96:96] is the sub-list for extension extendee
+	0,   // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -5085,13 +5611,18 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[10].OneofWrappers = []any{
 		(*EnqueueTask_Text)(nil),
 	}
+	file_reparto_v1_task_proto_msgTypes[52].OneofWrappers = []any{
+		(*OutputItem_Data)(nil),
+		(*OutputItem_Log)(nil),
+		(*OutputItem_Progress)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   59,
+			NumEnums:      5,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

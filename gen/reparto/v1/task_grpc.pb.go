@@ -36,6 +36,7 @@ const (
 	TaskService_ExplainTask_FullMethodName        = "/reparto.v1.TaskService/ExplainTask"
 	TaskService_RunTask_FullMethodName            = "/reparto.v1.TaskService/RunTask"
 	TaskService_WatchTasks_FullMethodName         = "/reparto.v1.TaskService/WatchTasks"
+	TaskService_ReadOutput_FullMethodName         = "/reparto.v1.TaskService/ReadOutput"
 )
 
 // TaskServiceClient is the client API for TaskService service.
@@ -202,6 +203,21 @@ type TaskServiceClient interface {
 	// RESOURCE_EXHAUSTED · SLOW_CONSUMER). A balancer that is stopping ends all streams with
 	// UNAVAILABLE · DRAINING.
 	WatchTasks(ctx context.Context, in *WatchTasksRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchTasksResponse], error)
+	// ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
+	// have sent. It needs the feature `output`, and works at any balancer of a shared store.
+	//
+	//  1. The first response has no items. It confirms that the stream is open.
+	//  2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
+	//  3. Without `follow`, the stream then ends with OK. With `follow`, items come as they
+	//     arrive, and an empty response after at most 15 s without any.
+	//  4. If the task has its outcome, the last response has `task`, and the stream ends with OK.
+	//
+	// After a broken connection, call again with `after`: no item comes twice, and `skipped`
+	// reports any that are missing. The stream of a client that does not read is ended with
+	// ABORTED · SEND_BLOCKED. A balancer that is stopping ends it with UNAVAILABLE · DRAINING.
+	//
+	// Data and progress are visible like the result. So are log lines, except to end users.
+	ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadOutputResponse], error)
 }
 
 type taskServiceClient struct {
@@ -397,6 +413,25 @@ func (c *taskServiceClient) WatchTasks(ctx context.Context, in *WatchTasksReques
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type TaskService_WatchTasksClient = grpc.ServerStreamingClient[WatchTasksResponse]
 
+func (c *taskServiceClient) ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadOutputResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &TaskService_ServiceDesc.Streams[3], TaskService_ReadOutput_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReadOutputRequest, ReadOutputResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TaskService_ReadOutputClient = grpc.ServerStreamingClient[ReadOutputResponse]
+
 // TaskServiceServer is the server API for TaskService service.
 // All implementations must embed UnimplementedTaskServiceServer
 // for forward compatibility.
@@ -561,6 +596,21 @@ type TaskServiceServer interface {
 	// RESOURCE_EXHAUSTED · SLOW_CONSUMER). A balancer that is stopping ends all streams with
 	// UNAVAILABLE · DRAINING.
 	WatchTasks(*WatchTasksRequest, grpc.ServerStreamingServer[WatchTasksResponse]) error
+	// ReadOutput streams the data, log lines and progress that the handlers of an enqueued task
+	// have sent. It needs the feature `output`, and works at any balancer of a shared store.
+	//
+	//  1. The first response has no items. It confirms that the stream is open.
+	//  2. Then come the items that are kept, in order. A task keeps its newest 1 MiB by default.
+	//  3. Without `follow`, the stream then ends with OK. With `follow`, items come as they
+	//     arrive, and an empty response after at most 15 s without any.
+	//  4. If the task has its outcome, the last response has `task`, and the stream ends with OK.
+	//
+	// After a broken connection, call again with `after`: no item comes twice, and `skipped`
+	// reports any that are missing. The stream of a client that does not read is ended with
+	// ABORTED · SEND_BLOCKED. A balancer that is stopping ends it with UNAVAILABLE · DRAINING.
+	//
+	// Data and progress are visible like the result. So are log lines, except to end users.
+	ReadOutput(*ReadOutputRequest, grpc.ServerStreamingServer[ReadOutputResponse]) error
 	mustEmbedUnimplementedTaskServiceServer()
 }
 
@@ -621,6 +671,9 @@ func (UnimplementedTaskServiceServer) RunTask(context.Context, *RunTaskRequest) 
 }
 func (UnimplementedTaskServiceServer) WatchTasks(*WatchTasksRequest, grpc.ServerStreamingServer[WatchTasksResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchTasks not implemented")
+}
+func (UnimplementedTaskServiceServer) ReadOutput(*ReadOutputRequest, grpc.ServerStreamingServer[ReadOutputResponse]) error {
+	return status.Error(codes.Unimplemented, "method ReadOutput not implemented")
 }
 func (UnimplementedTaskServiceServer) mustEmbedUnimplementedTaskServiceServer() {}
 func (UnimplementedTaskServiceServer) testEmbeddedByValue()                     {}
@@ -920,6 +973,17 @@ func _TaskService_WatchTasks_Handler(srv interface{}, stream grpc.ServerStream) 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type TaskService_WatchTasksServer = grpc.ServerStreamingServer[WatchTasksResponse]
 
+func _TaskService_ReadOutput_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReadOutputRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(TaskServiceServer).ReadOutput(m, &grpc.GenericServerStream[ReadOutputRequest, ReadOutputResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TaskService_ReadOutputServer = grpc.ServerStreamingServer[ReadOutputResponse]
+
 // TaskService_ServiceDesc is the grpc.ServiceDesc for TaskService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1000,6 +1064,11 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "WatchTasks",
 			Handler:       _TaskService_WatchTasks_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReadOutput",
+			Handler:       _TaskService_ReadOutput_Handler,
 			ServerStreams: true,
 		},
 	},

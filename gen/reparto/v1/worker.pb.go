@@ -23,12 +23,14 @@ const (
 
 // WorkRequest is a frame from the worker.
 type WorkRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Register      *Register              `protobuf:"bytes,1,opt,name=register,proto3" json:"register,omitempty"`
-	TaskResults   []*TaskResult          `protobuf:"bytes,2,rep,name=task_results,json=taskResults,proto3" json:"task_results,omitempty"`
-	Progress      []*Progress            `protobuf:"bytes,3,rep,name=progress,proto3" json:"progress,omitempty"`
-	Heartbeat     *Heartbeat             `protobuf:"bytes,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
-	Drain         *Drain                 `protobuf:"bytes,5,opt,name=drain,proto3" json:"drain,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Register    *Register              `protobuf:"bytes,1,opt,name=register,proto3" json:"register,omitempty"`
+	TaskResults []*TaskResult          `protobuf:"bytes,2,rep,name=task_results,json=taskResults,proto3" json:"task_results,omitempty"`
+	Progress    []*Progress            `protobuf:"bytes,3,rep,name=progress,proto3" json:"progress,omitempty"`
+	Heartbeat   *Heartbeat             `protobuf:"bytes,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	Drain       *Drain                 `protobuf:"bytes,5,opt,name=drain,proto3" json:"drain,omitempty"`
+	// Handled before `task_results`. At most 1 MiB and 16384 items in a frame.
+	Output        []*Output `protobuf:"bytes,7,rep,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +100,13 @@ func (x *WorkRequest) GetDrain() *Drain {
 	return nil
 }
 
+func (x *WorkRequest) GetOutput() []*Output {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
 // WorkResponse is a frame from the balancer. It has at most 256 tasks, and at most 1 MiB
 // of them unless it has only one.
 type WorkResponse struct {
@@ -109,7 +118,8 @@ type WorkResponse struct {
 	Drain       *Drain                 `protobuf:"bytes,5,opt,name=drain,proto3" json:"drain,omitempty"`
 	// Tokens of the results that the worker may delete. Handle them before the other fields.
 	// A frame has at most 16384 of them, and 1024 `cancel_tasks`.
-	AckedTokens   []uint64 `protobuf:"fixed64,6,rep,packed,name=acked_tokens,json=ackedTokens,proto3" json:"acked_tokens,omitempty"`
+	AckedTokens   []uint64     `protobuf:"fixed64,6,rep,packed,name=acked_tokens,json=ackedTokens,proto3" json:"acked_tokens,omitempty"`
+	OutputAcks    []*OutputAck `protobuf:"bytes,8,rep,name=output_acks,json=outputAcks,proto3" json:"output_acks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,6 +192,13 @@ func (x *WorkResponse) GetDrain() *Drain {
 func (x *WorkResponse) GetAckedTokens() []uint64 {
 	if x != nil {
 		return x.AckedTokens
+	}
+	return nil
+}
+
+func (x *WorkResponse) GetOutputAcks() []*OutputAck {
+	if x != nil {
+		return x.OutputAcks
 	}
 	return nil
 }
@@ -658,7 +675,13 @@ type AssignTask struct {
 	UploadResult bool `protobuf:"varint,10,opt,name=upload_result,json=uploadResult,proto3" json:"upload_result,omitempty"`
 	// The outcomes of the task's dependencies, in the order of After.task_ids. Only for a worker
 	// with Register.notes, and not with After.pipe.
-	Inputs        []*Input `protobuf:"bytes,11,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	Inputs []*Input `protobuf:"bytes,11,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// The balancer stores the task's output; see OUTPUT. Otherwise send none.
+	TakesOutput bool `protobuf:"varint,13,opt,name=takes_output,json=takesOutput,proto3" json:"takes_output,omitempty"`
+	// As in SubmitRequest. Older balancers send neither.
+	Key string `protobuf:"bytes,14,opt,name=key,proto3" json:"key,omitempty"`
+	// 1 to 5. 0: an older balancer.
+	Priority      int32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,6 +793,27 @@ func (x *AssignTask) GetInputs() []*Input {
 	return nil
 }
 
+func (x *AssignTask) GetTakesOutput() bool {
+	if x != nil {
+		return x.TakesOutput
+	}
+	return false
+}
+
+func (x *AssignTask) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *AssignTask) GetPriority() int32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
 // TaskResult is the answer to an assignment.
 type TaskResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -782,6 +826,8 @@ type TaskResult struct {
 	Failure *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The output, uploaded before: `ref` from PayloadService.PrepareUpload.
 	ResultRef string `protobuf:"bytes,6,opt,name=result_ref,json=resultRef,proto3" json:"result_ref,omitempty"`
+	// The number of the assignment's last OutputItem; 0 if it has none.
+	OutputItems uint64 `protobuf:"varint,8,opt,name=output_items,json=outputItems,proto3" json:"output_items,omitempty"`
 	// Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
 	// task. With more than 64 entries or 16 KiB, the task fails with METADATA_TOO_LARGE.
 	ResultMetadata map[string]string `protobuf:"bytes,35,rep,name=result_metadata,json=resultMetadata,proto3" json:"result_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -861,6 +907,13 @@ func (x *TaskResult) GetResultRef() string {
 	return ""
 }
 
+func (x *TaskResult) GetOutputItems() uint64 {
+	if x != nil {
+		return x.OutputItems
+	}
+	return 0
+}
+
 func (x *TaskResult) GetResultMetadata() map[string]string {
 	if x != nil {
 		return x.ResultMetadata
@@ -932,6 +985,112 @@ func (x *Progress) GetMessage() string {
 	return ""
 }
 
+// Output is consecutive items of one assignment.
+type Output struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Items         []*OutputItem          `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Output) Reset() {
+	*x = Output{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Output) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Output) ProtoMessage() {}
+
+func (x *Output) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Output.ProtoReflect.Descriptor instead.
+func (*Output) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Output) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Output) GetItems() []*OutputItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// OutputAck lets the worker delete the items of an assignment up to `number`.
+type OutputAck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputAck) Reset() {
+	*x = OutputAck{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputAck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputAck) ProtoMessage() {}
+
+func (x *OutputAck) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputAck.ProtoReflect.Descriptor instead.
+func (*OutputAck) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *OutputAck) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *OutputAck) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 // CancelTask cancels an assignment.
 type CancelTask struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -945,7 +1104,7 @@ type CancelTask struct {
 
 func (x *CancelTask) Reset() {
 	*x = CancelTask{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	mi := &file_reparto_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1116,7 @@ func (x *CancelTask) String() string {
 func (*CancelTask) ProtoMessage() {}
 
 func (x *CancelTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[9]
+	mi := &file_reparto_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1129,7 @@ func (x *CancelTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTask.ProtoReflect.Descriptor instead.
 func (*CancelTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CancelTask) GetTaskId() string {
@@ -1003,7 +1162,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[10]
+	mi := &file_reparto_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1174,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[10]
+	mi := &file_reparto_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1187,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 // Drain announces that its sender is leaving; see LEAVING.
@@ -1045,7 +1204,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1216,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1229,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Drain) GetReconnectAfterMs() int64 {
@@ -1092,20 +1251,23 @@ var File_reparto_v1_worker_proto protoreflect.FileDescriptor
 const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/worker.proto\x12\n" +
-	"reparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\x8a\x02\n" +
+	"reparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xb6\x02\n" +
 	"\vWorkRequest\x120\n" +
 	"\bregister\x18\x01 \x01(\v2\x14.reparto.v1.RegisterR\bregister\x129\n" +
 	"\ftask_results\x18\x02 \x03(\v2\x16.reparto.v1.TaskResultR\vtaskResults\x120\n" +
 	"\bprogress\x18\x03 \x03(\v2\x14.reparto.v1.ProgressR\bprogress\x123\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
-	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\"\xa8\x02\n" +
+	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12*\n" +
+	"\x06output\x18\a \x03(\v2\x12.reparto.v1.OutputR\x06output\"\xe0\x02\n" +
 	"\fWorkResponse\x12!\n" +
 	"\x03ack\x18\x01 \x01(\v2\x0f.reparto.v1.AckR\x03ack\x129\n" +
 	"\fassign_tasks\x18\x02 \x03(\v2\x16.reparto.v1.AssignTaskR\vassignTasks\x129\n" +
 	"\fcancel_tasks\x18\x03 \x03(\v2\x16.reparto.v1.CancelTaskR\vcancelTasks\x123\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
 	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12!\n" +
-	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\"\xb1\x04\n" +
+	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x126\n" +
+	"\voutput_acks\x18\b \x03(\v2\x15.reparto.v1.OutputAckR\n" +
+	"outputAcks\"\xb1\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -1145,7 +1307,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xf9\x03\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xca\x04\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1159,10 +1321,13 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x10payload_download\x18\t \x01(\v2\x14.reparto.v1.DownloadR\x0fpayloadDownload\x12#\n" +
 	"\rupload_result\x18\n" +
 	" \x01(\bR\fuploadResult\x12)\n" +
-	"\x06inputs\x18\v \x03(\v2\x11.reparto.v1.InputR\x06inputs\x1a;\n" +
+	"\x06inputs\x18\v \x03(\v2\x11.reparto.v1.InputR\x06inputs\x12!\n" +
+	"\ftakes_output\x18\r \x01(\bR\vtakesOutput\x12\x10\n" +
+	"\x03key\x18\x0e \x01(\tR\x03key\x12\x1a\n" +
+	"\bpriority\x18\x0f \x01(\x05R\bpriority\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x02\n" +
 	"\n" +
 	"TaskResult\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1171,7 +1336,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\fR\x06result\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x1d\n" +
 	"\n" +
-	"result_ref\x18\x06 \x01(\tR\tresultRef\x12S\n" +
+	"result_ref\x18\x06 \x01(\tR\tresultRef\x12!\n" +
+	"\foutput_items\x18\b \x01(\x04R\voutputItems\x12S\n" +
 	"\x0fresult_metadata\x18# \x03(\v2*.reparto.v1.TaskResult.ResultMetadataEntryR\x0eresultMetadata\x1aA\n" +
 	"\x13ResultMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1179,7 +1345,13 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\bProgress\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x18\n" +
 	"\apercent\x18\x02 \x01(\x01R\apercent\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"S\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"L\n" +
+	"\x06Output\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12,\n" +
+	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
+	"\tOutputAck\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"S\n" +
 	"\n" +
 	"CancelTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1204,7 +1376,7 @@ func file_reparto_v1_worker_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_worker_proto_rawDescData
 }
 
-var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_reparto_v1_worker_proto_goTypes = []any{
 	(*WorkRequest)(nil),  // 0: reparto.v1.WorkRequest
 	(*WorkResponse)(nil), // 1: reparto.v1.WorkResponse
@@ -1215,42 +1387,48 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	(*AssignTask)(nil),   // 6: reparto.v1.AssignTask
 	(*TaskResult)(nil),   // 7: reparto.v1.TaskResult
 	(*Progress)(nil),     // 8: reparto.v1.Progress
-	(*CancelTask)(nil),   // 9: reparto.v1.CancelTask
-	(*Heartbeat)(nil),    // 10: reparto.v1.Heartbeat
-	(*Drain)(nil),        // 11: reparto.v1.Drain
-	nil,                  // 12: reparto.v1.Register.LabelsEntry
-	nil,                  // 13: reparto.v1.AssignTask.MetadataEntry
-	nil,                  // 14: reparto.v1.TaskResult.ResultMetadataEntry
-	(*Download)(nil),     // 15: reparto.v1.Download
-	(*Input)(nil),        // 16: reparto.v1.Input
-	(*Failure)(nil),      // 17: reparto.v1.Failure
+	(*Output)(nil),       // 9: reparto.v1.Output
+	(*OutputAck)(nil),    // 10: reparto.v1.OutputAck
+	(*CancelTask)(nil),   // 11: reparto.v1.CancelTask
+	(*Heartbeat)(nil),    // 12: reparto.v1.Heartbeat
+	(*Drain)(nil),        // 13: reparto.v1.Drain
+	nil,                  // 14: reparto.v1.Register.LabelsEntry
+	nil,                  // 15: reparto.v1.AssignTask.MetadataEntry
+	nil,                  // 16: reparto.v1.TaskResult.ResultMetadataEntry
+	(*Download)(nil),     // 17: reparto.v1.Download
+	(*Input)(nil),        // 18: reparto.v1.Input
+	(*Failure)(nil),      // 19: reparto.v1.Failure
+	(*OutputItem)(nil),   // 20: reparto.v1.OutputItem
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
 	7,  // 1: reparto.v1.WorkRequest.task_results:type_name -> reparto.v1.TaskResult
 	8,  // 2: reparto.v1.WorkRequest.progress:type_name -> reparto.v1.Progress
-	10, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
-	11, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
-	4,  // 5: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
-	6,  // 6: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
-	9,  // 7: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
-	10, // 8: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
-	11, // 9: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
-	12, // 10: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
-	3,  // 11: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
-	5,  // 12: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
-	13, // 13: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
-	15, // 14: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	16, // 15: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
-	17, // 16: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	14, // 17: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
-	0,  // 18: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 19: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	19, // [19:20] is the sub-list for method output_type
-	18, // [18:19] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	12, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
+	13, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
+	9,  // 5: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
+	4,  // 6: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
+	6,  // 7: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
+	11, // 8: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
+	12, // 9: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
+	13, // 10: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
+	10, // 11: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
+	14, // 12: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
+	3,  // 13: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
+	5,  // 14: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
+	15, // 15: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
+	17, // 16: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
+	18, // 17: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
+	19, // 18: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	16, // 19: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	20, // 20: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
+	0,  // 21: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 22: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	22, // [22:23] is the sub-list for method output_type
+	21, // [21:22] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }
@@ -1266,7 +1444,7 @@ func file_reparto_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_worker_proto_rawDesc), len(file_reparto_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

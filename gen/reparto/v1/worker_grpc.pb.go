@@ -61,6 +61,14 @@ type WorkerServiceClient interface {
 	// reconnecting. Then a result is not lost when the stream breaks, or when the balancer
 	// dies before the result is on disk.
 	//
+	// OUTPUT. For an assignment with `takes_output`, the worker may send `output`: data, log
+	// lines and progress, numbered from 1 without gaps. Send all items before the result or in its
+	// frame, and name the last number in TaskResult.output_items. Keep each item until
+	// `output_acks` covers it or the result is acknowledged, and after reconnecting send those
+	// again, before the result. The balancer drops duplicates. Hold at most 256 KiB of
+	// unacknowledged items for a task: then block the handler's data, and drop its log lines.
+	// Send progress at most five times a second, and also in `progress`.
+	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still
 	// answer each, with reason CANCELLED, or with the result if that was faster. The slot is
@@ -203,6 +211,14 @@ type WorkerServiceServer interface {
 	// Keep each result until its token is in `acked_tokens`, and send it again after
 	// reconnecting. Then a result is not lost when the stream breaks, or when the balancer
 	// dies before the result is on disk.
+	//
+	// OUTPUT. For an assignment with `takes_output`, the worker may send `output`: data, log
+	// lines and progress, numbered from 1 without gaps. Send all items before the result or in its
+	// frame, and name the last number in TaskResult.output_items. Keep each item until
+	// `output_acks` covers it or the result is acknowledged, and after reconnecting send those
+	// again, before the result. The balancer drops duplicates. Hold at most 256 KiB of
+	// unacknowledged items for a task: then block the handler's data, and drop its log lines.
+	// Send progress at most five times a second, and also in `progress`.
 	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

@@ -24,6 +24,8 @@ const (
 	FailedRetention
 	KeyFilter
 	TaskOrder
+	Output
+	KeepPaused
 
 	end
 )
@@ -59,6 +61,8 @@ var features = []Feature{
 	{"failed-retention", "a retention for failed tasks"},
 	{"key-filter", "a filter by key"},
 	{"task-order", "an order by time"},
+	{"output", "the output of a task"},
+	{"keep-paused", "keeping the pause of a schedule"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -8,6 +8,15 @@ from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+NO_RETRY_ATTEMPTS_USED: NoRetry
+NO_RETRY_NOT_REQUESTED: NoRetry
+NO_RETRY_TIME_TO_LIVE: NoRetry
+NO_RETRY_UNSPECIFIED: NoRetry
+NO_RETRY_WORKERS_LOST: NoRetry
+OUTPUT_KIND_DATA: OutputKind
+OUTPUT_KIND_LOG: OutputKind
+OUTPUT_KIND_PROGRESS: OutputKind
+OUTPUT_KIND_UNSPECIFIED: OutputKind
 TASK_ORDER_ENQUEUED: TaskOrder
 TASK_ORDER_FINISHED: TaskOrder
 TASK_ORDER_ID: TaskOrder
@@ -336,18 +345,20 @@ class ExplainTaskResponse(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ["message", "reason", "retry", "retry_after_ms", "status"]
+    __slots__ = ["message", "reason", "retry", "retry_after_ms", "stack", "status"]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     RETRY_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     message: str
     reason: str
     retry: bool
     retry_after_ms: int
+    stack: str
     status: bytes
-    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., status: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., stack: _Optional[str] = ..., status: _Optional[bytes] = ...) -> None: ...
 
 class FailureReason(_message.Message):
     __slots__ = ["function", "last_message", "last_task_id", "last_time", "reason", "tasks"]
@@ -436,6 +447,46 @@ class ListTasksResponse(_message.Message):
     next_page_token: str
     tasks: _containers.RepeatedCompositeFieldContainer[Task]
     def __init__(self, tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
+class OutputItem(_message.Message):
+    __slots__ = ["attempt", "data", "log", "number", "progress"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    data: bytes
+    log: str
+    number: int
+    progress: TaskProgress
+    def __init__(self, attempt: _Optional[int] = ..., number: _Optional[int] = ..., data: _Optional[bytes] = ..., log: _Optional[str] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ...) -> None: ...
+
+class ReadOutputRequest(_message.Message):
+    __slots__ = ["after", "follow", "kinds", "task_id"]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    FOLLOW_FIELD_NUMBER: _ClassVar[int]
+    KINDS_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    after: str
+    follow: bool
+    kinds: _containers.RepeatedScalarFieldContainer[OutputKind]
+    task_id: str
+    def __init__(self, task_id: _Optional[str] = ..., after: _Optional[str] = ..., kinds: _Optional[_Iterable[_Union[OutputKind, str]]] = ..., follow: bool = ...) -> None: ...
+
+class ReadOutputResponse(_message.Message):
+    __slots__ = ["items", "position", "restarted", "skipped", "task"]
+    ITEMS_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    RESTARTED_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    items: _containers.RepeatedCompositeFieldContainer[OutputItem]
+    position: str
+    restarted: bool
+    skipped: int
+    task: Task
+    def __init__(self, items: _Optional[_Iterable[_Union[OutputItem, _Mapping]]] = ..., position: _Optional[str] = ..., restarted: bool = ..., skipped: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
 
 class RetryTaskRequest(_message.Message):
     __slots__ = ["task_id"]
@@ -629,7 +680,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempts", "callback_task_id", "cause", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "on_finish", "owner", "payload", "payload_blob", "priority", "result", "result_blob", "run_at", "state", "task_id", "waiting"]
+    __slots__ = ["after", "after_count", "attempts", "callback_task_id", "cause", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "payload", "payload_blob", "priority", "progress", "result", "result_blob", "run_at", "state", "task_id", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -654,11 +705,13 @@ class Task(_message.Message):
     LOST_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
+    NO_RETRY_FIELD_NUMBER: _ClassVar[int]
     ON_FINISH_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_BLOB_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
     RESULT_BLOB_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
@@ -682,18 +735,20 @@ class Task(_message.Message):
     lost_attempts: int
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
+    no_retry: NoRetry
     on_finish: Callback
     owner: str
     payload: bytes
     payload_blob: _payload_pb2.Blob
     priority: int
+    progress: TaskProgress
     result: bytes
     result_blob: _payload_pb2.Blob
     run_at: _timestamp_pb2.Timestamp
     state: TaskState
     task_id: str
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
     __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "key", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
@@ -727,6 +782,14 @@ class TaskFilter(_message.Message):
     waiting: bool
     worker_id: str
     def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ...) -> None: ...
+
+class TaskProgress(_message.Message):
+    __slots__ = ["message", "percent"]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    PERCENT_FIELD_NUMBER: _ClassVar[int]
+    message: str
+    percent: float
+    def __init__(self, percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
 
 class WaitTaskRequest(_message.Message):
     __slots__ = ["blobs", "task_id", "timeout", "view"]
@@ -777,8 +840,14 @@ class WatchTasksResponse(_message.Message):
 class TaskState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
+class NoRetry(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
 class TaskView(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class TaskOrder(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class OutputKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -15,7 +15,7 @@ from reparto.v1 import payload_pb2 as reparto_dot_v1_dot_payload__pb2
 from reparto.v1 import task_pb2 as reparto_dot_v1_dot_task__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17reparto/v1/worker.proto\x12\nreparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xd7\x01\n\x0bWorkRequest\x12&\n\x08register\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Register\x12,\n\x0ctask_results\x18\x02 \x03(\x0b\x32\x16.reparto.v1.TaskResult\x12&\n\x08progress\x18\x03 \x03(\x0b\x32\x14.reparto.v1.Progress\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\"\xea\x01\n\x0cWorkResponse\x12\x1c\n\x03\x61\x63k\x18\x01 \x01(\x0b\x32\x0f.reparto.v1.Ack\x12,\n\x0c\x61ssign_tasks\x18\x02 \x03(\x0b\x32\x16.reparto.v1.AssignTask\x12,\n\x0c\x63\x61ncel_tasks\x18\x03 \x03(\x0b\x32\x16.reparto.v1.CancelTask\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\x12\x14\n\x0c\x61\x63ked_tokens\x18\x06 \x03(\x06\"\x8c\x03\n\x08Register\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x11\n\tfunctions\x18\x02 \x03(\t\x12\r\n\x05slots\x18\x03 \x01(\x05\x12\x30\n\x06labels\x18\x04 \x03(\x0b\x32 .reparto.v1.Register.LabelsEntry\x12\r\n\x05\x62uild\x18\x05 \x01(\t\x12(\n\x07running\x18\x06 \x03(\x0b\x32\x17.reparto.v1.RunningTask\x12\x19\n\x11max_payload_bytes\x18\x07 \x01(\x03\x12\x0c\n\x04text\x18\x08 \x01(\x08\x12\r\n\x05\x62lobs\x18\t \x01(\x08\x12\x16\n\x0emax_blob_bytes\x18\n \x01(\x03\x12\x13\n\x0b\x64\x65scriptors\x18# \x01(\x0c\x12\x1c\n\x14repeatable_functions\x18$ \x03(\t\x12\x0e\n\x06run_id\x18\x0b \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x0c \x01(\x04\x12\r\n\x05notes\x18\r \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"P\n\x0bRunningTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66inished\x18\x04 \x01(\x08\"\xdc\x01\n\x03\x41\x63k\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x12\n\nsession_id\x18\x02 \x01(\t\x12\x1d\n\x15heartbeat_interval_ms\x18\x03 \x01(\x03\x12(\n\x06limits\x18\x04 \x01(\x0b\x32\x18.reparto.v1.WorkerLimits\x12\x11\n\tserver_id\x18\x05 \x01(\t\x12\x1c\n\x14\x61\x63knowledges_results\x18\x06 \x01(\x08\x12\x1b\n\x13reconnect_window_ms\x18\x07 \x01(\x03\x12\x17\n\x0f\x63laim_window_ms\x18\x08 \x01(\x03\"u\n\x0cWorkerLimits\x12\x19\n\x11max_payload_bytes\x18\x01 \x01(\x03\x12\x19\n\x11max_message_bytes\x18\x02 \x01(\x03\x12\x17\n\x0fmax_frame_tasks\x18\x03 \x01(\x05\x12\x16\n\x0emin_blob_bytes\x18\x04 \x01(\x03\"\xec\x02\n\nAssignTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66unction\x18\x04 \x01(\t\x12\x0f\n\x07payload\x18\x05 \x01(\x0c\x12\x36\n\x08metadata\x18\x06 \x03(\x0b\x32$.reparto.v1.AssignTask.MetadataEntry\x12\x19\n\x11time_remaining_ms\x18\x07 \x01(\x03\x12\x1c\n\x14\x61ttempt_remaining_ms\x18\x08 \x01(\x03\x12.\n\x10payload_download\x18\t \x01(\x0b\x32\x14.reparto.v1.Download\x12\x15\n\rupload_result\x18\n \x01(\x08\x12!\n\x06inputs\x18\x0b \x03(\x0b\x32\x11.reparto.v1.Input\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x83\x02\n\nTaskResult\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x0e\n\x06result\x18\x04 \x01(\x0c\x12$\n\x07\x66\x61ilure\x18\x05 \x01(\x0b\x32\x13.reparto.v1.Failure\x12\x12\n\nresult_ref\x18\x06 \x01(\t\x12\x43\n\x0fresult_metadata\x18# \x03(\x0b\x32*.reparto.v1.TaskResult.ResultMetadataEntry\x1a\x35\n\x13ResultMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\";\n\x08Progress\x12\r\n\x05token\x18\x01 \x01(\x06\x12\x0f\n\x07percent\x18\x02 \x01(\x01\x12\x0f\n\x07message\x18\x03 \x01(\t\"<\n\nCancelTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x06\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x0b\n\tHeartbeat\"2\n\x05\x44rain\x12\x1a\n\x12reconnect_after_ms\x18\x01 \x01(\x03\x12\r\n\x05leave\x18\x02 \x01(\x08\x32X\n\rWorkerService\x12G\n\x04Work\x12\x17.reparto.v1.WorkRequest\x1a\x18.reparto.v1.WorkResponse\"\x08\xea\xf1(\x04work(\x01\x30\x01\x42\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17reparto/v1/worker.proto\x12\nreparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xfb\x01\n\x0bWorkRequest\x12&\n\x08register\x18\x01 \x01(\x0b\x32\x14.reparto.v1.Register\x12,\n\x0ctask_results\x18\x02 \x03(\x0b\x32\x16.reparto.v1.TaskResult\x12&\n\x08progress\x18\x03 \x03(\x0b\x32\x14.reparto.v1.Progress\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\x12\"\n\x06output\x18\x07 \x03(\x0b\x32\x12.reparto.v1.Output\"\x96\x02\n\x0cWorkResponse\x12\x1c\n\x03\x61\x63k\x18\x01 \x01(\x0b\x32\x0f.reparto.v1.Ack\x12,\n\x0c\x61ssign_tasks\x18\x02 \x03(\x0b\x32\x16.reparto.v1.AssignTask\x12,\n\x0c\x63\x61ncel_tasks\x18\x03 \x03(\x0b\x32\x16.reparto.v1.CancelTask\x12(\n\theartbeat\x18\x04 \x01(\x0b\x32\x15.reparto.v1.Heartbeat\x12 \n\x05\x64rain\x18\x05 \x01(\x0b\x32\x11.reparto.v1.Drain\x12\x14\n\x0c\x61\x63ked_tokens\x18\x06 \x03(\x06\x12*\n\x0boutput_acks\x18\x08 \x03(\x0b\x32\x15.reparto.v1.OutputAck\"\x8c\x03\n\x08Register\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x11\n\tfunctions\x18\x02 \x03(\t\x12\r\n\x05slots\x18\x03 \x01(\x05\x12\x30\n\x06labels\x18\x04 \x03(\x0b\x32 .reparto.v1.Register.LabelsEntry\x12\r\n\x05\x62uild\x18\x05 \x01(\t\x12(\n\x07running\x18\x06 \x03(\x0b\x32\x17.reparto.v1.RunningTask\x12\x19\n\x11max_payload_bytes\x18\x07 \x01(\x03\x12\x0c\n\x04text\x18\x08 \x01(\x08\x12\r\n\x05\x62lobs\x18\t \x01(\x08\x12\x16\n\x0emax_blob_bytes\x18\n \x01(\x03\x12\x13\n\x0b\x64\x65scriptors\x18# \x01(\x0c\x12\x1c\n\x14repeatable_functions\x18$ \x03(\t\x12\x0e\n\x06run_id\x18\x0b \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x0c \x01(\x04\x12\r\n\x05notes\x18\r \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"P\n\x0bRunningTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66inished\x18\x04 \x01(\x08\"\xdc\x01\n\x03\x41\x63k\x12\x11\n\tworker_id\x18\x01 \x01(\t\x12\x12\n\nsession_id\x18\x02 \x01(\t\x12\x1d\n\x15heartbeat_interval_ms\x18\x03 \x01(\x03\x12(\n\x06limits\x18\x04 \x01(\x0b\x32\x18.reparto.v1.WorkerLimits\x12\x11\n\tserver_id\x18\x05 \x01(\t\x12\x1c\n\x14\x61\x63knowledges_results\x18\x06 \x01(\x08\x12\x1b\n\x13reconnect_window_ms\x18\x07 \x01(\x03\x12\x17\n\x0f\x63laim_window_ms\x18\x08 \x01(\x03\"u\n\x0cWorkerLimits\x12\x19\n\x11max_payload_bytes\x18\x01 \x01(\x03\x12\x19\n\x11max_message_bytes\x18\x02 \x01(\x03\x12\x17\n\x0fmax_frame_tasks\x18\x03 \x01(\x05\x12\x16\n\x0emin_blob_bytes\x18\x04 \x01(\x03\"\xa1\x03\n\nAssignTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x10\n\x08\x66unction\x18\x04 \x01(\t\x12\x0f\n\x07payload\x18\x05 \x01(\x0c\x12\x36\n\x08metadata\x18\x06 \x03(\x0b\x32$.reparto.v1.AssignTask.MetadataEntry\x12\x19\n\x11time_remaining_ms\x18\x07 \x01(\x03\x12\x1c\n\x14\x61ttempt_remaining_ms\x18\x08 \x01(\x03\x12.\n\x10payload_download\x18\t \x01(\x0b\x32\x14.reparto.v1.Download\x12\x15\n\rupload_result\x18\n \x01(\x08\x12!\n\x06inputs\x18\x0b \x03(\x0b\x32\x11.reparto.v1.Input\x12\x14\n\x0ctakes_output\x18\r \x01(\x08\x12\x0b\n\x03key\x18\x0e \x01(\t\x12\x10\n\x08priority\x18\x0f \x01(\x05\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x99\x02\n\nTaskResult\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\x05\x12\r\n\x05token\x18\x03 \x01(\x06\x12\x0e\n\x06result\x18\x04 \x01(\x0c\x12$\n\x07\x66\x61ilure\x18\x05 \x01(\x0b\x32\x13.reparto.v1.Failure\x12\x12\n\nresult_ref\x18\x06 \x01(\t\x12\x14\n\x0coutput_items\x18\x08 \x01(\x04\x12\x43\n\x0fresult_metadata\x18# \x03(\x0b\x32*.reparto.v1.TaskResult.ResultMetadataEntry\x1a\x35\n\x13ResultMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\";\n\x08Progress\x12\r\n\x05token\x18\x01 \x01(\x06\x12\x0f\n\x07percent\x18\x02 \x01(\x01\x12\x0f\n\x07message\x18\x03 \x01(\t\">\n\x06Output\x12\r\n\x05token\x18\x01 \x01(\x06\x12%\n\x05items\x18\x02 \x03(\x0b\x32\x16.reparto.v1.OutputItem\"*\n\tOutputAck\x12\r\n\x05token\x18\x01 \x01(\x06\x12\x0e\n\x06number\x18\x02 \x01(\x04\"<\n\nCancelTask\x12\x0f\n\x07task_id\x18\x01 \x01(\t\x12\r\n\x05token\x18\x02 \x01(\x06\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x0b\n\tHeartbeat\"2\n\x05\x44rain\x12\x1a\n\x12reconnect_after_ms\x18\x01 \x01(\x03\x12\r\n\x05leave\x18\x02 \x01(\x08\x32X\n\rWorkerService\x12G\n\x04Work\x12\x17.reparto.v1.WorkRequest\x1a\x18.reparto.v1.WorkResponse\"\x08\xea\xf1(\x04work(\x01\x30\x01\x42\"Z reparto/gen/reparto/v1;repartov1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto.v1.worker_pb2', globals())
@@ -32,35 +32,39 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _WORKERSERVICE.methods_by_name['Work']._options = None
   _WORKERSERVICE.methods_by_name['Work']._serialized_options = b'\352\361(\004work'
   _WORKREQUEST._serialized_start=89
-  _WORKREQUEST._serialized_end=304
-  _WORKRESPONSE._serialized_start=307
-  _WORKRESPONSE._serialized_end=541
-  _REGISTER._serialized_start=544
-  _REGISTER._serialized_end=940
-  _REGISTER_LABELSENTRY._serialized_start=895
-  _REGISTER_LABELSENTRY._serialized_end=940
-  _RUNNINGTASK._serialized_start=942
-  _RUNNINGTASK._serialized_end=1022
-  _ACK._serialized_start=1025
-  _ACK._serialized_end=1245
-  _WORKERLIMITS._serialized_start=1247
-  _WORKERLIMITS._serialized_end=1364
-  _ASSIGNTASK._serialized_start=1367
-  _ASSIGNTASK._serialized_end=1731
-  _ASSIGNTASK_METADATAENTRY._serialized_start=1684
-  _ASSIGNTASK_METADATAENTRY._serialized_end=1731
-  _TASKRESULT._serialized_start=1734
-  _TASKRESULT._serialized_end=1993
-  _TASKRESULT_RESULTMETADATAENTRY._serialized_start=1940
-  _TASKRESULT_RESULTMETADATAENTRY._serialized_end=1993
-  _PROGRESS._serialized_start=1995
-  _PROGRESS._serialized_end=2054
-  _CANCELTASK._serialized_start=2056
-  _CANCELTASK._serialized_end=2116
-  _HEARTBEAT._serialized_start=2118
-  _HEARTBEAT._serialized_end=2129
-  _DRAIN._serialized_start=2131
-  _DRAIN._serialized_end=2181
-  _WORKERSERVICE._serialized_start=2183
-  _WORKERSERVICE._serialized_end=2271
+  _WORKREQUEST._serialized_end=340
+  _WORKRESPONSE._serialized_start=343
+  _WORKRESPONSE._serialized_end=621
+  _REGISTER._serialized_start=624
+  _REGISTER._serialized_end=1020
+  _REGISTER_LABELSENTRY._serialized_start=975
+  _REGISTER_LABELSENTRY._serialized_end=1020
+  _RUNNINGTASK._serialized_start=1022
+  _RUNNINGTASK._serialized_end=1102
+  _ACK._serialized_start=1105
+  _ACK._serialized_end=1325
+  _WORKERLIMITS._serialized_start=1327
+  _WORKERLIMITS._serialized_end=1444
+  _ASSIGNTASK._serialized_start=1447
+  _ASSIGNTASK._serialized_end=1864
+  _ASSIGNTASK_METADATAENTRY._serialized_start=1817
+  _ASSIGNTASK_METADATAENTRY._serialized_end=1864
+  _TASKRESULT._serialized_start=1867
+  _TASKRESULT._serialized_end=2148
+  _TASKRESULT_RESULTMETADATAENTRY._serialized_start=2095
+  _TASKRESULT_RESULTMETADATAENTRY._serialized_end=2148
+  _PROGRESS._serialized_start=2150
+  _PROGRESS._serialized_end=2209
+  _OUTPUT._serialized_start=2211
+  _OUTPUT._serialized_end=2273
+  _OUTPUTACK._serialized_start=2275
+  _OUTPUTACK._serialized_end=2317
+  _CANCELTASK._serialized_start=2319
+  _CANCELTASK._serialized_end=2379
+  _HEARTBEAT._serialized_start=2381
+  _HEARTBEAT._serialized_end=2392
+  _DRAIN._serialized_start=2394
+  _DRAIN._serialized_end=2444
+  _WORKERSERVICE._serialized_start=2446
+  _WORKERSERVICE._serialized_end=2534
 # @@protoc_insertion_point(module_scope)

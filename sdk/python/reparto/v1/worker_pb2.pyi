@@ -28,7 +28,7 @@ class Ack(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "metadata", "payload", "payload_download", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "metadata", "payload", "payload_download", "priority", "takes_output", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -40,9 +40,12 @@ class AssignTask(_message.Message):
     ATTEMPT_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    TAKES_OUTPUT_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TIME_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -51,14 +54,17 @@ class AssignTask(_message.Message):
     attempt_remaining_ms: int
     function: str
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
+    key: str
     metadata: _containers.ScalarMap[str, str]
     payload: bytes
     payload_download: _payload_pb2.Download
+    priority: int
+    takes_output: bool
     task_id: str
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["reason", "task_id", "token"]
@@ -81,6 +87,22 @@ class Drain(_message.Message):
 class Heartbeat(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
+
+class Output(_message.Message):
+    __slots__ = ["items", "token"]
+    ITEMS_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    items: _containers.RepeatedCompositeFieldContainer[_task_pb2.OutputItem]
+    token: int
+    def __init__(self, token: _Optional[int] = ..., items: _Optional[_Iterable[_Union[_task_pb2.OutputItem, _Mapping]]] = ...) -> None: ...
+
+class OutputAck(_message.Message):
+    __slots__ = ["number", "token"]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    token: int
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ...) -> None: ...
 
 class Progress(_message.Message):
     __slots__ = ["message", "percent", "token"]
@@ -146,7 +168,7 @@ class RunningTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class TaskResult(_message.Message):
-    __slots__ = ["attempt", "failure", "result", "result_metadata", "result_ref", "task_id", "token"]
+    __slots__ = ["attempt", "failure", "output_items", "result", "result_metadata", "result_ref", "task_id", "token"]
     class ResultMetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -156,6 +178,7 @@ class TaskResult(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    OUTPUT_ITEMS_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_METADATA_FIELD_NUMBER: _ClassVar[int]
     RESULT_REF_FIELD_NUMBER: _ClassVar[int]
@@ -163,42 +186,47 @@ class TaskResult(_message.Message):
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     attempt: int
     failure: _task_pb2.Failure
+    output_items: int
     result: bytes
     result_metadata: _containers.ScalarMap[str, str]
     result_ref: str
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., output_items: _Optional[int] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
-    __slots__ = ["drain", "heartbeat", "progress", "register", "task_results"]
+    __slots__ = ["drain", "heartbeat", "output", "progress", "register", "task_results"]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    OUTPUT_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     REGISTER_FIELD_NUMBER: _ClassVar[int]
     TASK_RESULTS_FIELD_NUMBER: _ClassVar[int]
     drain: Drain
     heartbeat: Heartbeat
+    output: _containers.RepeatedCompositeFieldContainer[Output]
     progress: _containers.RepeatedCompositeFieldContainer[Progress]
     register: Register
     task_results: _containers.RepeatedCompositeFieldContainer[TaskResult]
-    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ...) -> None: ...
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ...) -> None: ...
 
 class WorkResponse(_message.Message):
-    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat"]
+    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks"]
     ACKED_TOKENS_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     ASSIGN_TASKS_FIELD_NUMBER: _ClassVar[int]
     CANCEL_TASKS_FIELD_NUMBER: _ClassVar[int]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    OUTPUT_ACKS_FIELD_NUMBER: _ClassVar[int]
     ack: Ack
     acked_tokens: _containers.RepeatedScalarFieldContainer[int]
     assign_tasks: _containers.RepeatedCompositeFieldContainer[AssignTask]
     cancel_tasks: _containers.RepeatedCompositeFieldContainer[CancelTask]
     drain: Drain
     heartbeat: Heartbeat
-    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ...) -> None: ...
+    output_acks: _containers.RepeatedCompositeFieldContainer[OutputAck]
+    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ..., output_acks: _Optional[_Iterable[_Union[OutputAck, _Mapping]]] = ...) -> None: ...
 
 class WorkerLimits(_message.Message):
     __slots__ = ["max_frame_tasks", "max_message_bytes", "max_payload_bytes", "min_blob_bytes"]

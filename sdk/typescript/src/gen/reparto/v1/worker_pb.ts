@@ -6,7 +6,7 @@ import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegen
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Download } from "./payload_pb.js";
 import { file_reparto_v1_payload } from "./payload_pb.js";
-import type { Failure, Input } from "./task_pb.js";
+import type { Failure, Input, OutputItem } from "./task_pb.js";
 import { file_reparto_v1_task } from "./task_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSLXAQoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluIuoBCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGIowDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCLcAQoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLsAgoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEigwIKClRhc2tSZXN1bHQSDwoHdGFza19pZBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXRva2VuGAMgASgGEg4KBnJlc3VsdBgEIAEoDBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEhIKCnJlc3VsdF9yZWYYBiABKAkSQwoPcmVzdWx0X21ldGFkYXRhGCMgAygLMioucmVwYXJ0by52MS5UYXNrUmVzdWx0LlJlc3VsdE1ldGFkYXRhRW50cnkaNQoTUmVzdWx0TWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI8CgpDYW5jZWxUYXNrEg8KB3Rhc2tfaWQYASABKAkSDQoFdG9rZW4YAiABKAYSDgoGcmVhc29uGAMgASgJIgsKCUhlYXJ0YmVhdCIyCgVEcmFpbhIaChJyZWNvbm5lY3RfYWZ0ZXJfbXMYASABKAMSDQoFbGVhdmUYAiABKAgyWAoNV29ya2VyU2VydmljZRJHCgRXb3JrEhcucmVwYXJ0by52MS5Xb3JrUmVxdWVzdBoYLnJlcGFydG8udjEuV29ya1Jlc3BvbnNlIgjq8SgEd29yaygBMAFCIlogcmVwYXJ0by9nZW4vcmVwYXJ0by92MTtyZXBhcnRvdjFiBnByb3RvMw", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSL7AQoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0IpYCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEioKC291dHB1dF9hY2tzGAggAygLMhUucmVwYXJ0by52MS5PdXRwdXRBY2sijAMKCFJlZ2lzdGVyEhEKCXdvcmtlcl9pZBgBIAEoCRIRCglmdW5jdGlvbnMYAiADKAkSDQoFc2xvdHMYAyABKAUSMAoGbGFiZWxzGAQgAygLMiAucmVwYXJ0by52MS5SZWdpc3Rlci5MYWJlbHNFbnRyeRINCgVidWlsZBgFIAEoCRIoCgdydW5uaW5nGAYgAygLMhcucmVwYXJ0by52MS5SdW5uaW5nVGFzaxIZChFtYXhfcGF5bG9hZF9ieXRlcxgHIAEoAxIMCgR0ZXh0GAggASgIEg0KBWJsb2JzGAkgASgIEhYKDm1heF9ibG9iX2J5dGVzGAogASgDEhMKC2Rlc2NyaXB0b3JzGCMgASgMEhwKFHJlcGVhdGFibGVfZnVuY3Rpb25zGCQgAygJEg4KBnJ1bl9pZBgLIAEoCRIPCgdhdHRlbXB0GAwgASgEEg0KBW5vdGVzGA0gASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiUAoLUnVubmluZ1Rhc2sSDwoHdGFza19pZBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXRva2VuGAMgASgGEhAKCGZpbmlzaGVkGAQgASgIItwBCgNBY2sSEQoJd29ya2VyX2lkGAEgASgJEhIKCnNlc3Npb25faWQYAiABKAkSHQoVaGVhcnRiZWF0X2ludGVydmFsX21zGAMgASgDEigKBmxpbWl0cxgEIAEoCzIYLnJlcGFydG8udjEuV29ya2VyTGltaXRzEhEKCXNlcnZlcl9pZBgFIAEoCRIcChRhY2tub3dsZWRnZXNfcmVzdWx0cxgGIAEoCBIbChNyZWNvbm5lY3Rfd2luZG93X21zGAcgASgDEhcKD2NsYWltX3dpbmRvd19tcxgIIAEoAyJ1CgxXb3JrZXJMaW1pdHMSGQoRbWF4X3BheWxvYWRfYnl0ZXMYASABKAMSGQoRbWF4X21lc3NhZ2VfYnl0ZXMYAiABKAMSFwoPbWF4X2ZyYW1lX3Rhc2tzGAMgASgFEhYKDm1pbl9ibG9iX2J5dGVzGAQgASgDIqEDCgpBc3NpZ25UYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmdW5jdGlvbhgEIAEoCRIPCgdwYXlsb2FkGAUgASgMEjYKCG1ldGFkYXRhGAYgAygLMiQucmVwYXJ0by52MS5Bc3NpZ25UYXNrLk1ldGFkYXRhRW50cnkSGQoRdGltZV9yZW1haW5pbmdfbXMYByABKAMSHAoUYXR0ZW1wdF9yZW1haW5pbmdfbXMYCCABKAMSLgoQcGF5bG9hZF9kb3dubG9hZBgJIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSFQoNdXBsb2FkX3Jlc3VsdBgKIAEoCBIhCgZpbnB1dHMYCyADKAsyES5yZXBhcnRvLnYxLklucHV0EhQKDHRha2VzX291dHB1dBgNIAEoCBILCgNrZXkYDiABKAkSEAoIcHJpb3JpdHkYDyABKAUaLwoNTWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpkCCgpUYXNrUmVzdWx0Eg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIOCgZyZXN1bHQYBCABKAwSJAoHZmFpbHVyZRgFIAEoCzITLnJlcGFydG8udjEuRmFpbHVyZRISCgpyZXN1bHRfcmVmGAYgASgJEhQKDG91dHB1dF9pdGVtcxgIIAEoBBJDCg9yZXN1bHRfbWV0YWRhdGEYIyADKAsyKi5yZXBhcnRvLnYxLlRhc2tSZXN1bHQuUmVzdWx0TWV0YWRhdGFFbnRyeRo1ChNSZXN1bHRNZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiOwoIUHJvZ3Jlc3MSDQoFdG9rZW4YASABKAYSDwoHcGVyY2VudBgCIAEoARIPCgdtZXNzYWdlGAMgASgJIj4KBk91dHB1dBINCgV0b2tlbhgBIAEoBhIlCgVpdGVtcxgCIAMoCzIWLnJlcGFydG8udjEuT3V0cHV0SXRlbSIqCglPdXRwdXRBY2sSDQoFdG9rZW4YASABKAYSDgoGbnVtYmVyGAIgASgEIjwKCkNhbmNlbFRhc2sSDwoHdGFza19pZBgBIAEoCRINCgV0b2tlbhgCIAEoBhIOCgZyZWFzb24YAyABKAkiCwoJSGVhcnRiZWF0IjIKBURyYWluEhoKEnJlY29ubmVjdF9hZnRlcl9tcxgBIAEoAxINCgVsZWF2ZRgCIAEoCDJYCg1Xb3JrZXJTZXJ2aWNlEkcKBFdvcmsSFy5yZXBhcnRvLnYxLldvcmtSZXF1ZXN0GhgucmVwYXJ0by52MS5Xb3JrUmVzcG9uc2UiCOrxKAR3b3JrKAEwAUIiWiByZXBhcnRvL2dlbi9yZXBhcnRvL3YxO3JlcGFydG92MWIGcHJvdG8z", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -46,6 +46,13 @@ export type WorkRequest = Message<"reparto.v1.WorkRequest"> & {
    * @generated from field: reparto.v1.Drain drain = 5;
    */
   drain?: Drain;
+
+  /**
+   * Handled before `task_results`. At most 1 MiB and 16384 items in a frame.
+   *
+   * @generated from field: repeated reparto.v1.Output output = 7;
+   */
+  output: Output[];
 };
 
 /**
@@ -94,6 +101,11 @@ export type WorkResponse = Message<"reparto.v1.WorkResponse"> & {
    * @generated from field: repeated fixed64 acked_tokens = 6;
    */
   ackedTokens: bigint[];
+
+  /**
+   * @generated from field: repeated reparto.v1.OutputAck output_acks = 8;
+   */
+  outputAcks: OutputAck[];
 };
 
 /**
@@ -471,6 +483,27 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
    * @generated from field: repeated reparto.v1.Input inputs = 11;
    */
   inputs: Input[];
+
+  /**
+   * The balancer stores the task's output; see OUTPUT. Otherwise send none.
+   *
+   * @generated from field: bool takes_output = 13;
+   */
+  takesOutput: boolean;
+
+  /**
+   * As in SubmitRequest. Older balancers send neither.
+   *
+   * @generated from field: string key = 14;
+   */
+  key: string;
+
+  /**
+   * 1 to 5. 0: an older balancer.
+   *
+   * @generated from field: int32 priority = 15;
+   */
+  priority: number;
 };
 
 /**
@@ -523,6 +556,13 @@ export type TaskResult = Message<"reparto.v1.TaskResult"> & {
   resultRef: string;
 
   /**
+   * The number of the assignment's last OutputItem; 0 if it has none.
+   *
+   * @generated from field: uint64 output_items = 8;
+   */
+  outputItems: bigint;
+
+  /**
    * Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
    * task. With more than 64 entries or 16 KiB, the task fails with METADATA_TOO_LARGE.
    *
@@ -573,6 +613,54 @@ export const ProgressSchema: GenMessage<Progress> = /*@__PURE__*/
   messageDesc(file_reparto_v1_worker, 8);
 
 /**
+ * Output is consecutive items of one assignment.
+ *
+ * @generated from message reparto.v1.Output
+ */
+export type Output = Message<"reparto.v1.Output"> & {
+  /**
+   * @generated from field: fixed64 token = 1;
+   */
+  token: bigint;
+
+  /**
+   * @generated from field: repeated reparto.v1.OutputItem items = 2;
+   */
+  items: OutputItem[];
+};
+
+/**
+ * Describes the message reparto.v1.Output.
+ * Use `create(OutputSchema)` to create a new message.
+ */
+export const OutputSchema: GenMessage<Output> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 9);
+
+/**
+ * OutputAck lets the worker delete the items of an assignment up to `number`.
+ *
+ * @generated from message reparto.v1.OutputAck
+ */
+export type OutputAck = Message<"reparto.v1.OutputAck"> & {
+  /**
+   * @generated from field: fixed64 token = 1;
+   */
+  token: bigint;
+
+  /**
+   * @generated from field: uint64 number = 2;
+   */
+  number: bigint;
+};
+
+/**
+ * Describes the message reparto.v1.OutputAck.
+ * Use `create(OutputAckSchema)` to create a new message.
+ */
+export const OutputAckSchema: GenMessage<OutputAck> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 10);
+
+/**
  * CancelTask cancels an assignment.
  *
  * @generated from message reparto.v1.CancelTask
@@ -601,7 +689,7 @@ export type CancelTask = Message<"reparto.v1.CancelTask"> & {
  * Use `create(CancelTaskSchema)` to create a new message.
  */
 export const CancelTaskSchema: GenMessage<CancelTask> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 9);
+  messageDesc(file_reparto_v1_worker, 11);
 
 /**
  * Heartbeat is sent when there is nothing else to send; see HEARTBEATS.
@@ -616,7 +704,7 @@ export type Heartbeat = Message<"reparto.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 10);
+  messageDesc(file_reparto_v1_worker, 12);
 
 /**
  * Drain announces that its sender is leaving; see LEAVING.
@@ -645,7 +733,7 @@ export type Drain = Message<"reparto.v1.Drain"> & {
  * Use `create(DrainSchema)` to create a new message.
  */
 export const DrainSchema: GenMessage<Drain> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 11);
+  messageDesc(file_reparto_v1_worker, 13);
 
 /**
  * WorkerService is for workers: programs that run tasks. A worker connects to the
@@ -686,6 +774,14 @@ export const WorkerService: GenService<{
    * Keep each result until its token is in `acked_tokens`, and send it again after
    * reconnecting. Then a result is not lost when the stream breaks, or when the balancer
    * dies before the result is on disk.
+   *
+   * OUTPUT. For an assignment with `takes_output`, the worker may send `output`: data, log
+   * lines and progress, numbered from 1 without gaps. Send all items before the result or in its
+   * frame, and name the last number in TaskResult.output_items. Keep each item until
+   * `output_acks` covers it or the result is acknowledged, and after reconnecting send those
+   * again, before the result. The balancer drops duplicates. Hold at most 256 KiB of
+   * unacknowledged items for a task: then block the handler's data, and drop its log lines.
+   * Send progress at most five times a second, and also in `progress`.
    *
    * CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
    * may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

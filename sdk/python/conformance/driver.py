@@ -62,6 +62,18 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
             return json.dumps(ctx.metadata)
         case "echo_inputs":
             return ",".join(f"{i.id}={i.reason or i.result(str)}" for i in ctx.inputs)
+        case "echo_task":
+            return f"{ctx.key}/{ctx.priority}"
+        case "emit":
+            for i in range(1, n + 1):
+                await ctx.emit(str(i).ljust(order.get("size", 0), "."))
+                emit("emitted", task=ctx.task_id, n=i)
+            if message:
+                ctx.log(message)
+            if order.get("hang"):
+                await released.wait()
+        case "caused":
+            raise RuntimeError(message) from OSError(order["value"])
         case "fail":
             raise reparto.Fail(message, **options(order, "reason"))
         case "retry":

@@ -34,6 +34,7 @@ from ._errors import (
     WorkerError,
 )
 from ._graphs import Step
+from ._hooks import Next
 from ._info import Attempt, State, TaskInfo
 from ._inputs import Input
 from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
@@ -59,6 +60,7 @@ __all__ = [
     "EnqueueOptions",
     "Fail",
     "Input",
+    "Next",
     "NoVerdict",
     "OUTBOX_SQL",
     "OutboxRow",

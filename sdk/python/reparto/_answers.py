@@ -47,6 +47,9 @@ class Answers:
     def __len__(self) -> int:
         return len(self._frames)
 
+    def __contains__(self, token: object) -> bool:
+        return token in self._frames
+
     def add(self, token: int, frame: bytes) -> None:
         """Send an answer now, or in the next session."""
         if self._send:
@@ -87,4 +90,5 @@ class Answers:
         most = max(0, min(self.max_result, self.max_message - (len(frame) - size)))
         if size <= most:
             return frame
-        return encode(answer, Failure(reason="RESULT_TOO_LARGE", message=too_large(size, most)))
+        failure = Failure(reason="RESULT_TOO_LARGE", message=too_large(size, most))
+        return encode(answer, failure, output_items=answer.output_items)

@@ -7,9 +7,11 @@ import contextvars
 import hashlib
 import threading
 import time
+from concurrent.futures import Future
 from pathlib import Path
-from typing import Callable, TypeVar
+from typing import Awaitable, Callable, Generator, Protocol, TypeVar
 
+from . import _codecs
 from ._client import Client
 from ._codecs import Codec
 from ._handler_clients import HandlerClients
@@ -23,6 +25,26 @@ T = TypeVar("T")
 current: contextvars.ContextVar[Context] = contextvars.ContextVar("reparto.context")
 
 _wakeup_lock = threading.Lock()
+
+_ITEM_BYTES = 16 << 10
+
+
+class Sink(Protocol):
+    """Takes the output of handlers, from any thread."""
+
+    def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
+        """Take an item, or return a future that is done once it has been taken."""
+
+    def log(self, ctx: Context, line: str) -> None:
+        """Take a line, or drop it."""
+
+
+class _Done:
+    def __await__(self) -> Generator[None, None, None]:
+        yield from ()
+
+
+_DONE = _Done()
 
 
 def current_context() -> Context | None:
@@ -45,6 +67,7 @@ class Context:
         "_on_cancel",
         "_result_metadata",
         "_clients",
+        "_sink",
         "_input_files",
     )
 
@@ -54,12 +77,14 @@ class Context:
         received: float,
         report: Callable[[pb.Progress], None],
         clients: HandlerClients | None = None,
+        sink: Sink | None = None,
     ) -> None:
         """Only the SDK makes contexts. In tests, use `reparto.testing.call`."""
         self._assignment = assignment
         self._received = received
         self._report = report
         self._clients = clients
+        self._sink = sink
         self._input_files: dict[int, Path] | None = None  # by position
         self._reason: str | None = None
         self._exit: BaseException | None = None  # of a task or callback that the handler started
@@ -87,6 +112,16 @@ class Context:
     def attempt(self) -> int:
         """The number of this attempt, from 1."""
         return self._assignment.attempt
+
+    @property
+    def key(self) -> str:
+        """The tenant or user that the task is for; empty if it has none."""
+        return self._assignment.key
+
+    @property
+    def priority(self) -> int:
+        """1 (urgent) to 5 (idle); 0 if the balancer is too old to send it and `key`."""
+        return self._assignment.priority
 
     @property
     def metadata(self) -> dict[str, str]:
@@ -172,13 +207,50 @@ class Context:
         self.raise_if_cancelled()
 
     def progress(self, percent: float, message: str = "") -> None:
-        """Show operators how far the task is: 0 to 100, with a message that is cut at 1 KiB.
+        """Report how far the task is: 0 to 100, with a message that is cut at 1 KiB.
 
-        It never blocks. The worker sends the latest report, ten times a second at most.
+        It never blocks. The worker sends the latest report five times a second at most. Operators
+        see it, and so do the readers of an enqueued task's output, who always get the last one.
         """
         percent = min(100, max(0, percent))
         token = self._assignment.token
         self._report(pb.Progress(token=token, percent=percent, message=clip(message, 1024)))
+
+    def emit(self, value: object) -> Awaitable[None]:
+        """Add a partial result to the task's output: `await` it, except in a plain `def`.
+
+        The value is encoded like a result. The call waits while the balancer has not stored
+        256 KiB of the task's output. It does nothing for a submitted task, which has no output.
+
+        Raises:
+            ValueError: The value has more than 16 KiB.
+            asyncio.CancelledError: The task is cancelled.
+        """
+        data = _codecs.encode(value)
+        if not isinstance(data, bytes):
+            raise TypeError("emit can't send a file: emit its bytes, up to 16 KiB at a time")
+        if len(data) > _ITEM_BYTES:
+            raise ValueError(
+                f"the item has {len(data)} bytes; at most {_ITEM_BYTES} are allowed: "
+                "emit it in parts"
+            )
+        self.raise_if_cancelled()
+        if self._sink and (taken := self._sink.emit(self, data)):
+            if asyncio._get_running_loop():
+                return asyncio.wrap_future(taken)
+            taken.result()
+        return _DONE
+
+    def log(self, message: object, *args: object) -> None:
+        """Add `message % args` to the task's log, line by line; each is cut at 16 KiB.
+
+        It never blocks: where `emit` would, lines are dropped and counted. It does nothing for a
+        submitted task. For the lines of `logging`, see `capture_logs` of `Worker`.
+        """
+        if self._sink:
+            text = str(message) % args if args else str(message)
+            for line in text.removesuffix("\n").split("\n"):
+                self._sink.log(self, clip(line.removesuffix("\r"), _ITEM_BYTES))
 
     def _lent(self) -> HandlerClients:
         if not self._clients:

@@ -4,7 +4,7 @@ import contextlib
 import functools
 import tempfile
 from pathlib import Path
-from typing import Any, Callable, Mapping
+from typing import Any, Awaitable, Callable, Mapping
 
 from ._answers import Answers, too_large
 from ._blobs import Blobs
@@ -28,6 +28,8 @@ class Executor:
     ) -> None:
         self._settings = settings
         self._limits = limits
+        #: Whether the pool may call an async handler itself, instead of `run`.
+        self.direct = not settings.tracing and not settings.hooks.middleware
         self._unary = Unary(settings.endpoint, ConnectTimeout(60))
         self._blobs = Blobs(self._unary)
         self._pools = {
@@ -57,13 +59,11 @@ class Executor:
             if any(input.HasField("result_download") for input in ctx._assignment.inputs):
                 directory = tempfile.TemporaryDirectory(prefix="reparto-inputs-")
                 await self._download_inputs(ctx, Path(cleanup.enter_context(directory)))
-            in_thread = functools.partial(self._in_thread, handler, ctx)
-            if isinstance(handler, Method):
-                result = await handler.serve(ctx, payload, in_thread)
-            elif handler.is_async:
-                result = await handler.call(ctx, payload)
+            if self._settings.hooks.middleware:
+                call = self._settings.hooks.wrap(functools.partial(self._call, handler))
+                result = await call(ctx, payload)
             else:
-                result = await handler.call_plain(ctx, payload, in_thread)
+                result = await self._call(handler, ctx, payload)
             stored = await self.store(handler.encode(result), ctx)
         return stored
 
@@ -90,6 +90,15 @@ class Executor:
         finally:
             if not isinstance(result, bytes):
                 result.close()
+
+    def _call(self, handler: Handler, ctx: Context, payload: Any) -> Awaitable[Any]:
+        in_thread = functools.partial(self._in_thread, handler, ctx)
+        if isinstance(handler, Method):
+            return handler.serve(ctx, payload, in_thread)
+        if handler.is_async:
+            pending: Awaitable[Any] = handler.call(ctx, payload)
+            return pending
+        return handler.call_plain(ctx, payload, in_thread)
 
     def _check_size(self, size: int) -> None:
         if 0 < (most := self._settings.max_payload) < size:

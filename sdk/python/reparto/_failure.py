@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from ._context import Context
 from ._errors import Fail, Retry
 from ._exits import from_signal
+from ._handler import Handler
+from ._stack import stack_of
 from ._text import clip, shorten
 from ._time import milliseconds
 from .v1.task_pb2 import Failure
@@ -28,20 +30,31 @@ class StatusFailure(Fail):
         self.status = status
 
 
-def failure_of(error: BaseException, ctx: Context) -> Failure:
+def failure_of(error: BaseException, ctx: Context, handler: Handler | None = None) -> Failure:
     """Return the answer for a handler that raised `error`, and log what was not intended."""
     if ctx._exit is not None:
-        return Failure(reason="PANIC", message=describe(ctx._exit))
+        return Failure(reason="PANIC", message=describe(ctx._exit), stack=stack_of(ctx._exit))
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
     if reason := ctx.cancel_reason or (not ctx.time_remaining and ctx._timeout_reason()):
         return cancellation(reason)
     errors = list(_leaves(error))
-    if all(isinstance(each, (Fail, Retry)) for each in errors):
-        return _intended(errors, describe(error))
-    log_error(error, "task %s of %s failed", ctx.task_id, ctx.function)
-    # A program that ends abruptly interrupts all its asyncio tasks, through no fault of theirs.
-    interrupted = isinstance(error, asyncio.CancelledError) or from_signal(error)
-    return Failure(reason="PANIC", message=describe(error), retry=interrupted)
+    unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
+    if unexpected:
+        log_error(error, "task %s of %s failed", ctx.task_id, ctx.function)
+    if not unexpected or handler and all(map(handler.policy.matches, unexpected)):
+        failure = _intended(
+            [each if isinstance(each, (Fail, Retry)) else Retry() for each in errors]
+        )
+        if handler and failure.retry and not failure.retry_after_ms:
+            failure.retry_after_ms = milliseconds(handler.policy.wait(ctx.attempt))
+    else:
+        # A program that ends abruptly interrupts all its asyncio tasks, through no fault of theirs.
+        interrupted = isinstance(error, asyncio.CancelledError) or from_signal(error)
+        failure = Failure(reason="PANIC", retry=interrupted)
+    failure.message = describe(error)
+    if not isinstance(error, StatusFailure):
+        failure.stack = stack_of(error)
+    return failure
 
 
 def cancellation(reason: str) -> Failure:
@@ -73,13 +86,13 @@ def log_error(error: BaseException, message: str, *args: object) -> None:
         log.error(f"{message}: %s", *args, type(error).__name__)
 
 
-def _intended(errors: list[BaseException], message: str) -> Failure:
+def _intended(errors: list[BaseException]) -> Failure:
     """Of several, a Fail counts before any Retry, and the longest wait before the others."""
     retries = [each for each in errors if isinstance(each, Retry)]
     fails = [each for each in errors if not isinstance(each, Retry)]
     first = fails[0] if fails else max(retries, key=lambda each: each.after)
     reason = clip(_text(getattr(first, "reason", "")), 128) or "HANDLER_ERROR"
-    failure = Failure(reason=reason, message=message)
+    failure = Failure(reason=reason)
     if isinstance(first, Retry):
         failure.retry, failure.retry_after_ms = True, milliseconds(first.after)
     elif isinstance(first, StatusFailure):

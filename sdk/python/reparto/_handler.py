@@ -12,6 +12,7 @@ from typing import Any, Awaitable, Callable
 from . import _codecs
 from ._context import Context
 from ._errors import Fail
+from ._retry_policy import RetryPolicy
 from ._signature import Convention, body_of, convention_of
 from ._text import shorten
 
@@ -33,9 +34,11 @@ class Handler:
         function: Callable[..., Any],
         codec: _codecs.Codec[Any] | None = None,
         threads: int | None = None,
+        policy: RetryPolicy | None = None,
     ) -> None:
         self.name: str = getattr(function, "__qualname__", repr(function))
         self.threads = threads
+        self.policy = policy or RetryPolicy()
         self.pool_owner: object = self  # handlers with the same owner share their threads
         body = body_of(function)
         #: Whether to await `call` on the loop. Otherwise use `call_plain`.

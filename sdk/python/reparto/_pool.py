@@ -1,6 +1,7 @@
 """The assignments of a worker, from their arrival to their answer."""
 
 import asyncio
+import contextlib
 import contextvars
 import logging
 import sys
@@ -8,7 +9,7 @@ import time
 from collections import OrderedDict
 from typing import Iterable, Iterator, Mapping, Sequence
 
-from . import _answers
+from . import _answers, _capture, _exits
 from ._context import Context, current
 from ._errors import Fail
 from ._executor import Executor
@@ -17,6 +18,7 @@ from ._failure import STOPPING, cancellation, failure_of, log_error
 from ._handler import Handler
 from ._handler_clients import HandlerClients
 from ._isolation import reuse_check
+from ._output import Outputs
 from ._settings import Settings
 from ._threads import resolve
 from ._wire import result_frame
@@ -48,7 +50,7 @@ class Pool:
         self._running: dict[int, Context] = {}  # those with a slot
         self._batch: list[Context] = []  # those of them that begin in the next turn of the loop
         self._idle: asyncio.Future[None] | None = None  # for `close`
-        self._progress: dict[int, pb.Progress] = {}  # written by the threads of handlers too
+        self.outputs = Outputs(self._running, self.answers)
         self._cancelled: dict[Context, float] = {}  # when; only those that may still run
         self._outliving: set[Context] = set()  # those of them that have been logged
         self._giving_back = False
@@ -61,6 +63,15 @@ class Pool:
     def held(self) -> int:
         """The number of assignments without an acknowledged answer."""
         return self.unfinished + len(self.answers)
+
+    @contextlib.contextmanager
+    def installed(self) -> Iterator[None]:
+        """Catch the exits of handlers during the block, and their log records if that is wanted."""
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(_exits.caught(self._catch_exit))
+            if self._settings.capture_logs:
+                stack.enter_context(_capture.captured(self.outputs))
+            yield
 
     def add(self, tasks: Sequence[pb.AssignTask]) -> None:
         """Accept the tasks of a frame. Raise ValueError if they violate the protocol."""
@@ -77,6 +88,7 @@ class Pool:
         elif (ctx := self._running.get(token)) and not ctx.cancelled:
             ctx._cancel(reason)  # only once, so that the handler can clean up
             self._cancelled[ctx] = time.monotonic()
+            self.outputs.cancel(token)
             if ctx._task and ctx._interruptible:
                 ctx._task.cancel(reason)
 
@@ -107,9 +119,9 @@ class Pool:
                 *(len(self._outliving), self._settings.slots),
             )
 
-    def catch_exit(self, ctx: Context, error: BaseException) -> bool:
+    def _catch_exit(self, ctx: Context, error: BaseException) -> bool:
         """Fail a task because code that its handler started has exited; see _exits.Catcher."""
-        if ctx._report != self._report:
+        if ctx._sink is not self.outputs:
             return False
         log_error(error, "code that task %s of %s started has exited", ctx.task_id, ctx.function)
         if self._running.get(token := ctx._assignment.token) is ctx and not ctx.cancelled:
@@ -140,10 +152,6 @@ class Pool:
             task = ctx._assignment
             yield pb.RunningTask(task_id=task.task_id, attempt=task.attempt, token=task.token)
 
-    def take_progress(self) -> list[pb.Progress]:
-        reports = [self._progress.pop(token) for token in self._progress.copy()]
-        return [report for report in reports if report.token in self._running]
-
     def describe_current(self) -> str:
         """Name the code that the loop runs at this moment. Any thread may call it."""
         active = asyncio.current_task(self._loop)
@@ -152,17 +160,15 @@ class Pool:
                 return f"the handler {handler.name} of {ctx.function} (task {ctx.task_id})"
         return "the code below"
 
-    def _report(self, progress: pb.Progress) -> None:
-        self._progress[progress.token] = progress
-
     def _admit(self, tasks: Sequence[pb.AssignTask]) -> None:
-        now, report, slots = time.monotonic(), self._report, self._settings.slots
+        now, slots = time.monotonic(), self._settings.slots
+        clients, outputs, report = self._clients, self.outputs, self.outputs.progress
         running, waiting, batch = self._running, self._waiting, self._batch
         for task in tasks[:]:
             token = task.token
             if token in running or token in waiting:
                 raise ValueError(f"it assigned the token {token} twice")
-            ctx = Context(task, now, report, self._clients)
+            ctx = Context(task, now, report, clients, outputs)
             if len(running) < slots:
                 if not batch:
                     self._schedule_batch()
@@ -197,7 +203,7 @@ class Pool:
 
     async def _run(self, batch: Iterable[Context], only: Context | None = None) -> None:
         """Call handlers in order. `only` is set if this asyncio task was made for that one."""
-        answers, traced = self.answers, self._settings.tracing
+        answers, with_output, direct = self.answers, self.outputs.tasks, self._executor.direct
         most = self._settings.max_payload or sys.maxsize
         this = only._task if only else asyncio.current_task(self._loop)
         reusable = None if only else reuse_check(self._loop)
@@ -206,14 +212,14 @@ class Pool:
             token = task.token
             current.set(ctx)
             ctx._task, ctx._interruptible = this, True
+            handler = self.handlers.get(task.function)
             try:
                 if ctx._reason:
                     ctx.raise_if_cancelled()
-                handler = self.handlers.get(task.function)
                 if handler is None:
                     message = f"the worker does not offer {task.function}"
                     raise Fail(message, reason="UNKNOWN_FUNCTION")
-                usual = handler.is_async and not traced and not task.inputs
+                usual = handler.is_async and direct and not task.inputs
                 if usual and 0 < len(payload := task.payload) <= most:
                     # The usual case of Executor.run, without the cost of the others.
                     value = payload if handler.takes_bytes else handler.decode(payload)
@@ -226,9 +232,9 @@ class Pool:
                         frame = _answers.frame_for(ctx, await self._executor.store(result, ctx))
                 else:
                     frame = _answers.frame_for(ctx, await self._executor.run(handler, ctx))
-                answers.add(token, frame)
+                answers.add(token, self.outputs.finish(token, frame) if with_output else frame)
             except BaseException as error:
-                answers.add(token, _answers.frame_for(ctx, failure_of(error, ctx)))
+                await self._fail(handler, ctx, error)
                 if from_signal(error) or self._loop.is_closed():
                     raise
             finally:
@@ -240,3 +246,9 @@ class Pool:
                     resolve(self._idle, None)
             if not reusable or not reusable():
                 break
+
+    async def _fail(self, handler: Handler | None, ctx: Context, error: BaseException) -> None:
+        failure, token = failure_of(error, ctx, handler), ctx._assignment.token
+        if (ctx._exit or not ctx.cancelled) and not self._loop.is_closed():
+            await self._settings.hooks.report(ctx, ctx._exit or error)
+        self.answers.add(token, self.outputs.finish(token, _answers.frame_for(ctx, failure)))

@@ -9,7 +9,6 @@ import secrets
 import time
 from typing import Mapping
 
-from . import _exits
 from ._errors import Code, NoVerdict, WorkerError
 from ._handler import Handler
 from ._pool import Pool
@@ -118,7 +117,7 @@ class Runner:
         self._watchdog = Watchdog(self._settings.stall_timeout, self._pool.describe_current)
         self._timer = self.loop.call_later(_TICK, self._tick)
         try:
-            with _exits.caught(self._pool.catch_exit):
+            with self._pool.installed():
                 await self._serve()
         except WorkerError as error:
             log.error("%s", error)  # within `async with`, it may be raised only much later
@@ -167,6 +166,7 @@ class Runner:
             session.stream.abort("the worker has ended")
             self._session = None
             self._pool.answers.detach()
+            self._pool.outputs.detach()
 
     def _finished(self) -> bool:
         return self._given_up.done() or self._stopping.done() and not self._pool.held
@@ -184,6 +184,7 @@ class Runner:
         self._watchdog.feed()
         self._pool.cancel_overdue()
         self._pool.log_outliving()
+        self._pool.outputs.tick()
         if self._session:
             self._session.tick(_TICK)
         if self._stopping.done():

@@ -80,7 +80,7 @@ class Session:
             self.stream.abort("the worker is stopping")
 
     def tick(self, period: float) -> None:
-        """Send progress and check the time limits; call it every `period` seconds."""
+        """Check the time limits; call it every `period` seconds."""
         self.stream.silence += period
         if self.stream.silence > self._silence_limit + period:
             self._settings.endpoint.suspect()
@@ -88,13 +88,14 @@ class Session:
         elif self.closed_at and time.monotonic() > self.closed_at + _CLOSE_TIMEOUT:
             self.stream.abort("the balancer did not end the stream")
         elif self.ack:
-            for report in self._pool.take_progress():
-                self.stream.send(pb.WorkRequest(progress=[report]).SerializeToString())
             self._close_if_drained()
 
     def _receive(self, encoded: bytes) -> None:
         frame = pb.WorkResponse.FromString(encoded)
         self._pool.answers.acknowledge(frame.acked_tokens[:])
+        if self._pool.outputs.tasks:
+            for output_ack in frame.output_acks:
+                self._pool.outputs.acknowledge(output_ack)
         if not self.ack:
             if not frame.HasField("ack"):
                 raise ValueError("the first frame has no ack")
@@ -117,6 +118,7 @@ class Session:
             max_items=limits.max_frame_tasks, max_bytes=limits.max_message_bytes, idle=interval
         )
         self._changed()  # a drain goes first, so that the answers make no room for new tasks
+        self._pool.outputs.attach(self.stream.send)  # items go before their result
         self._pool.answers.attach(self.stream.send, ack)
         functions, address = ", ".join(self._pool.handlers), self._settings.endpoint.address
         log.info("worker %s offers %s at %s", self._settings.id, functions, address)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from ._blobs import IN_MEMORY
 from ._endpoint import Endpoint
+from ._hooks import Hooks
 from ._options import ClientOptions
 from ._text import quote
 from ._tracing import Tracing
@@ -28,6 +29,8 @@ class Settings:
     tracing: Tracing | None
     client_address: str
     client_options: ClientOptions
+    capture_logs: bool
+    hooks: Hooks
 
     def __post_init__(self) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._:@-]{0,128}", self.id):

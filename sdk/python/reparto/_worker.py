@@ -17,6 +17,9 @@ from ._codecs import Codec
 from ._endpoint import TLS, Endpoint, refuse_fork
 from ._errors import WorkerError
 from ._handler import Handler
+from ._hooks import ErrorHook, Hooks, Middleware
+from ._options import Backoff
+from ._retry_policy import RetryOn, RetryPolicy
 from ._runner import Runner
 from ._runners import Runners
 from ._settings import MAX_SLOTS, Settings, check_range, random_id
@@ -26,6 +29,8 @@ from ._time import Duration, seconds
 from ._tracing import Tracing
 
 F = TypeVar("F", bound=Callable[..., Any])
+M = TypeVar("M", bound=Middleware)
+H = TypeVar("H", bound=ErrorHook)
 
 _SAME_SIGNAL = 0.5  # seconds; a terminal and a launcher may both pass on one Ctrl-C
 
@@ -54,6 +59,8 @@ class Worker:
             64 MiB from the blob store, and any size for a handler that takes a file.
         labels: Shown to operators; at most 64 entries and 16 KiB.
         build: The program's version, shown to operators.
+        capture_logs: Also add to a task's log what its handler logs with `logging`. If the program
+            has not configured `logging`, the worker calls `basicConfig` with the level INFO.
         tls, token, token_file, insecure, tracer_provider: See `ClientOptions`.
 
     Raises:
@@ -75,6 +82,7 @@ class Worker:
         max_payload: int | None = None,
         labels: Mapping[str, str] | None = None,
         build: str = "",
+        capture_logs: bool = False,
         tls: TLS | bool = False,
         token: str | Callable[[], str] | None = None,
         token_file: str | os.PathLike[str] | None = None,
@@ -101,6 +109,8 @@ class Worker:
                 "insecure": insecure,
                 "tracer_provider": tracer_provider,
             },
+            capture_logs=capture_logs,
+            hooks=Hooks(),
         )
         self._handlers: dict[str, Handler] = {}
         if all_addresses:
@@ -111,7 +121,13 @@ class Worker:
 
     @_keywords.checked
     def task(
-        self, function: str, *, threads: int | None = None, codec: Codec[Any] | None = None
+        self,
+        function: str,
+        *,
+        threads: int | None = None,
+        codec: Codec[Any] | None = None,
+        retry_on: RetryOn | None = None,
+        backoff: Backoff | None = None,
     ) -> Callable[[F], F]:
         """Return a decorator that adds the handler for `function` and leaves it unchanged.
 
@@ -123,13 +139,18 @@ class Worker:
         payload that does not match fails the task with reason INVALID_PAYLOAD.
 
         A handler may raise `Fail` or `Retry`. Any other exception is logged with its traceback,
-        and fails the task with reason PANIC.
+        and fails the task with reason PANIC, unless `retry_on` names it.
 
         Args:
             function: 1 to 128 letters, digits and ._/- that don't begin with _.
             threads: How many calls of a plain `def` run at once; by default `slots`. A task that
                 waits for a thread occupies a slot.
             codec: The format of payload and result, instead of the annotations.
+            retry_on: The exceptions that count as `Retry`: a class, a tuple of classes, or a
+                function that takes the exception. A `Fail` never does. The task's `max_attempts`
+                still applies.
+            backoff: The waits after these, and after a `Retry` without `after`. By default, the
+                task's own.
 
         Raises:
             TypeError: The handler has other parameters, or a type that can't be decoded.
@@ -141,12 +162,46 @@ class Worker:
         check_function(function)
         if threads is not None:
             check_range("threads", threads, 1, MAX_SLOTS)
+        policy = RetryPolicy(retry_on, backoff)
 
         def add(handler: F) -> F:
-            self._add(function, Handler(handler, codec, threads))
+            self._add(function, Handler(handler, codec, threads, policy))
             return handler
 
         return add
+
+    def middleware(self, middleware: M) -> M:
+        """Add an `async def` around every handler, plain ones too; the first is the outermost::
+
+            @worker.middleware
+            async def as_tenant(ctx: Context, payload: object, call_next: Next) -> object:
+                tenant.set(ctx.key)  # the handler sees context variables
+                return await call_next(ctx, payload)
+
+        It gets the decoded payload, and the result before that is encoded. What it raises counts
+        like an exception of the handler.
+
+        Raises:
+            TypeError: It is not async, or has other parameters.
+            RuntimeError: The worker is running.
+        """
+        self._refuse_running()
+        self._settings.hooks.add_middleware(middleware)
+        return middleware
+
+    def on_error(self, hook: H) -> H:
+        """Add a function of `(ctx, error)`, plain or async, for exceptions that end an attempt.
+
+        That includes `Fail` and `Retry`, but no cancellation. The hook runs on the event loop,
+        before the failure is sent, and can't change it. Its own exceptions are logged.
+
+        Raises:
+            TypeError: It has other parameters.
+            RuntimeError: The worker is running.
+        """
+        self._refuse_running()
+        self._settings.hooks.add_error_hook(hook)
+        return hook
 
     def run(self) -> None:
         """Work on a new event loop, and block until the worker has stopped.
@@ -235,11 +290,14 @@ class Worker:
             post(runner.loop, runner.stop)
 
     def _add(self, function: str, handler: Handler) -> None:
-        if self._running():
-            raise RuntimeError("the worker is running: add all handlers before it starts")
+        self._refuse_running()
         if function in self._handlers:
             raise ValueError(f"the function {function!r} has a handler already")
         self._handlers[function] = handler
+
+    def _refuse_running(self) -> None:
+        if self._running():
+            raise RuntimeError("the worker is running: add all handlers before it starts")
 
     def _running(self) -> bool:
         return bool(self._runner and not self._runner.task.done())

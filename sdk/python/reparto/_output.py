@@ -1,0 +1,180 @@
+"""Sends the data, log lines and progress of handlers; see OUTPUT in worker.proto."""
+
+import asyncio
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Container, Mapping
+from concurrent.futures import Future
+from typing import Any
+
+from ._context import Context
+from .v1 import worker_pb2 as pb
+
+_WINDOW = 256 << 10  # unacknowledged bytes of one task
+_PROGRESS_INTERVAL = 0.2
+
+
+class _TaskOutput:
+    """The output of one assignment."""
+
+    def __init__(self, assignment: pb.AssignTask) -> None:
+        self.token, self.stored = assignment.token, assignment.takes_output
+        self.finished = False
+        self.last = 0  # the number of the newest item
+        self.frames: deque[bytes] = deque()  # the unacknowledged items, up to `last`
+        self.size = 0  # of `frames`
+        self.blocked: deque[tuple[bytes, Future[None]]] = deque()
+        self.dropped_lines = 0
+        self.progress: pb.Progress | None = None  # not yet sent as Progress
+        self.progress_item: pb.Progress | None = None  # not yet an item
+        self.progress_due = 0.0
+
+    def has_room(self, size: int) -> bool:
+        return self.size + size <= _WINDOW
+
+
+class Outputs:
+    """The `Sink` of a worker. It keeps items across sessions until they are acknowledged.
+
+    Any thread may call `emit`, `log` and `progress`; only the loop calls the other methods.
+    """
+
+    def __init__(self, running: Mapping[int, Context], answered: Container[int]) -> None:
+        #: By token; only assignments that have output.
+        self.tasks: dict[int, _TaskOutput] = {}
+        self._running, self._answered = running, answered
+        self._lock = threading.RLock()  # a finalizer or a signal handler may log under it
+        self._send: Callable[[bytes], None] | None = None
+
+    def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
+        with self._lock:
+            ctx.raise_if_cancelled()  # under the lock, so that `cancel` finds every waiter
+            if not (out := self._open(ctx)):
+                return None
+            if not out.blocked and out.has_room(len(data)):
+                self._append(out, data=data)
+                return None
+            admitted: Future[None] = Future()
+            out.blocked.append((data, admitted))
+            return admitted
+
+    def log(self, ctx: Context, line: str) -> None:
+        with self._lock:
+            if not (out := self._open(ctx)):
+                return
+            if out.has_room(len(line.encode())):
+                self._report_dropped(out)
+                self._append(out, log=line)
+            else:
+                out.dropped_lines += 1
+
+    def progress(self, progress: pb.Progress) -> None:
+        with self._lock:
+            if (ctx := self._running.get(progress.token)) and (out := self._of(ctx)):
+                out.progress = progress
+                if out.stored:
+                    out.progress_item = progress
+                    self._send_progress(out)
+
+    def cancel(self, token: int) -> None:
+        """End the calls of `emit` that are blocked."""
+        with self._lock:
+            out = self.tasks.get(token)
+            while out and out.blocked:
+                _, admitted = out.blocked.popleft()
+                if admitted.set_running_or_notify_cancel():
+                    admitted.set_exception(asyncio.CancelledError())
+
+    def finish(self, token: int, answer: bytes) -> bytes:
+        """Send what is left of a task's output, and return its answer with the last number."""
+        with self._lock:
+            if not (out := self.tasks.get(token)):
+                return answer
+            out.finished = True
+            self._admit(out)
+            self._report_dropped(out)
+            self._append_progress(out)
+        if not out.last:
+            return answer
+        frame = pb.WorkRequest.FromString(answer)
+        frame.task_results[0].output_items = out.last
+        return bytes(frame.SerializeToString())
+
+    def acknowledge(self, ack: pb.OutputAck) -> None:
+        with self._lock:
+            if out := self.tasks.get(ack.token):
+                while out.frames and out.last - len(out.frames) < ack.number:
+                    out.size -= len(out.frames.popleft())
+                self._admit(out)
+
+    def attach(self, send: Callable[[bytes], None]) -> None:
+        """Begin a session, and send all items that are not acknowledged."""
+        self.tick()
+        with self._lock:
+            self._send = send
+            for out in list(self.tasks.values()):
+                for frame in list(out.frames):
+                    send(frame)
+
+    def detach(self) -> None:
+        with self._lock:
+            self._send = None
+
+    def tick(self) -> None:
+        """Send the progress that is due, and forget tasks whose answer is acknowledged."""
+        with self._lock:
+            for token, out in list(self.tasks.items()):
+                if token in self._running:
+                    self._send_progress(out)
+                elif token not in self._answered:
+                    del self.tasks[token]
+
+    def _open(self, ctx: Context) -> _TaskOutput | None:
+        return self._of(ctx) if ctx._assignment.takes_output else None
+
+    def _of(self, ctx: Context) -> _TaskOutput | None:
+        """Return None once the handler has returned; a thread that it started may still run."""
+        token = ctx._assignment.token
+        if self._running.get(token) is not ctx:
+            return None
+        if not (out := self.tasks.get(token)):
+            out = self.tasks[token] = _TaskOutput(ctx._assignment)
+        return None if out.finished else out
+
+    def _append(self, out: _TaskOutput, **content: Any) -> None:
+        request = pb.WorkRequest()
+        request.output.add(token=out.token).items.add(number=out.last + 1, **content)
+        frame = request.SerializeToString()
+        out.last += 1
+        out.frames.append(frame)
+        out.size += len(frame)
+        if self._send:
+            self._send(frame)
+
+    def _admit(self, out: _TaskOutput) -> None:
+        while out.blocked and (out.finished or out.has_room(len(out.blocked[0][0]))):
+            data, admitted = out.blocked.popleft()
+            if admitted.set_running_or_notify_cancel():
+                self._append(out, data=data)
+                admitted.set_result(None)
+
+    def _report_dropped(self, out: _TaskOutput) -> None:
+        if count := out.dropped_lines:
+            out.dropped_lines = 0
+            self._append(out, log=f"[{count} log lines were dropped]")
+
+    def _send_progress(self, out: _TaskOutput) -> None:
+        if (now := time.monotonic()) < out.progress_due:
+            return
+        if out.progress and self._send:
+            self._send(pb.WorkRequest(progress=[out.progress]).SerializeToString())
+            out.progress, out.progress_due = None, now + _PROGRESS_INTERVAL
+        if out.progress_item and out.has_room(out.progress_item.ByteSize()):
+            self._append_progress(out)
+            out.progress_due = now + _PROGRESS_INTERVAL
+
+    def _append_progress(self, out: _TaskOutput) -> None:
+        if report := out.progress_item:
+            out.progress_item = None
+            self._append(out, progress={"percent": report.percent, "message": report.message})

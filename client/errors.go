@@ -31,6 +31,9 @@ type TaskError struct {
 	WorkerID string
 	// RetryAfter is the wait before another attempt that the worker asked for, if any.
 	RetryAfter time.Duration
+	// Stack is where the handler failed. Only the Attempts that Get returns have it, and not for
+	// end users. A task keeps the newest 64 KiB of its stacks.
+	Stack string `json:",omitempty"`
 }
 
 func (e *TaskError) Error() string { return cmp.Or(e.Message, e.Reason, "the task failed") }

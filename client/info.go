@@ -62,6 +62,8 @@ type TaskInfo struct {
 	// was lost.
 	FailedAttempts int `json:"failed_attempts"`
 	LostAttempts   int `json:"lost_attempts"`
+	// NoRetry is why no attempt followed the last one, if the task has failed or expired.
+	NoRetry NoRetry `json:"no_retry,omitempty"`
 	// Attempts has the last 100 attempts, oldest first. List leaves out Attempts,
 	// Metadata and Result.
 	Attempts []Attempt         `json:"attempts"`
@@ -187,7 +189,7 @@ func errOf(t *pb.Task) error {
 func failureOf(id string, f *pb.Failure, attempt int, worker string) *TaskError {
 	return &TaskError{
 		TaskID: id, Reason: f.GetReason(), Message: f.GetMessage(), Retry: f.GetRetry(), Attempt: attempt, WorkerID: worker,
-		RetryAfter: time.Duration(f.GetRetryAfterMs()) * time.Millisecond,
+		RetryAfter: time.Duration(f.GetRetryAfterMs()) * time.Millisecond, Stack: f.GetStack(),
 	}
 }
 
@@ -208,7 +210,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		FailedAttempts: int(t.GetFailedAttempts()), LostAttempts: int(t.GetLostAttempts()), Metadata: t.GetMetadata(),
 		Payload: t.GetPayload(), Result: t.GetResult(), ContentWithheld: t.GetContentWithheld(), Err: errOf(t),
 		PayloadBlob: blobOf(t.GetPayloadBlob()), ResultBlob: blobOf(t.GetResultBlob()),
-		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(),
+		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(), NoRetry: noRetryOf(t.GetNoRetry()),
 		After: afterOf(t.GetAfter()), AfterCount: int(t.GetAfterCount()), Waiting: waitingOf(t.GetWaiting()), Cause: causeOf(t.GetCause()),
 	}
 	for _, a := range t.GetAttempts() {

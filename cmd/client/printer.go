@@ -142,6 +142,7 @@ type failureObject struct {
 	Message    string `json:"message"`
 	Retry      bool   `json:"retry,omitempty"` // the worker asked for another attempt
 	RetryAfter int64  `json:"retry_after_ms,omitempty"`
+	Stack      string `json:"stack,omitempty"`
 }
 
 // errorObject is why there is no result, as the API's Error. Without a code it repeats a failure.
@@ -181,7 +182,7 @@ func (p *printer) object(e *entry) *object {
 // cancelled or expired.
 func failureOf(err error) *failureObject {
 	if failed, ok := errors.AsType[*client.TaskError](err); ok {
-		return &failureObject{failed.Reason, failed.Message, failed.Retry, failed.RetryAfter.Milliseconds()}
+		return &failureObject{failed.Reason, failed.Message, failed.Retry, failed.RetryAfter.Milliseconds(), failed.Stack}
 	}
 	e := errorOf(err)
 	return &failureObject{Reason: e.Reason, Message: e.Message}

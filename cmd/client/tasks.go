@@ -94,6 +94,7 @@ func newExplain() *cobra.Command {
 			return c.json(x)
 		}
 		c.printf("%s\n", wrap(fmt.Sprintf("%s %s: %s", clean(x.ID), stateOf(x.State, x.Waiting), clean(x.Text)), c.width, 0))
+		c.printLastStack(ctx, &x)
 		return nil
 	})
 }
@@ -132,7 +133,7 @@ func (c *caller) show(t client.TaskInfo) error {
 	add("expires", at(t.ExpireAt), t.Finished.IsZero())
 	add("finished", at(t.Finished), !t.Finished.IsZero())
 	add("kept until", at(t.ForgetAt), !t.ForgetAt.IsZero())
-	add("attempts", fmt.Sprintf("%d failed of %d, %d lost", t.FailedAttempts, t.MaxAttempts, t.LostAttempts), true)
+	add("attempts", attemptsText(&t), true)
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
 		add("metadata", c.short(k+"="+t.Metadata[k], 100), true)
 	}
@@ -149,7 +150,11 @@ func (c *caller) show(t client.TaskInfo) error {
 		return c.out.failed()
 	}
 	c.printf("\n")
-	return c.table(attemptColumns, c.attempts(t.Attempts))
+	if err := c.table(attemptColumns, c.attempts(t.Attempts)); err != nil {
+		return err
+	}
+	c.printStacks(t.Attempts)
+	return c.out.failed()
 }
 
 var attemptColumns = []column{{head: "ATTEMPT"}, {head: "WORKER", least: 15}, {head: "STARTED"}, {head: "TOOK"}, {head: "ENDED", least: 10}}

@@ -120,7 +120,8 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
 	return nil
 }
 
-// failureToWire shortens texts again: older balancers stored them in full.
+// failureToWire shortens texts again: older balancers stored them in full. It leaves the stack to
+// addStacks.
 func failureToWire(f *task.Failure) *pb.Failure {
 	if f == nil {
 		return nil
@@ -159,7 +160,7 @@ func FailureFromWire(f *pb.Failure) *task.Failure {
 	}
 	return &task.Failure{
 		Reason: Cut(why, task.MaxFailureReason), Message: Cut(f.GetMessage(), task.MaxFailureMessage), Retry: f.GetRetry(),
-		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)), Status: string(f.GetStatus()),
+		RetryAfter: Millis(max(f.GetRetryAfterMs(), 0)), Status: string(f.GetStatus()), Stack: f.GetStack(),
 	}
 }
 

@@ -71,6 +71,10 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 		return nil, failed(ctx, s.log.log, err)
 	}
 	t := viewed(ctx, r, view)
+	addStacks(admission.From(ctx), t, r)
+	if !hasPayload(view, t, 0) {
+		t.Payload = nil
+	}
 	if err = s.completeAfter(ctx, t, r, view); err == nil && !req.GetBlobs() {
 		err = s.copyBlobs(ctx, t, r, view)
 	}

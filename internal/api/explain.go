@@ -172,7 +172,7 @@ func explainEnd(r *task.Record) string {
 	if !r.ForgetAt.IsZero() {
 		fmt.Fprintf(&b, "; it is remembered until %s", clock(r.ForgetAt))
 	}
-	return b.String() + "."
+	return b.String() + "." + explainNoRetry(r)
 }
 
 // countedUp is the position up to which the backend counts the tasks ahead of a task.

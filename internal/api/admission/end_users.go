@@ -37,3 +37,13 @@ func (c *Caller) ofUser() Limits {
 	l.TasksInFlight, l.QueuedBytes = 0, 0
 	return l
 }
+
+// SeesLogs reports whether the caller may see the log lines and stacks of a task of this owner.
+// They are for an app's developers, so its end users may not.
+func (c *Caller) SeesLogs(owner string) bool {
+	if c == nil {
+		return true
+	}
+	identity := c.identity.Load()
+	return c.SeesContent(owner) && (identity == nil || identity.User == "")
+}

@@ -180,3 +180,21 @@ components:
         state: {type: string, examples: [TASK_STATE_SUCCEEDED]}
         result: {type: string, contentEncoding: base64}
         failure: {type: object, properties: {reason: {type: string}, message: {type: string}}}
+        no_retry:
+          type: string
+          description: Why no attempt followed the last one, if the task has failed or expired.
+          enum: [NO_RETRY_NOT_REQUESTED, NO_RETRY_ATTEMPTS_USED, NO_RETRY_TIME_TO_LIVE, NO_RETRY_WORKERS_LOST]
+        attempts:
+          type: array
+          description: The last 100, oldest first. Listings have none.
+          items:
+            type: object
+            properties:
+              attempt: {type: integer}
+              worker_id: {type: string}
+              failure:
+                type: object
+                properties:
+                  reason: {type: string}
+                  message: {type: string}
+                  stack: {type: string, description: "Where the handler failed. Only from GET /v1/tasks/{id}, and not for end users."}

@@ -140,6 +140,11 @@ func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if t.GetFailedAttempts() > 0 && r.URL.Query().Has(waitParameter.name) { // WaitTask returns no stacks
+		if whole, _ := b.taskNow(r, t.GetTaskId()); whole.GetState() == t.GetState() {
+			t = whole
+		}
+	}
 	return writeTask(w, http.StatusOK, t)
 }
 

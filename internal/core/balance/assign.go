@@ -291,6 +291,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	x.Ref, x.Session, x.Token, x.Attempt = e.ref, ses, a.token, int(a.attempt)
 	w := &x.Task
 	w.Function, w.Payload, w.Blob, w.Metadata = e.task.Function, e.task.Payload, e.task.Blob, e.task.Metadata
+	w.Key, w.Priority = e.task.Key, uint8(e.task.Priority)
 	w.Deadline, w.TakesBlob = e.task.Deadline, e.task.TakesBlob || e.d != nil
 	if limit := e.task.AttemptTimeout; limit > 0 {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)

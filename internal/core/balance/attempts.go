@@ -97,6 +97,10 @@ func (e *entry) ended(wall time.Time, token uint64, f *task.Failure) {
 			again := !e.d.attempts[i].Ended.IsZero()
 			e.d.unsaved.add(attemptRange{int32(e.d.attempts[i].Number), again})
 			e.d.attempts[i].Ended, e.d.attempts[i].Failure = wall, f
+			if f != nil && f.Stack != "" {
+				from := task.TrimStacks(e.d.attempts)
+				e.d.unsaved.add(attemptRange{int32(from), from > 0})
+			}
 			return
 		}
 	}

@@ -52,11 +52,13 @@ type Effect struct {
 // Assign.
 type Work struct {
 	Function string
+	Key      string
 	Payload  []byte
 	Blob     *task.Blob // as in task.Task, like TakesBlob
 	Metadata map[string]string
 	// TakesBlob is always set for a durable task.
 	TakesBlob bool
+	Priority  uint8 // 1 to 5
 	Deadline  time.Time
 	// AttemptMargin is how long before Deadline this attempt times out. 0: it may run
 	// until Deadline.
@@ -72,9 +74,7 @@ type Work struct {
 
 // Origin is what another balancer must know of a task that it runs.
 type Origin struct {
-	Owner    string // as in task.Task
-	Key      string
-	Priority int
+	Owner string // as in task.Task
 	// Journal is where a durable task is stored; zero: the balancer's own journal.
 	Journal task.Journal
 	Durable bool
@@ -82,7 +82,7 @@ type Origin struct {
 
 // originOf returns the origin of e. Successive tasks share one if it is the same.
 func (ses *Session) originOf(e *entry) *Origin {
-	o := Origin{Owner: e.task.Owner, Key: e.task.Key, Priority: e.task.Priority, Durable: e.d != nil}
+	o := Origin{Owner: e.task.Owner, Durable: e.d != nil}
 	if e.d != nil {
 		o.Journal = e.d.journal
 	}

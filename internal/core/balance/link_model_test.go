@@ -140,7 +140,7 @@ func (n *node) receiveFromOwner(l *ownerLink, m *message) {
 	for i := range m.assign {
 		e := &m.assign[i]
 		t := &task.Task{
-			ID: e.TaskID, Foreign: int32(e.Attempt), Key: e.Task.Origin.Key, Function: e.Task.Function, Payload: e.Task.Payload,
+			ID: e.TaskID, Foreign: int32(e.Attempt), Key: e.Task.Key, Function: e.Task.Function, Payload: e.Task.Payload,
 			Deadline: e.Task.Deadline, MaxAttempts: 1, Owner: m.from.name,
 		}
 		if e.Task.AttemptMargin > 0 {

@@ -21,7 +21,7 @@ type Change struct {
 	// attempts in any case.
 	FromAttempt int
 	// Resumed means that an attempt from FromAttempt on was stored as ended, and now runs
-	// again or has ended differently. The store must discard the stored end.
+	// again, has ended differently or has lost its stack. The store must discard the stored end.
 	Resumed bool
 	// Callback is a QUEUED task, with its payload and metadata, that is stored if and only if the
 	// outcome in Record is, even after an error or a crash. It replaces a task of its ID, so the

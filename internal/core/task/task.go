@@ -158,7 +158,7 @@ type Outcome struct {
 func (o *Outcome) Bytes() int {
 	n := overhead + len(o.Result) + MetadataBytes(o.Metadata)
 	if o.Failure != nil {
-		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status)
+		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status) + len(o.Failure.Stack)
 	}
 	return n
 }
@@ -185,6 +185,8 @@ type Failure struct {
 	RetryAfter time.Duration
 	// Status is the encoded status that a gRPC method returned. Stores do not keep it.
 	Status string
+	// Stack is where the handler failed; see BoundStack. Stores keep it only in attempts.
+	Stack string
 }
 
 // Reasons of failures and cancellations, as they are sent to clients and workers.

@@ -358,7 +358,7 @@ const assignmentOverhead = 128
 
 // size returns the approximate size of the assignment in a frame.
 func (a *Assignment) size() int {
-	n := a.contentBytes() + assignmentOverhead
+	n := a.contentBytes() + len(a.Key) + assignmentOverhead
 	for k, v := range a.Metadata {
 		n += len(k) + len(v) + metadataOverhead
 	}

@@ -35,6 +35,7 @@ type Assignment struct {
 	Attempt  int
 	Token    uint64
 	Function string
+	Key      string
 	Payload  []byte
 	// Blob is set if the payload is in the blob store. Download then says where the worker
 	// gets it; it is nil for a worker that can't download: that one gets the Payload.
@@ -44,6 +45,7 @@ type Assignment struct {
 	Inputs []Input
 	// TakesBlob means that the worker may upload the result to the blob store.
 	TakesBlob bool
+	Priority  uint8 // 1 to 5
 	Metadata  map[string]string
 	Deadline  time.Time
 	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
@@ -77,8 +79,8 @@ type Session interface {
 	Heard()
 	// Results accepts the worker's answers in one step. A later frame acknowledges each;
 	// for a durable task only after the result is on disk. An output over the payload
-	// limit becomes a failure. In failures, messages are cut after 8 KiB and reasons
-	// after 128 bytes. The caller keeps the slice.
+	// limit becomes a failure. In failures, messages and stacks are cut to 8 KiB and
+	// reasons to 128 bytes. The caller keeps the slice.
 	Results(results []Result)
 	// Progress records the worker's progress with an assignment.
 	Progress(token uint64, p Progress)
@@ -245,6 +247,7 @@ func (s *session) Results(results []Result) {
 			r.Output = nil
 		} else if f := r.Failure; f != nil {
 			f.Reason, f.Message = cut(f.Reason, task.MaxFailureReason), cut(f.Message, task.MaxFailureMessage)
+			f.Stack = task.BoundStack(f.Stack)
 		}
 		if s.d.logTasks {
 			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)
@@ -389,7 +392,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	a := Assignment{
 		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token,
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
-		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin,
+		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob,
 	}
 	if e.Ref == d.delivery.foreign.task {

@@ -193,7 +193,7 @@ func (f *foreign) finish(o *task.Outcome) {
 		f.end(nil)
 	default:
 		f.answer.Failure = &linkpb.Failure{
-			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(), Status: []byte(x.Status),
+			Reason: x.Reason, Message: x.Message, Retry: x.Retry, RetryAfterUs: x.RetryAfter.Microseconds(), Status: []byte(x.Status), Stack: x.Stack,
 		}
 		f.end(&f.answer)
 	}
@@ -262,7 +262,7 @@ func (o *owner) fill(m *linkpb.Results) (n int) {
 		}
 		n++
 		size += len(f.result.GetOutput()) + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
-		size += len(f.result.GetFailure().GetMessage())
+		size += len(f.result.GetFailure().GetMessage()) + len(f.result.GetFailure().GetStack())
 		switch {
 		case f.result != nil:
 			m.Results = append(m.Results, f.resultAfter(worker))

@@ -124,7 +124,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 			t.AttemptRemainingUs = max((left - a.AttemptMargin).Microseconds(), 1)
 		}
 		o := a.Origin
-		t.Principal, t.Key, t.Priority, t.Journal = o.Owner, o.Key, int32(o.Priority), o.Journal.ID
+		t.Principal, t.Key, t.Priority, t.Journal = o.Owner, a.Key, int32(a.Priority), o.Journal.ID
 		if o.Durable && t.Journal == 0 && len(own) > 0 {
 			t.Journal = own[0].ID
 		}
@@ -239,7 +239,9 @@ func failureFromWire(f *linkpb.Failure) *task.Failure {
 	if f == nil {
 		return nil
 	}
-	return &task.Failure{Reason: f.Reason, Message: f.Message, Retry: f.Retry, RetryAfter: time.Duration(f.RetryAfterUs) * time.Microsecond, Status: string(f.Status)}
+	return &task.Failure{
+		Reason: f.Reason, Message: f.Message, Retry: f.Retry, RetryAfter: time.Duration(f.RetryAfterUs) * time.Microsecond, Status: string(f.Status), Stack: f.Stack,
+	}
 }
 
 func blobToWire(b *task.Blob) *linkpb.Blob {

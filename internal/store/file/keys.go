@@ -19,7 +19,7 @@ import (
 //	d/<state>/<id>       a finished task: its record
 //	o/<id>               its result, if larger than resultInline
 //	m/<id>/<number>      the message of one of its attempts, if larger than
-//	                     record.MessageInline
+//	                     record.MessageInline, or its stack; see record.Text.Key
 //	a/<id>/<name>        a note of any task; see task.Note
 //	p/<id>               payload and metadata of any task; written once, even if
 //	                     both are empty, because checkID relies on it

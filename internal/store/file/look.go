@@ -213,8 +213,8 @@ func (w *writer) read(key []byte, r *task.Record, want record.Parts) (there, apa
 // dropApart marks for deletion those messages of r that are stored separately. r must
 // be the record that was read last.
 func (w *writer) dropApart(r *task.Record) {
-	for _, i := range w.dec.Apart {
-		w.drop = append(w.drop, appendMessageKey(nil, r.ID, r.Attempts[i].Number))
+	for _, t := range w.dec.Apart {
+		w.drop = append(w.drop, appendMessageKey(nil, r.ID, t.Key(r)))
 	}
 }
 

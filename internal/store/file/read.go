@@ -305,13 +305,12 @@ func findIn(db pebble.Reader, d *record.Decoder, id string, want record.Parts) (
 	return r, apart, err
 }
 
-// messages reads the messages of r that are stored separately. d must have read r last.
+// messages reads the texts of r that are stored separately. d must have read r last.
 // A message that was deleted meanwhile stays empty.
 func (in *instance) messages(d *record.Decoder, r *task.Record) error {
-	for _, i := range d.Apart {
-		a := &r.Attempts[i]
-		_, err := in.value(appendMessageKey(nil, r.ID, a.Number), func(v []byte) error {
-			a.Failure.Message = string(v)
+	for _, t := range d.Apart {
+		_, err := in.value(appendMessageKey(nil, r.ID, t.Key(r)), func(v []byte) error {
+			*t.In(r) = string(v)
 			return nil
 		})
 		if err != nil {

@@ -336,32 +336,6 @@ func (w *writer) finish(r *task.Record, apart bool) error {
 	return w.b.set(forget, []byte{byte(r.State)})
 }
 
-// messages adds the changed messages that are stored separately.
-func (w *writer) messages(c *task.Change) error {
-	r := c.Record
-	for i := range r.Attempts {
-		a := &r.Attempts[i]
-		if a.Number < c.FromAttempt {
-			continue
-		}
-		w.s.key = appendMessageKey(w.s.key[:0], r.ID, a.Number)
-		var err error
-		if record.MessageApart(a) {
-			err = w.b.set(w.s.key, []byte(a.Failure.Message))
-		} else if c.Resumed {
-			err = w.b.delete(w.s.key)
-		}
-		if old := a.Number - task.MaxAttemptsKept; err == nil && old > 0 { // older attempts are no longer kept
-			w.s.key = appendMessageKey(w.s.key[:0], r.ID, old)
-			err = w.b.delete(w.s.key)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (w *writer) note(id string, done, forget []byte) {
 	if w.seen != nil {
 		w.seen[id] = keyPair{done: append([]byte(nil), done...), forget: append([]byte(nil), forget...)}

@@ -23,9 +23,9 @@ type Decoder struct {
 	durable   *task.Durable     // the last one; the next record often has the same
 	lastShelf decodedShelf
 
-	// Apart holds the indexes of those attempts in the last record that have a
-	// separately stored message. The next call of Record overwrites it.
-	Apart []int
+	// Apart holds the texts of the last record that are stored separately. The next call of
+	// Record overwrites it.
+	Apart []Text
 
 	b   []byte
 	err error
@@ -189,7 +189,10 @@ func (d *Decoder) attempts() []task.Attempt {
 		if flags&attemptFailed != 0 {
 			a.Failure = d.failure()
 			if flags&attemptMessageApart != 0 {
-				d.Apart = append(d.Apart, i)
+				d.Apart = append(d.Apart, Text{Attempt: i})
+			}
+			if flags&attemptStack != 0 {
+				d.Apart = append(d.Apart, Text{Attempt: i, Stack: true})
 			}
 		}
 	}

@@ -93,8 +93,7 @@ func MessageApart(a *task.Attempt) bool {
 }
 
 // Append appends r to b without its ID, payload and metadata. It also leaves out the
-// result if resultApart is set, and the messages that are stored separately (see
-// MessageApart).
+// result if resultApart is set, and the texts that are stored separately (see Text).
 //
 // State, function and owner come first, so that a listing can filter without decoding
 // the rest.
@@ -237,6 +236,7 @@ const (
 	attemptStarted
 	attemptMessageApart
 	attemptPrincipal
+	attemptStack // stored separately; an older balancer ignores it
 )
 
 func appendAttempt(b []byte, a *task.Attempt) []byte {
@@ -252,6 +252,9 @@ func appendAttempt(b []byte, a *task.Attempt) []byte {
 	}
 	if MessageApart(a) {
 		flags |= attemptMessageApart
+	}
+	if a.Stack() != "" {
+		flags |= attemptStack
 	}
 	if a.Principal != "" {
 		flags |= attemptPrincipal

@@ -82,8 +82,8 @@ func FuzzRecord(f *testing.F) {
 		if err != nil || apart != apart2 {
 			t.Fatalf("what was decoded is encoded to what can't be decoded: %v", err)
 		}
-		for _, i := range d2.Apart {
-			again.Attempts[i].Failure.Message = r.Attempts[i].Failure.Message
+		for _, text := range d2.Apart {
+			*text.In(&again) = *text.In(&r)
 		}
 		if second := Append(nil, &again, apart2); !bytes.Equal(first, second) {
 			t.Errorf("%x\n%x", first, second)

@@ -6,14 +6,12 @@ import (
 	"reparto/internal/core/task"
 )
 
-// AppendTask appends all of r to b, including ID, payload, result and messages.
+// AppendTask appends all of r to b, including ID, payload, result, messages and stacks.
 func AppendTask(b []byte, r *task.Record) []byte {
 	b = appendString(b, r.ID)
 	b = appendBytes(b, Append(nil, r, false))
-	for i := range r.Attempts {
-		if a := &r.Attempts[i]; MessageApart(a) {
-			b = appendString(b, a.Failure.Message)
-		}
+	for t := range texts(r) {
+		b = appendString(b, *t.In(r))
 	}
 	return AppendContent(b, &r.Task)
 }
@@ -31,8 +29,8 @@ func ParseTask(b []byte) (*task.Record, error) {
 	if _, err := d.Record(record, r, All); err != nil {
 		return nil, fmt.Errorf("task %q: %w", r.ID, err)
 	}
-	for _, i := range d.Apart {
-		r.Attempts[i].Failure.Message = string(frame.take(frame.uvarint()))
+	for _, t := range d.Apart {
+		*t.In(r) = string(frame.take(frame.uvarint()))
 	}
 	if frame.err != nil {
 		return nil, fmt.Errorf("task %q: %w", r.ID, frame.err)

@@ -23,7 +23,8 @@ import (
 var notStored = []string{
 	"TakesBlob", "AtMostOnce", "Foreign", "ForeignInputs", "Outcome.LossCounted", // only of submitted tasks
 	"Outcome.Metadata", "Outcome.Failure.Status", "Attempts.Failure.Status", // only for a caller that waits
-	"Journal", // a shared store sets it
+	"Outcome.Failure.Stack", // its attempt has it
+	"Journal",               // a shared store sets it
 }
 
 // filled returns a task in which every stored field is set.

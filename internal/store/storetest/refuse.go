@@ -133,7 +133,7 @@ func attempts(t T, b Backend) {
 	}
 	ended := func(n int, size int) task.Attempt {
 		return task.Attempt{Number: n, Token: uint64(n), WorkerID: "w", Started: Epoch, Ended: Epoch.Add(time.Second),
-			Failure: &task.Failure{Reason: "R", Message: strings.Repeat(string(rune('a'+n%26)), size), Retry: true}}
+			Failure: &task.Failure{Reason: "R", Message: strings.Repeat(string(rune('a'+n%26)), size), Retry: true, Stack: strings.Repeat("at f\n", size%300)}}
 	}
 	for n := 1; n <= task.MaxAttemptsKept+3; n++ {
 		r.Attempts = append(r.Attempts, task.Attempt{Number: n, Token: uint64(n), WorkerID: "w", Started: Epoch})
@@ -146,6 +146,10 @@ func attempts(t T, b Backend) {
 	n := r.Attempts[last].Number
 	r.Attempts[last] = ended(n, 3000)
 	step(task.Scheduled, n, false)
+	r.Attempts[last].Failure.Stack = "main.go:7"
+	step(task.Scheduled, n, false)
+	r.Attempts[last] = ended(n, 3000) // without a stack
+	step(task.Scheduled, n, true)
 	r.Attempts[last].Ended, r.Attempts[last].Failure = time.Time{}, nil // the worker has reconnected
 	step(task.Running, n, true)
 	r.Attempts = r.Attempts[:last] // the attempt was not sent to the worker

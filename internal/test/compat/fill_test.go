@@ -117,7 +117,7 @@ func (f *filler) run(task *pb.EnqueueTask, state pb.TaskState, answers ...*pb.Ta
 }
 
 func failure(message string, retry bool) *pb.TaskResult {
-	return &pb.TaskResult{Failure: &pb.Failure{Reason: "OUT_OF_PAPER", Message: message, Retry: retry}}
+	return &pb.TaskResult{Failure: &pb.Failure{Reason: "OUT_OF_PAPER", Message: message, Retry: retry, Stack: "print.go:7 größe\n\tmain.go:12"}}
 }
 
 func (f *filler) addTasks(blobs bool) {

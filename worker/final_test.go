@@ -29,7 +29,7 @@ func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {
 		"401":           {status.Error(codes.Unauthenticated, "401"), never, never},
 		"403":           {status.Error(codes.PermissionDenied, "403"), never, never},
 		"bare status":   {status.Error(codes.InvalidArgument, ""), never, never},
-		"bad token":     {badToken, 0, credentialsGrace},
+		"bad token":     {badToken, 0, redial.CredentialsGrace},
 		"expired token": {refused(codes.Unauthenticated, "TOKEN_EXPIRED"), 0, never},
 		"no right":      {refused(codes.PermissionDenied, "MAY_NOT_WORK"), 0, 0},
 	} {

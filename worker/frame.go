@@ -3,6 +3,7 @@ package worker
 import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/method"
+	"reparto/worker/internal/output"
 )
 
 // limits are the balancer's limits for what a worker sends.
@@ -42,16 +43,16 @@ func (f *frame) reset() {
 	clear(progress)
 	clear(f.jobs)
 	f.pb.TaskResults, f.pb.Progress = results[:0], progress[:0]
-	f.pb.Heartbeat, f.pb.Drain = nil, nil
+	f.pb.Heartbeat, f.pb.Drain, f.pb.Output = nil, nil, nil
 	f.jobs = f.jobs[:0]
 }
 
 func (f *frame) empty() bool {
-	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
+	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
 }
 
-// take moves finished answers into the frame, as many as fit, then progress reports of
-// running jobs. The answers stop counting against the worker's capacity now, because once
+// take moves finished answers into the frame, as many as fit, each after its job's output, then
+// output and progress reports of running jobs. The answers stop counting against the worker's capacity now, because once
 // the frame is on the wire, the balancer may reuse their slots before Send returns. If
 // the balancer acknowledges answers, the pool keeps them until then.
 func (p *pool) take(f *frame, lim limits) {
@@ -60,11 +61,13 @@ func (p *pool) take(f *frame, lim limits) {
 	if p.abandonErr != nil {
 		return
 	}
-	size := 0
+	room := output.Frame{WorkRequest: &f.pb, Limit: lim.frameBytes}
 	for j := p.finished.first; j != nil && len(f.jobs) < lim.frameTasks; j = p.finished.first {
 		lim.enforce(&j.answer)
-		size += answerBytes(&j.answer)
-		if size > lim.frameBytes && len(f.jobs) > 0 {
+		if !j.output.Take(&room) {
+			return
+		}
+		if room.Size += answerBytes(&j.answer); room.Size > lim.frameBytes && !f.empty() {
 			return
 		}
 		p.finished.remove(j)
@@ -77,7 +80,8 @@ func (p *pool) take(f *frame, lim limits) {
 		f.jobs = append(f.jobs, j)
 		f.pb.TaskResults = append(f.pb.TaskResults, &j.answer)
 	}
-	p.takeProgress(f, lim, size)
+	p.output.Take(&room)
+	p.takeProgress(f, lim, room.Size)
 }
 
 // enforce replaces a result that is too large for this balancer with a failure. The limit
@@ -110,7 +114,7 @@ func (p *pool) putBack(f *frame) {
 func answerBytes(a *pb.TaskResult) int {
 	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + 48
 	if f := a.Failure; f != nil {
-		n += len(f.Reason) + len(f.Message) + len(f.Status) + 40
+		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + 48
 	}
 	if len(a.ResultMetadata) > 0 {
 		n += method.Bytes(a.ResultMetadata) + 16*len(a.ResultMetadata)

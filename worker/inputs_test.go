@@ -9,6 +9,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/failure"
 )
 
 func TestChildID_AnyParent_IsShortAndUnreserved(t *testing.T) {
@@ -28,7 +29,7 @@ func TestInputsJSON_InputWithoutAValue_FailsTheTask(t *testing.T) {
 		reason.DependencyFailed: {ID: "a", Failure: &InputFailure{State: "EXPIRED"}},
 	} {
 		values, err := InputsJSON[int](Task{Inputs: []Input{{Result: []byte("1")}, in}})
-		if values != nil || err == nil || combine(err).reason != string(want) {
+		if values != nil || err == nil || failure.Combine(err).Reason != string(want) {
 			t.Errorf("%v, %v; want %s", values, err, want)
 		}
 	}
@@ -41,7 +42,7 @@ func TestWithInputs_TooLargeForMemory_OnlyAStreamHandlerRuns(t *testing.T) {
 		content, err := io.ReadAll(body)
 		return content, errors.Join(err, body.Close())
 	}
-	if _, err := new(blobs).withInputs(first, inputs, false)(t.Context(), Task{}); err == nil || combine(err).reason != string(reason.PayloadTooLargeForWorker) {
+	if _, err := new(blobs).withInputs(first, inputs, false)(t.Context(), Task{}); err == nil || failure.Combine(err).Reason != string(reason.PayloadTooLargeForWorker) {
 		t.Errorf("a Handler: %v", err)
 	}
 	if got, err := new(blobs).withInputs(first, inputs, true)(t.Context(), Task{}); err != nil || string(got) != "small" {

@@ -1,16 +1,13 @@
 package worker
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"runtime"
-	"runtime/debug"
 	"sync"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/output"
+	"reparto/worker/internal/tracing"
 )
 
 // job is one assignment, from its arrival until its answer has been sent. It is also the
@@ -24,16 +21,20 @@ type job struct {
 	function string
 	payload  []byte            // nil once there is an answer
 	metadata map[string]string // likewise
+	key      string
 	deadline time.Time
 	answer   pb.TaskResult
 	// attemptDeadline is true if deadline is that of this attempt, and the task's own is
 	// later.
 	attemptDeadline bool
+	takesOutput     bool
+	priority        int32
 
 	// Guarded by pool.mu.
 	state      state
 	prev, next *job
-	progress   *pb.Progress // the latest report that is not sent yet
+	progress   *pb.Progress   // the latest report that is not sent yet
+	output     *output.Stream // nil until the handler has output
 
 	mu       sync.Mutex
 	over     bool  // cancelled, or its handler has returned
@@ -71,6 +72,7 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	}
 	remaining++ // the balancer rounded it down to milliseconds
 	j := &job{attemptDeadline: attemptDeadline, pool: p, handler: p.handlerOf(t), function: t.GetFunction(), payload: t.GetPayload(), metadata: t.GetMetadata()}
+	j.key, j.priority, j.takesOutput = t.GetKey(), t.GetPriority(), t.GetTakesOutput()
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
 	return j
@@ -179,21 +181,21 @@ func (j *job) run() (abandon error) {
 	}
 	var ctx context.Context = j
 	if j.pool.tracing != nil {
-		ctx = j.pool.tracing.begin(j)
+		ctx = j.pool.tracing.Begin(j, &j.answer, j.function, j.metadata)
 	}
-	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), Payload: j.payload, Metadata: j.metadata}
+	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
 	var err error
 	returned := false
 	defer func() {
 		if !returned {
 			// nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow.
-			err = j.recordPanic(recover(), debug.Stack())
+			err = j.recordPanic(recover())
 		}
 		if err != nil && j.pool.onError != nil {
 			j.callOnError(ctx, t, err)
 		}
 		if j.pool.tracing != nil {
-			endSpan(ctx, j.answer.Failure, abandon)
+			tracing.End(ctx, j.answer.Failure, abandon)
 		}
 	}()
 	var result []byte
@@ -204,83 +206,4 @@ func (j *job) run() (abandon error) {
 	}
 	returned = true
 	return abandon
-}
-
-// recordError stores the failure that follows from a handler's error. If the handler
-// abandons the worker, there is no failure, and recordError returns the error.
-func (j *job) recordError(err error) (abandon error) {
-	v := combine(err)
-	if v.abandon {
-		return err
-	}
-	j.pool.log.Debug("task failed", "task_id", j.answer.TaskId, "reason", cmp.Or(v.reason, reasonHandlerError))
-	if ended := j.Err(); ended == context.DeadlineExceeded {
-		j.answer.Failure = j.timeoutFailure(fmt.Sprintf("%v: %v", ended, err))
-		return nil
-	} else if ended != nil {
-		cause := context.Cause(j)
-		j.answer.Failure = newFailure(reasonCancelled, fmt.Sprintf("%v: %v", cause, err))
-		j.answer.Failure.Retry = errors.Is(cause, errDrainTimeout) || errors.Is(cause, errStopping) // the balancer may assign it again
-		return nil
-	}
-	j.answer.Failure = v.failure()
-	return nil
-}
-
-// timeoutFailure returns the failure of a task that reached its deadline. If only the
-// attempt timed out, the task may be retried, just as when the balancer notices the
-// timeout first.
-func (j *job) timeoutFailure(message string) *pb.Failure {
-	if !j.attemptDeadline {
-		return newFailure(reasonCancelled, message)
-	}
-	f := newFailure(reasonAttemptTimeout, message)
-	f.Retry = true
-	return f
-}
-
-// PanicError is the error that Options.OnError receives when a handler panicked.
-type PanicError struct {
-	// Value is the argument of panic; nil if the handler called runtime.Goexit.
-	Value any
-	// Stack is the stack trace of the handler's goroutine.
-	Stack []byte
-}
-
-func (e *PanicError) Error() (text string) {
-	defer func() {
-		if recover() != nil { // fmt survives a method that panics, but not twice
-			text = fmt.Sprintf("the handler panicked with a %T that can't be printed", e.Value)
-		}
-	}()
-	if e.Value == nil {
-		return "the handler ended its goroutine (runtime.Goexit)"
-	}
-	return fmt.Sprintf("the handler panicked: %v", e.Value)
-}
-
-// recordPanic logs a panic, stores the failure, and returns the error for OnError.
-func (j *job) recordPanic(value any, stack []byte) error {
-	err := &PanicError{value, stack}
-	j.answer.Failure = newFailure(reasonPanic, "the handler panicked") // stays if a method of value calls runtime.Goexit
-	message := err.Error()
-	logged := message
-	if _, byRuntime := value.(runtime.Error); value != nil && !byRuntime { // the text may quote the payload
-		logged = fmt.Sprintf("the handler panicked with a %T; the task's failure has its text", value)
-	}
-	j.pool.log.Error("task failed", "task_id", j.answer.TaskId, "function", j.function,
-		"error", logged, "stack", string(stack))
-	j.answer.Failure = newFailure(reasonPanic, message)
-	return err
-}
-
-// callOnError calls Options.OnError. If that panics, the panic is logged and does not
-// affect the task.
-func (j *job) callOnError(ctx context.Context, t Task, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			j.pool.log.Error("Options.OnError panicked", "task_id", t.ID, "panic", (&PanicError{Value: p}).Error(), "stack", string(debug.Stack()))
-		}
-	}()
-	j.pool.onError(ctx, t, err)
 }

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -14,7 +13,9 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/wire/method"
+	"reparto/worker/internal/failure"
 	"reparto/worker/internal/grpcmethod"
+	"reparto/worker/internal/names"
 )
 
 // maxResultMetadata is the contract's limit in bytes, also for a status.
@@ -75,14 +76,6 @@ func messageOf(v any) proto.Message {
 	return protoadapt.MessageV2Of(v.(protoadapt.MessageV1))
 }
 
-// statusError is the error of a method, with its google.rpc.Status.
-type statusError struct {
-	error
-	encoded []byte
-}
-
-func (e *statusError) Unwrap() error { return e.error }
-
 // failWithStatus converts the error of a method as a grpc.Server does.
 func failWithStatus(err error) error {
 	st, ok := status.FromError(err)
@@ -90,7 +83,7 @@ func failWithStatus(err error) error {
 		st = status.FromContextError(err)
 	}
 	p := st.Proto()
-	p.Message = cut(strings.ToValidUTF8(p.Message, "\uFFFD"), maxMessageLen)
+	p.Message = names.Text(p.Message, failure.MaxMessageLen)
 	encoded, invalid := proto.Marshal(p)
 	if invalid != nil {
 		return fmt.Errorf("the status can't be encoded: %w", invalid)
@@ -98,7 +91,7 @@ func failWithStatus(err error) error {
 	if len(encoded) > maxResultMetadata {
 		return metadataTooLarge("the status", len(encoded))
 	}
-	return Fail(string(reason.RPCStatus), &statusError{err, encoded})
+	return &failure.Error{Err: err, Reason: string(reason.RPCStatus), Status: encoded}
 }
 
 func metadataTooLarge(what string, size int) error {

@@ -2,19 +2,17 @@ package worker
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"reparto/worker/internal/names"
 )
 
 // Options configure a worker. The zero value works.
@@ -52,9 +50,13 @@ type Options struct {
 	// them have Text set, the task fails with reason PAYLOAD_TOO_LARGE_FOR_TEXT.
 	Text bool
 	// Log receives sessions at INFO, problems at WARN and ERROR, and every task at DEBUG.
-	// It never receives payloads, results, metadata or the text of a handler's error; if
-	// you need that text, log it in the handler. nil: nothing is logged.
+	// A handler's panic, or an error without Retry, Fatal or Fail, is a problem. Log never
+	// receives payloads, results, metadata or, without LogErrorText, the text of such an error.
+	// nil: only these errors are logged, to slog.Default() and with their text.
 	Log *slog.Logger
+	// LogErrorText adds the text and the causes of handlers' errors and panics to Log, which
+	// otherwise has their types. Such a text may quote the payload.
+	LogErrorText bool
 	// DrainTimeout is how long the worker may continue with its tasks after ctx has
 	// ended. Then it cancels the contexts of the handlers and returns waiting tasks to
 	// the balancer; a second later Run returns, even if handlers still run or results are
@@ -96,15 +98,10 @@ type Registration struct {
 }
 
 const (
-	defaultSlots     = 512
-	maxSlots         = 65536
-	maxFunctions     = 256
-	maxNameLen       = 128
-	maxLabels        = 64
-	maxLabelBytes    = 16 << 10
-	maxBuildLen      = 1024
-	functionSpecials = "._/-"
-	workerIDSpecials = "._:@-"
+	defaultSlots = 512
+	maxSlots     = 65536
+	maxFunctions = 256
+	maxBuildLen  = 1024
 )
 
 // complete validates the options and fills in the defaults. The result shares no maps
@@ -114,31 +111,31 @@ func (o Options) complete(h Handlers) (Options, error) {
 		return o, fmt.Errorf("worker: %w", err)
 	}
 	if o.ID == "" {
-		o.ID = randomID()
+		o.ID = names.RandomID()
 	}
 	if o.Slots == 0 {
 		o.Slots = min(defaultSlots, maxSlots-o.Prefetch)
 	}
 	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
+		o.Log = slog.New(noLog{slog.DiscardHandler})
 	}
 	o.Labels = maps.Clone(o.Labels)
 	return o, nil
 }
 
 func (o *Options) validate(h Handlers) error {
-	names := o.functions(h)
-	if len(names) == 0 {
+	functions := o.functions(h)
+	if len(functions) == 0 {
 		return fmt.Errorf("no handlers: a worker offers 1 to %d functions", maxFunctions)
 	}
-	if len(names) > maxFunctions {
-		return fmt.Errorf("%d handlers: a worker offers at most %d functions", len(names), maxFunctions)
+	if len(functions) > maxFunctions {
+		return fmt.Errorf("%d handlers: a worker offers at most %d functions", len(functions), maxFunctions)
 	}
-	for i, name := range names {
-		if i > 0 && name == names[i-1] {
+	for i, name := range functions {
+		if i > 0 && name == functions[i-1] {
 			return fmt.Errorf("function %q has a handler and is in Options.Streams; give one of them", name)
 		}
-		if err := checkName("function", name, functionSpecials); err != nil {
+		if err := names.Check("function", name, names.FunctionSpecials); err != nil {
 			return err
 		}
 		if name[0] == '_' {
@@ -149,7 +146,7 @@ func (o *Options) validate(h Handlers) error {
 		}
 	}
 	if o.ID != "" {
-		if err := checkName("Options.ID", o.ID, workerIDSpecials); err != nil {
+		if err := names.Check("Options.ID", o.ID, names.WorkerIDSpecials); err != nil {
 			return err
 		}
 	}
@@ -165,80 +162,12 @@ func (o *Options) validate(h Handlers) error {
 	case len(o.Build) > maxBuildLen || !utf8.ValidString(o.Build):
 		return fmt.Errorf("Options.Build: at most %d bytes of UTF-8 are allowed", maxBuildLen)
 	}
-	return checkLabels(o.Labels)
+	return names.CheckLabels(o.Labels)
 }
 
 // functions returns the names of all functions that the worker offers, in order.
 func (o *Options) functions(h Handlers) []string {
-	names := slices.AppendSeq(slices.Collect(maps.Keys(h)), maps.Keys(o.Streams))
-	slices.Sort(names)
-	return names
-}
-
-func checkName(what, s, specials string) error {
-	if s == "" || len(s) > maxNameLen {
-		return fmt.Errorf("%s %q has %d characters: give 1 to %d", what, cut(s, maxNameLen), len(s), maxNameLen)
-	}
-	if i := strings.IndexFunc(s, func(c rune) bool { return !nameRune(c, specials) }); i >= 0 {
-		c, _ := utf8.DecodeRuneInString(s[i:])
-		return fmt.Errorf("%s %q has %q in it: letters, digits and %s are allowed", what, s, c, specials)
-	}
-	return nil
-}
-
-func nameRune(c rune, specials string) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.ContainsRune(specials, c)
-}
-
-func checkLabels(labels map[string]string) error {
-	if len(labels) > maxLabels {
-		return fmt.Errorf("Options.Labels has %d entries: at most %d are allowed", len(labels), maxLabels)
-	}
-	size := 0
-	for k, v := range labels {
-		if k == "" || !utf8.ValidString(k) || !utf8.ValidString(v) {
-			return fmt.Errorf("Options.Labels: the entry %q=%q needs a key, and both must be UTF-8", k, v)
-		}
-		size += len(k) + len(v)
-	}
-	if size > maxLabelBytes {
-		return fmt.Errorf("Options.Labels has %d bytes: at most %d are allowed", size, maxLabelBytes)
-	}
-	return nil
-}
-
-// randomID returns the host's name, for people to recognize, with a random part that
-// makes it unique.
-func randomID() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = ""
-	}
-	return idFor(host)
-}
-
-func idFor(host string) string {
-	host = strings.Map(func(c rune) rune {
-		if nameRune(c, workerIDSpecials) {
-			return c
-		}
-		return -1
-	}, host)
-	if host == "" {
-		host = "worker"
-	}
-	var random [4]byte
-	rand.Read(random[:]) // never fails
-	return cut(host, maxNameLen-9) + "-" + hex.EncodeToString(random[:])
-}
-
-// cut returns at most the first n bytes of s, without splitting a character.
-func cut(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n]
+	all := slices.AppendSeq(slices.Collect(maps.Keys(h)), maps.Keys(o.Streams))
+	slices.Sort(all)
+	return all
 }

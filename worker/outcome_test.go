@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
+
+	"reparto/worker/internal/failure"
 )
 
 func TestOutcome_HandlerError_BecomesFailure(t *testing.T) {
@@ -70,7 +72,7 @@ func TestErrorWrappers_Unwrapped_KeepError(t *testing.T) {
 }
 
 func TestOutcome_LongText_IsCut(t *testing.T) {
-	f := newFailure(strings.Repeat("R", 200), strings.Repeat("é", 5000))
+	f := failure.New(strings.Repeat("R", 200), strings.Repeat("é", 5000))
 	if len(f.Reason) != 128 || len(f.Message) != 8<<10 || !utf8.ValidString(f.Message) {
 		t.Errorf("%d bytes of reason, %d of message", len(f.Reason), len(f.Message))
 	}

@@ -13,6 +13,9 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/table"
+	"reparto/worker/internal/failure"
+	"reparto/worker/internal/output"
+	"reparto/worker/internal/tracing"
 )
 
 // pool holds all jobs of a Run, across its sessions, and the goroutines that run them. A
@@ -23,9 +26,10 @@ type pool struct {
 	blobs     blobs
 	values    context.Context // the values of Run's context, without its cancellation
 	log       *slog.Logger
+	errorLog  errorLog
 	slots     int
 	capacity  int
-	tracing   *tracing                           // nil: no spans
+	tracing   *tracing.Tracer                    // nil: no spans
 	onError   func(context.Context, Task, error) // nil: not called
 	onAbandon func(error)                        // called when a handler abandons the worker
 	// ready wakes the writer: there is something to send.
@@ -40,6 +44,7 @@ type pool struct {
 	waiting      list
 	finished     list
 	withProgress []*job // jobs with unsent progress
+	output       output.Queue
 	running      int
 	runners      runners
 	closed       bool
@@ -62,10 +67,10 @@ type runners struct {
 
 func newPool(values context.Context, h Handlers, o *Options, onAbandon func(error)) *pool {
 	p := &pool{
-		handlers: h, blobs: blobs{streams: maps.Clone(o.Streams), maxPayload: int64(max(o.MaxPayload, defaultMaxPayload))}, values: values, log: o.Log, slots: o.Slots, capacity: o.Slots + o.Prefetch, tracing: newTracing(o), onError: o.OnError, onAbandon: onAbandon,
+		handlers: h, blobs: blobs{streams: maps.Clone(o.Streams), maxPayload: int64(max(o.MaxPayload, defaultMaxPayload))}, values: values, log: o.Log, slots: o.Slots, capacity: o.Slots + o.Prefetch, tracing: tracing.New(o.TracerProvider, o.ID), onError: o.OnError, onAbandon: onAbandon,
 		ready: make(chan struct{}, 1), runners: runners{exited: make(chan struct{}, 1)},
 	}
-	p.runners.work.L = &p.mu
+	p.runners.work.L, p.output, p.errorLog = &p.mu, output.Queue{Mu: &p.mu, Wake: p.signal}, newErrorLog(o)
 	if !o.Text { // an adapter gives its own reason
 		p.blobs.refusesAbove = o.MaxPayload
 	}
@@ -105,12 +110,12 @@ func (p *pool) admit(j *job) error {
 	p.forget(token) // the balancer reuses a token only after it has received the answer
 	*p.jobs.Add(token) = j
 	if j.handler == nil {
-		j.answer.Failure = newFailure(reasonUnknownFunction, fmt.Sprintf("this worker does not offer the function %q", j.function))
+		j.answer.Failure = failure.New(reasonUnknownFunction, fmt.Sprintf("this worker does not offer the function %q", j.function))
 		p.finish(j)
 		return nil
 	}
 	if p.blobs.refusesAbove > 0 && len(j.payload) > p.blobs.refusesAbove {
-		j.answer.Failure = newFailure(string(reason.PayloadTooLargeForWorker), fmt.Sprintf(
+		j.answer.Failure = failure.New(string(reason.PayloadTooLargeForWorker), fmt.Sprintf(
 			"the payload has %d bytes, and this worker accepts at most %d; update the balancer, which is too old to choose a worker by that limit", len(j.payload), p.blobs.refusesAbove))
 		p.finish(j)
 		return nil
@@ -236,7 +241,7 @@ func (p *pool) abandoned() error {
 // finish queues a job's answer to be sent. The caller holds p.mu.
 func (p *pool) finish(j *job) {
 	j.state = finished
-	j.payload, j.metadata = nil, nil
+	j.payload, j.metadata, j.answer.OutputItems = nil, nil, j.output.Close()
 	if p.finished.first == nil {
 		p.signal()
 	}
@@ -274,7 +279,7 @@ func (p *pool) cancel(token uint64, reason string) {
 func (p *pool) stop(j *job, reason string, givesBack bool) (runs bool) {
 	if j.state == waiting {
 		p.waiting.remove(j)
-		j.answer.Failure = newFailure(reasonCancelled, "cancelled before a handler was free for it: "+reason)
+		j.answer.Failure = failure.New(reasonCancelled, "cancelled before a handler was free for it: "+reason)
 		j.answer.Failure.Retry = givesBack
 		p.finish(j)
 	}
@@ -332,7 +337,7 @@ func (p *pool) claims(maxBytes int) (jobs []*pb.RunningTask, running, omitted in
 }
 
 // beginSession prepares the pool for a new session. Answers that an earlier session sent
-// without an acknowledgement are sent again, before all others.
+// without an acknowledgement are sent again, before all others, and so is output.
 func (p *pool) beginSession(acknowledges bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -340,6 +345,7 @@ func (p *pool) beginSession(acknowledges bool) {
 	later := p.finished
 	p.finished = list{}
 	for _, j := range p.jobs.All() {
+		(*j).output.Rewind()
 		if (*j).state == sent {
 			(*j).state = finished
 			p.finished.push(*j)
@@ -361,6 +367,7 @@ func (p *pool) acked(tokens []uint64) {
 		if j := p.find(token); j != nil && j.state == finished {
 			p.finished.remove(j)
 			p.jobs.Remove(token)
+			j.output.Acknowledge(j.answer.OutputItems)
 			continue
 		}
 		p.forget(token)

@@ -4,22 +4,22 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/names"
 )
 
 // maxProgressLen is the protocol's limit for the message, in bytes.
 const maxProgressLen = 1024
 
 // ReportProgress sends the progress of a task to the balancer, which shows it to
-// operators. ctx must be the handler's context or derived from it. With any other
-// context, and after the handler has returned, ReportProgress does nothing.
+// operators, and adds it to the output of an enqueued task; see Emit. ctx must be the handler's
+// context or derived from it. With any other context, and after the handler has returned,
+// ReportProgress does nothing.
 //
-// percent is limited to 0 to 100, and message is cut at 1024 bytes. The report is sent
-// with the next frame; if there are several by then, only the last is sent.
-// ReportProgress never blocks and may be called often and from any goroutine. A report
-// may be lost if the connection breaks.
+// percent is limited to 0 to 100, and message is cut at 1024 bytes. The output gets at
+// most five reports a second, and always the last one. ReportProgress never blocks and may be
+// called often and from any goroutine.
 func ReportProgress(ctx context.Context, percent float64, message string) {
 	j, ok := ctx.Value(jobKey{}).(*job)
 	if !ok {
@@ -31,7 +31,7 @@ func ReportProgress(ctx context.Context, percent float64, message string) {
 	j.pool.setProgress(j, &pb.Progress{
 		Token:   j.answer.Token,
 		Percent: min(max(percent, 0), 100),
-		Message: cut(strings.ToValidUTF8(message, "\uFFFD"), maxProgressLen),
+		Message: names.Text(message, maxProgressLen),
 	})
 }
 
@@ -45,6 +45,7 @@ func (p *pool) setProgress(j *job, report *pb.Progress) {
 		p.withProgress = append(p.withProgress, j)
 	}
 	j.progress = report
+	j.stream().Progress(report.Percent, report.Message)
 	p.signal()
 }
 

@@ -83,7 +83,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 // ctx has ended and everything is answered.
 func (r *runner) serve(ctx, base context.Context) error {
 	var deliverBy time.Time // if set: when to stop trying to deliver results
-	ends := finality{proven: r.opt.Reconnecting}
+	ends := redial.Finality{Proven: r.opt.Reconnecting}
 	for {
 		if deliverBy.IsZero() && r.onlyDelivers(ctx) {
 			deliverBy = time.Now().Add(deliveryTimeout)
@@ -98,7 +98,7 @@ func (r *runner) serve(ctx, base context.Context) error {
 		if r.done(ctx) {
 			return nil
 		}
-		if ends.final(end) {
+		if ends.Final(end.registered, end.err) {
 			return fmt.Errorf("worker %s: reconnecting can't help: %w", r.opt.ID, end.err)
 		}
 		if end.registered {

@@ -17,6 +17,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
+	"reparto/worker/internal/names"
 	"reparto/worker/internal/redial"
 )
 
@@ -166,7 +167,7 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 		r.log.Warn("the balancer's limit for messages is too low for the descriptors; its reflection omits the services", "bytes", len(descriptors))
 		descriptors = nil
 	}
-	claims, running, omitted := r.pool.claims(max(r.maxMessage-registerBytes, r.maxMessage/2) - len(descriptors) - len(r.methods.Repeatable)*maxNameLen)
+	claims, running, omitted := r.pool.claims(max(r.maxMessage-registerBytes, r.maxMessage/2) - len(descriptors) - len(r.methods.Repeatable)*names.MaxLen)
 	if omitted > 0 {
 		r.log.Warn("too many tasks still run to list them all; those left out count as lost", "left_out", omitted)
 	}
@@ -318,6 +319,9 @@ func (s *session) handle(f *pb.WorkResponse) error {
 		if err := s.pool.add(tasks); err != nil {
 			return err
 		}
+	}
+	if acks := f.GetOutputAcks(); len(acks) > 0 {
+		s.pool.ackedOutput(acks)
 	}
 	if tokens := f.GetAckedTokens(); len(tokens) > 0 {
 		s.pool.acked(tokens)

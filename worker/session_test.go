@@ -225,7 +225,7 @@ level=DEBUG msg=ready worker_id=w1
 level=DEBUG msg="task received" worker_id=w1 task_id=task-b function=echo attempt=2 payload_bytes=2
 level=DEBUG msg="result sent" worker_id=w1 task_id=task-b
 level=DEBUG msg="task received" worker_id=w1 task_id=task-c function=bad attempt=2 payload_bytes=2
-level=DEBUG msg="task failed" worker_id=w1 task_id=task-c reason=HANDLER_ERROR
+level=ERROR msg="task failed" worker_id=w1 task_id=task-c function=bad attempt=2 error="the handler returned a *errors.errorString; the task's failure has its text" stack=*errors.errorString
 level=DEBUG msg="result sent" worker_id=w1 task_id=task-c
 level=WARN msg="connection lost" worker_id=w1 error="rpc error: code = Unavailable desc = bye"
 level=INFO msg=connected worker_id=w1 address=passthrough:///balancer

@@ -35,6 +35,10 @@ type Task struct {
 	Function string
 	// Attempt is the number of this attempt, from 1; each assignment to a worker counts.
 	Attempt int
+	// Key is the client's key; empty if there is none. Priority is from 1 to 5. An older balancer
+	// sends neither.
+	Key      string
+	Priority int
 	// Payload is the input. The handler owns it: it may keep it, change it and return it
 	// as the result.
 	Payload []byte
@@ -47,7 +51,7 @@ type Task struct {
 
 // Handler runs one task and returns its result or an error, which fails the task. If it
 // returns both a result and an error, the error counts. To ask for a retry or to set the
-// failure's reason, wrap the error: see Retry, Fatal, Fail and Abandon.
+// failure's reason, wrap the error: see Retry, Fatal, Fail and Abandon, or use a RetryPolicy.
 //
 // The context ends when the result is no longer needed: the task was cancelled or timed
 // out, or the worker is stopping and DrainTimeout has passed. context.Cause returns the

@@ -25,34 +25,39 @@ const maxSilence = 45 * time.Second
 // error that does not end the watch, and modifies req.
 func Watch(ctx context.Context, tasks pb.TaskServiceClient, req *pb.WatchTasksRequest, trouble func(error)) iter.Seq2[*pb.WatchTasksResponse, error] {
 	return func(yield func(*pb.WatchTasksResponse, error) bool) {
-		pauses := newPauses()
 		var last outcomes
 		fresh := func(m *pb.WatchTasksResponse, err error) bool {
 			return last.again(m.GetTask()) || yield(m, err)
 		}
-		for {
-			came, left, err := watchOnce(ctx, tasks, req, fresh)
-			switch {
-			case left:
-				return
-			case ended(ctx):
-				yield(nil, ctx.Err())
-				return
-			case err == nil: // all tasks have finished
-				return
-			case came && reasonOf(err) == string(reason.TokenExpired): // the next call may have a new token
-			case !temporary(err) && retryAfter(err) == 0:
-				yield(nil, err)
-				return
-			}
-			trouble(err)
-			if came {
-				pauses.Reset()
-			}
-			if !sleep(ctx, pauseAfter(&pauses, err)) {
-				yield(nil, ctx.Err())
-				return
-			}
+		if err := reopen(ctx, trouble, func() (bool, bool, error) { return watchOnce(ctx, tasks, req, fresh) }); err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// reopen calls read, which reads one stream, until that is complete or its loop was left. It
+// returns the error of ctx, or one that another stream would end with too.
+func reopen(ctx context.Context, trouble func(error), read func() (came, left bool, err error)) error {
+	for pauses := newPauses(); ; {
+		came, left, err := read()
+		switch {
+		case left:
+			return nil
+		case ended(ctx):
+			return ctx.Err()
+		case err == nil:
+			return nil
+		case came && reasonOf(err) == string(reason.TokenExpired): // the next call may have a new token
+		case reasonOf(err) == string(reason.SendBlocked):
+		case !temporary(err) && retryAfter(err) == 0:
+			return err
+		}
+		trouble(err)
+		if came {
+			pauses.Reset()
+		}
+		if !sleep(ctx, pauseAfter(&pauses, err)) {
+			return ctx.Err()
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (b *overGRPC) Work(ctx context.Context, w Worker, assign func(context.Conte
 			case ctx.Err() != nil:
 				return nil, context.Cause(ctx)
 			case a.Err != nil:
-				return nil, worker.Fail(a.Reason, a.Err)
+				return nil, worker.WithStack(worker.Fatal(worker.Fail(a.Reason, a.Err)), "") // a text worker has no stack
 			default:
 				return a.Result, nil
 			}

@@ -43,6 +43,7 @@ type balancer struct {
 	uploads     []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
 	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
 	watches     []*watch
+	reads       []*outputRead
 }
 
 // listen starts the balancer and sets its address in x.connection.

@@ -21,6 +21,8 @@ type driver struct {
 	begun, ended map[string]*script.Event // by task
 	order        []string                 // the tasks, as they began
 	done         map[int]*script.Event    // by call
+	emitted      map[string]int           // by task: how many calls of emit have returned
+	items        []script.Event           // of all output calls
 	calls        int
 	slots        int
 	mayExit      bool // the row expects the worker to end
@@ -45,7 +47,7 @@ func (x *scene) launch(command []string) {
 	x.cleanup(func() { _ = stdin.Close() }) // Wait may have closed it
 	x.driver = driver{
 		process: cmd.Process, ops: make(chan []byte, queued),
-		begun: map[string]*script.Event{}, ended: map[string]*script.Event{}, done: map[int]*script.Event{},
+		begun: map[string]*script.Event{}, ended: map[string]*script.Event{}, done: map[int]*script.Event{}, emitted: map[string]int{},
 	}
 	x.cleanup(func() { close(x.driver.ops) })
 	x.running.Go(func() {
@@ -98,6 +100,10 @@ func (x *scene) handleEvent(line string) {
 		x.check(len(d.begun)-len(d.ended) <= d.slots, "more than %d handlers run at once", d.slots)
 	case "end":
 		d.ended[e.Task] = e
+	case "emitted":
+		d.emitted[e.Task] = int(e.N)
+	case "item":
+		d.items = append(d.items, *e)
 	case "exit":
 		d.exit = e
 		x.check(d.mayExit, "the worker ended unexpectedly: %s", e.Error)

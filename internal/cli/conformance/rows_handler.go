@@ -60,6 +60,22 @@ var handlerRows = []Row{
 		x.check(!f.Retry && strings.Contains(f.Message, "boom"), "want the message and no retry, got {%v}", f)
 		s.probe()
 	}},
+	{"handler/stack", "A crash or an error has a stack of at most 8 KiB, with the chain of causes.", must, func(x *scene) {
+		s := x.worker(script.Worker{})
+		for _, a := range []script.Action{
+			{Do: "panic", Message: "boom"}, {Do: "caused", Message: "the outer error", Value: "the inner error"}, {Do: "panic", Message: strings.Repeat("✓", 30_000)},
+		} {
+			stack := s.failed(s.do(a), crashReasons...).GetStack()
+			x.check(len(stack) <= 8<<10, "the stack has %d bytes", len(stack))
+			x.check(strings.Contains(stack, a.Message[:min(len(a.Message), 30)]) && strings.Contains(stack, a.Value), "the stack lacks a text of the error: %q", stack)
+		}
+	}},
+	{"handler/key-and-priority", "A handler gets the task's key and priority.", must, func(x *scene) {
+		s, t := x.worker(script.Worker{}), x.task(script.Action{Do: "echo_task"})
+		t.Key, t.Priority = "tenant-7", 2
+		s.assign(t)
+		equal(x, "key and priority", string(s.result(t).GetResult()), "tenant-7/2")
+	}},
 	{"handler/error-text-not-utf8", "An error text that is not UTF-8, or is larger than a frame, does not break the stream.", must, func(x *scene) {
 		x.start(script.Worker{})
 		s := x.registration()

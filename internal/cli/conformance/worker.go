@@ -98,6 +98,7 @@ type session struct {
 	register   *pb.Register
 	results    map[uint64]*pb.TaskResult
 	progress   []*pb.Progress
+	output     map[uint64][]*pb.OutputItem // by token
 	heartbeats int
 	draining   bool
 	lastFrame  time.Time
@@ -105,7 +106,7 @@ type session struct {
 
 // registration waits for the worker's next stream and its first frame.
 func (x *scene) registration() *session {
-	s := &session{stream: next(x, "a Work stream", &x.balancer.workers), results: map[uint64]*pb.TaskResult{}, ack: &pb.Ack{
+	s := &session{stream: next(x, "a Work stream", &x.balancer.workers), results: map[uint64]*pb.TaskResult{}, output: map[uint64][]*pb.OutputItem{}, ack: &pb.Ack{
 		WorkerId: workerID, SessionId: "session", ServerId: "first", HeartbeatIntervalMs: distantMs, AcknowledgesResults: true,
 		ReconnectWindowMs: 1000, ClaimWindowMs: 400, // short, so that the worker's backoff is
 		Limits: &pb.WorkerLimits{MaxPayloadBytes: 3 << 20, MaxMessageBytes: 16 << 20, MaxFrameTasks: 256},
@@ -128,6 +129,7 @@ func (s *session) record(f *pb.WorkRequest) {
 	x.check(s.accepted, "the worker sent a second frame before ack")
 	x.check(f.Register == nil, "the worker registered twice on one stream")
 	x.checkFrame(f, len(f.TaskResults), limits)
+	s.recordOutput(f.GetOutput())
 	for _, r := range f.TaskResults {
 		x.check(s.results[r.Token] == nil, "%s was answered twice on one stream", r.TaskId)
 		s.results[r.Token] = r

@@ -48,6 +48,8 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		out.Result = fmt.Append(nil, row.Args()[2])
 	case "wait":
 		out, err = d.client.Wait(ctx, op.ID)
+	case "output":
+		err = d.readOutput(ctx, op)
 	}
 	done := describe(err)
 	done.Ev, done.Call, done.Task, done.Result = "done", op.Number, out.TaskID, string(out.Result)

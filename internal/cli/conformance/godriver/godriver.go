@@ -68,7 +68,7 @@ func (d *driver) perform(ctx context.Context, op script.Op) error {
 		d.stop()
 	case "connect":
 		return d.connect(op.Connection)
-	case "submit", "enqueue", "chain", "map_join", "outbox_row", "wait":
+	case "submit", "enqueue", "chain", "map_join", "outbox_row", "wait", "output":
 		if d.client == nil {
 			return errors.New("there is no client: send connect first")
 		}

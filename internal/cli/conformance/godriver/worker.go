@@ -53,10 +53,10 @@ func (d *driver) handle(ctx context.Context, t worker.Task) ([]byte, error) {
 		}
 		d.emit(end)
 	}()
-	return act(ctx, t, released.Done())
+	return d.act(ctx, t, released.Done())
 }
 
-func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, error) {
+func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, error) {
 	var a script.Action
 	if err := json.Unmarshal(t.Payload, &a); err != nil {
 		return nil, err
@@ -69,6 +69,10 @@ func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, 
 		return json.Marshal(t.Metadata)
 	case "echo_inputs":
 		return echoInputs(t.Inputs), nil
+	case "echo_task":
+		return fmt.Appendf(nil, "%s/%d", t.Key, t.Priority), nil
+	case "caused":
+		return nil, fmt.Errorf("%s: %w", a.Message, errors.New(a.Value))
 	case "fail":
 		return nil, worker.Fail(a.Reason, errors.New(a.Message))
 	case "retry":
@@ -77,15 +81,16 @@ func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, 
 		panic(a.Message)
 	case "bad_text":
 		panic("\xff")
+	case "emit":
+		if err := d.emitItems(ctx, t.ID, a); err != nil || !a.Hang {
+			return []byte(a.Value), err
+		}
+		return hang(ctx, a, released)
 	case "progress":
 		worker.ReportProgress(ctx, float64(a.N), a.Message)
-		fallthrough
+		return hang(ctx, a, released)
 	case "hang":
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+		return hang(ctx, a, released)
 	case "ignore_cancel":
 		<-released
 	case "block":
@@ -96,6 +101,15 @@ func act(ctx context.Context, t worker.Task, released <-chan struct{}) ([]byte, 
 		return nil, fmt.Errorf("unknown action %q", a.Do)
 	}
 	return []byte(a.Value), nil
+}
+
+func hang(ctx context.Context, a script.Action, released <-chan struct{}) ([]byte, error) {
+	select {
+	case <-released:
+		return []byte(a.Value), nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 func echoInputs(inputs []worker.Input) []byte {

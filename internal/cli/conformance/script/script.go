@@ -45,6 +45,9 @@ type Call struct {
 	MaxAttempts int               `json:"max_attempts,omitempty"`
 	Idempotent  bool              `json:"idempotent,omitempty"`
 	Steps       int               `json:"steps,omitempty"`
+	After       string            `json:"after,omitempty"`
+	Kinds       []string          `json:"kinds,omitempty"`
+	Follow      bool              `json:"follow,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.
@@ -56,6 +59,8 @@ type Action struct {
 	Message string `json:"message,omitempty"`
 	AfterMs int64  `json:"after_ms,omitempty"`
 	File    string `json:"file,omitempty"`
+	Size    int    `json:"size,omitempty"`
+	Hang    bool   `json:"hang,omitempty"`
 }
 
 // Event is a report from the driver to the runner.
@@ -74,4 +79,9 @@ type Event struct {
 	Reason       string            `json:"reason,omitempty"`
 	Message      string            `json:"message,omitempty"`
 	RetryAfterMs float64           `json:"retry_after_ms,omitempty"`
+	N            float64           `json:"n,omitempty"`
+	Position     string            `json:"position,omitempty"`
+	Text         string            `json:"text,omitempty"`
+	Restarted    bool              `json:"restarted,omitempty"`
+	Skipped      int               `json:"skipped,omitempty"`
 }

@@ -1,4 +1,4 @@
-package worker
+package redial
 
 import (
 	"time"
@@ -10,36 +10,36 @@ import (
 	"reparto/gen/reason"
 )
 
-// credentialsGrace is how long the balancer may refuse credentials that it has accepted before.
+// CredentialsGrace is how long the balancer may refuse credentials that it has accepted before.
 // A token file may be half written, or signed with a key that the balancer has yet to fetch.
-const credentialsGrace = time.Minute
+const CredentialsGrace = time.Minute
 
-// finality decides which errors end a Run.
-type finality struct {
-	// proven is set once the address and the credentials are known to have worked.
-	proven bool
+// Finality decides which errors end a Run.
+type Finality struct {
+	// Proven is set once the address and the credentials are known to have worked.
+	Proven bool
 	// refusedSince is when the balancer began to refuse the credentials; zero if it does not.
 	refusedSince time.Time
 }
 
-// final reports whether reconnecting can't help after this end of a session. Call it for every
+// Final reports whether reconnecting can't help after a session has ended with err. Call it for every
 // end.
-func (f *finality) final(end ending) bool {
-	f.proven = f.proven || end.registered
-	code := status.Code(end.err)
-	why, own := balancerReason(end.err)
-	if own && code == codes.Unauthenticated && !end.registered && why != string(reason.TokenExpired) {
+func (f *Finality) Final(registered bool, err error) bool {
+	f.Proven = f.Proven || registered
+	code := status.Code(err)
+	why, own := balancerReason(err)
+	if own && code == codes.Unauthenticated && !registered && why != string(reason.TokenExpired) {
 		if f.refusedSince.IsZero() {
 			f.refusedSince = time.Now()
 		}
-		return !f.proven || time.Since(f.refusedSince) >= credentialsGrace
+		return !f.Proven || time.Since(f.refusedSince) >= CredentialsGrace
 	}
 	f.refusedSince = time.Time{}
 	switch code {
 	case codes.Unimplemented: // a wrong address, or a proxy that has no balancer at the moment
-		return !f.proven
+		return !f.Proven
 	case codes.Unauthenticated:
-		return own && !f.proven
+		return own && !f.Proven
 	case codes.InvalidArgument, codes.PermissionDenied:
 		return own
 	}

@@ -1,4 +1,5 @@
-package worker
+// Package tracing creates a span for each call of a handler.
+package tracing
 
 import (
 	"context"
@@ -11,17 +12,18 @@ import (
 	"reparto/internal/wire/spans"
 )
 
-// tracing creates the spans of a Run.
-type tracing struct {
+// Tracer creates the spans of a Run.
+type Tracer struct {
 	tracer   trace.Tracer
 	workerID string
 }
 
-func newTracing(o *Options) *tracing {
-	if o.TracerProvider == nil {
+// New returns nil if provider is nil.
+func New(provider trace.TracerProvider, workerID string) *Tracer {
+	if provider == nil {
 		return nil
 	}
-	return &tracing{tracer: o.TracerProvider.Tracer("reparto/worker"), workerID: o.ID}
+	return &Tracer{tracer: provider.Tracer("reparto/worker"), workerID: workerID}
 }
 
 var (
@@ -29,31 +31,31 @@ var (
 	newRoot  = trace.WithNewRoot()
 )
 
-// begin starts the span of a job and returns the context for its handler. If the task's
+// Begin starts the span of a task and returns the context for its handler. If the task's
 // metadata name no trace, the span begins a new one: a span in Run's own context has
 // nothing to do with the task.
-func (t *tracing) begin(j *job) context.Context {
-	function := spans.Text(j.function)
+func (t *Tracer) Begin(job context.Context, answer *pb.TaskResult, function string, metadata map[string]string) context.Context {
+	function = spans.Text(function)
 	about := trace.WithAttributes(
 		attribute.String("messaging.system", "reparto"),
 		attribute.String("messaging.operation.type", "process"),
 		attribute.String("messaging.destination.name", function),
-		attribute.String("messaging.message.id", spans.Text(j.answer.TaskId)),
-		attribute.Int("reparto.attempt", int(j.answer.Attempt)),
+		attribute.String("messaging.message.id", spans.Text(answer.GetTaskId())),
+		attribute.Int("reparto.attempt", int(answer.GetAttempt())),
 		attribute.String("reparto.worker_id", t.workerID),
 	)
-	ctx := spans.W3C.Extract(j, propagation.MapCarrier(j.metadata))
-	if ctx == context.Context(j) { // the metadata have no trace
-		ctx, _ = t.tracer.Start(j, "process "+function, consumer, about, newRoot)
+	ctx := spans.W3C.Extract(job, propagation.MapCarrier(metadata))
+	if ctx == job { // the metadata have no trace
+		ctx, _ = t.tracer.Start(job, "process "+function, consumer, about, newRoot)
 		return ctx
 	}
 	ctx, _ = t.tracer.Start(ctx, "process "+function, consumer, about)
 	return ctx
 }
 
-// endSpan ends the span in a handler's context. A failure's reason becomes the status;
+// End ends the span in a handler's context. A failure's reason becomes the status;
 // its message is left out, because it may quote the payload.
-func endSpan(ctx context.Context, f *pb.Failure, abandoned error) {
+func End(ctx context.Context, f *pb.Failure, abandoned error) {
 	span := trace.SpanFromContext(ctx)
 	switch {
 	case f != nil:

@@ -1,0 +1,111 @@
+// Package failure converts the error of a handler into the failure of its task.
+package failure
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/names"
+)
+
+// Longer texts of a failure are cut.
+const (
+	MaxReasonLen  = 128
+	MaxMessageLen = 8 << 10
+)
+
+// Error is an error of a handler together with its consequences.
+type Error struct {
+	Err     error
+	Reason  string
+	Retry   Choice
+	After   time.Duration
+	Abandon bool
+	// Status is the encoded google.rpc.Status of a gRPC method.
+	Status []byte
+	// Stack, if not nil, replaces the chain of causes and Callers.
+	Stack   *string
+	Callers []uintptr
+}
+
+// Choice is whether a handler asks for another attempt.
+type Choice uint8
+
+// The choices.
+const (
+	Unset Choice = iota
+	Yes
+	No
+)
+
+func (e *Error) Error() string { return e.Err.Error() }
+func (e *Error) Unwrap() error { return e.Err }
+
+// Wrap returns err with the consequences in e; nil if err is nil.
+func Wrap(err error, e Error) error {
+	if err == nil {
+		return nil
+	}
+	e.Err, e.Callers = err, Callers()
+	return &e
+}
+
+// Combine merges the wrappers around err; the outermost has priority.
+func Combine(err error) Error {
+	sum := Error{Err: err}
+	for {
+		e, ok := errors.AsType[*Error](err)
+		if !ok {
+			return sum
+		}
+		if sum.Retry == Unset {
+			sum.Retry, sum.After = e.Retry, e.After
+		}
+		if sum.Status == nil {
+			sum.Status = e.Status
+		}
+		sum.Reason, sum.Stack, sum.Abandon = cmp.Or(sum.Reason, e.Reason), cmp.Or(sum.Stack, e.Stack), sum.Abandon || e.Abandon
+		err = e.Err
+	}
+}
+
+// Unexpected reports whether the handler has chosen no consequence for the error.
+func (e *Error) Unexpected() bool { return e.Reason == "" && e.Retry == Unset && !e.Abandon }
+
+// Failure converts a result of Combine for the wire.
+func (e *Error) Failure() *pb.Failure {
+	f := New(e.Reason, e.Err.Error())
+	f.Status, f.Stack = e.Status, e.Trace()
+	if e.Retry == Yes {
+		f.Retry = true
+		// Rounded up: 0 would mean the balancer's own backoff.
+		f.RetryAfterMs = e.After.Milliseconds()
+		if e.After%time.Millisecond > 0 {
+			f.RetryAfterMs++
+		}
+	}
+	return f
+}
+
+// Trace returns the stack for the failure of a result of Combine. A status is a method's answer,
+// and has none.
+func (e *Error) Trace() string {
+	switch {
+	case e.Stack != nil:
+		return bounded(*e.Stack)
+	case e.Status != nil:
+		return ""
+	}
+	return Stack(e.Err)
+}
+
+// New makes the texts valid UTF-8: an invalid string would make the whole frame impossible to
+// encode.
+func New(why, message string) *pb.Failure {
+	why = names.Cut(strings.ToValidUTF8(why, "?"), MaxReasonLen)
+	return &pb.Failure{Reason: cmp.Or(why, string(reason.HandlerError)), Message: names.Text(message, MaxMessageLen)}
+}

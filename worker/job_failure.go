@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"runtime/debug"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/failure"
+)
+
+// errorLog logs the errors that handlers did not expect.
+type errorLog struct {
+	log     *slog.Logger // nil: slog.Default()
+	redacts bool
+}
+
+func newErrorLog(o *Options) errorLog {
+	if o.Log == nil || o.Log.Handler() == slog.Handler(noLog{slog.DiscardHandler}) {
+		return errorLog{}
+	}
+	return errorLog{o.Log, !o.LogErrorText}
+}
+
+// noLog stands for an Options.Log of nil. Unlike slog.DiscardHandler, it is not a user's choice.
+type noLog struct{ slog.Handler }
+
+func (n noLog) WithAttrs([]slog.Attr) slog.Handler { return n }
+
+func (l errorLog) write(j *job, message, stack string) {
+	cmp.Or(l.log, slog.Default()).Error("task failed", "task_id", j.answer.TaskId, "function", j.function, "attempt", j.answer.Attempt, "error", message, "stack", stack)
+}
+
+// recordError stores the failure that follows from a handler's error. If the handler
+// abandons the worker, there is no failure, and recordError returns the error.
+func (j *job) recordError(err error) (abandon error) {
+	e := failure.Combine(err)
+	if e.Abandon {
+		return err
+	}
+	f, ended := e.Failure(), j.Err()
+	switch {
+	case ended != nil || !e.Unexpected():
+		j.pool.log.Debug("task failed", "task_id", j.answer.TaskId, "reason", f.GetReason())
+	case j.pool.errorLog.redacts:
+		j.pool.errorLog.write(j, fmt.Sprintf("the handler returned a %T; the task's failure has its text", err), failure.Types(err))
+	default:
+		j.pool.errorLog.write(j, f.GetMessage(), f.GetStack())
+	}
+	if j.answer.Failure = f; errors.Is(ended, context.DeadlineExceeded) {
+		j.answer.Failure = j.timeoutFailure(fmt.Sprintf("%v: %v", ended, err))
+	} else if ended != nil {
+		cause := context.Cause(j)
+		j.answer.Failure = failure.New(reasonCancelled, fmt.Sprintf("%v: %v", cause, err))
+		j.answer.Failure.Retry = errors.Is(cause, errDrainTimeout) || errors.Is(cause, errStopping) // the balancer may assign it again
+	}
+	j.answer.Failure.Stack = f.GetStack()
+	return nil
+}
+
+// timeoutFailure returns the failure of a task that reached its deadline. If only the
+// attempt timed out, the task may be retried, just as when the balancer notices the
+// timeout first.
+func (j *job) timeoutFailure(message string) *pb.Failure {
+	if !j.attemptDeadline {
+		return failure.New(reasonCancelled, message)
+	}
+	f := failure.New(reasonAttemptTimeout, message)
+	f.Retry = true
+	return f
+}
+
+// PanicError is the error that Options.OnError receives when a handler panicked.
+type PanicError struct {
+	// Value is the argument of panic; nil if the handler called runtime.Goexit.
+	Value any
+	// Stack is the stack trace of the handler's goroutine.
+	Stack []byte
+}
+
+func (e *PanicError) Error() (text string) {
+	defer func() {
+		if recover() != nil { // fmt survives a method that panics, but not twice
+			text = fmt.Sprintf("the handler panicked with a %T that can't be printed", e.Value)
+		}
+	}()
+	if e.Value == nil {
+		return "the handler ended its goroutine (runtime.Goexit)"
+	}
+	return fmt.Sprintf("the handler panicked: %v", e.Value)
+}
+
+// recordPanic logs a panic, stores the failure, and returns the error for OnError.
+func (j *job) recordPanic(value any) error {
+	err := &PanicError{value, debug.Stack()}
+	j.answer.Failure = failure.New(reasonPanic, "the handler panicked") // stays if a method of value calls runtime.Goexit
+	f := failure.New(reasonPanic, err.Error())
+	logged := f.GetMessage()
+	if _, byRuntime := value.(runtime.Error); j.pool.errorLog.redacts && value != nil && !byRuntime {
+		logged = fmt.Sprintf("the handler panicked with a %T; the task's failure has its text", value)
+	}
+	j.pool.errorLog.write(j, logged, string(err.Stack))
+	j.answer.Failure, f.Stack = f, failure.PanicStack(f.GetMessage(), value, failure.Callers())
+	return err
+}
+
+// callOnError calls Options.OnError. If that panics, the panic is logged and does not
+// affect the task.
+func (j *job) callOnError(ctx context.Context, t Task, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			j.pool.log.Error("Options.OnError panicked", "task_id", t.ID, "panic", (&PanicError{Value: p}).Error(), "stack", string(debug.Stack()))
+		}
+	}()
+	j.pool.onError(ctx, t, err)
+}

@@ -1,0 +1,61 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"reparto/worker/internal/failure"
+)
+
+// RetryPolicy says which errors of a handler ask for another attempt, and after what time. The
+// task's MaxAttempts still limits the attempts. An error that the handler has wrapped with Retry or
+// Fatal keeps that choice, and a panic is never retried.
+//
+//	policy := worker.RetryPolicy{On: []error{ErrRateLimited}, Backoff: time.Second}
+//	worker.Handlers{"mail": policy.Wrap(mail)} // or handlers.With(policy.Wrap)
+type RetryPolicy struct {
+	// An error is retried if it matches one of On, as in errors.Is, or if If returns true. With
+	// neither, every error is retried that has no reason from Fail.
+	On []error
+	If func(error) bool
+	// Backoff is the wait after the first attempt. It doubles with each further one, up to
+	// MaxBackoff. 0: the backoff of the task or the balancer.
+	Backoff time.Duration
+	// MaxBackoff is the longest wait. 0: an hour, or Backoff if that is longer.
+	MaxBackoff time.Duration
+	// Jitter shortens each wait by a random part of up to this fraction, from 0 to 1.
+	Jitter float64
+}
+
+// Wrap returns h with the policy.
+func (p RetryPolicy) Wrap(h Handler) Handler {
+	return func(ctx context.Context, t Task) ([]byte, error) {
+		result, err := h(ctx, t)
+		return result, p.Apply(t, err)
+	}
+}
+
+// Apply returns err, wrapped as by Retry if the policy retries it. A StreamHandler can call it.
+func (p RetryPolicy) Apply(t Task, err error) error {
+	if err == nil {
+		return nil
+	}
+	e := failure.Combine(err)
+	matches := len(p.On) == 0 && p.If == nil && e.Unexpected() ||
+		slices.ContainsFunc(p.On, func(target error) bool { return errors.Is(err, target) }) || p.If != nil && p.If(err)
+	if !matches || e.Retry != failure.Unset {
+		return err
+	}
+	wait := cmp.Or(max(p.MaxBackoff, 0), max(time.Hour, p.Backoff))
+	if doublings := max(t.Attempt-1, 0); p.Backoff <= wait>>doublings {
+		wait = max(p.Backoff, 0) << doublings
+	}
+	if p.Jitter > 0 {
+		wait -= time.Duration(rand.Float64() * min(p.Jitter, 1) * float64(wait))
+	}
+	return &failure.Error{Err: err, Retry: failure.Yes, After: wait}
+}

@@ -31,6 +31,13 @@ func (s *Admin) ownWorkers(req *pb.ListWorkersRequest) (*pb.ListWorkersResponse,
 	resp.Workers, resp.NextPageToken = fillPage(limit, after, func(after string, n int) []dispatch.WorkerInfo {
 		return s.backend.Workers(req.GetFunction(), after, n)
 	}, func(w *dispatch.WorkerInfo) (string, *pb.Worker) { return w.WorkerID, workerToWire(w) })
+	if req.GetFunction() == "" && req.GetPageToken() == "" {
+		for _, l := range s.backend.CrashLoops() {
+			resp.CrashLoops = append(resp.CrashLoops, &pb.CrashLoop{
+				WorkerId: l.WorkerID, Host: l.Host, Losses: int32(l.Losses), LastLostAgo: durationpb.New(l.Ago), Reason: l.Reason,
+			})
+		}
+	}
 	return resp, nil
 }
 

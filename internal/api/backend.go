@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"reparto/internal/core/crashloop"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/scheduler"
@@ -109,6 +110,7 @@ type Operator interface {
 	Limits() dispatch.Limits
 	Functions(after string, limit int) []dispatch.FunctionInfo
 	Workers(function, after string, limit int) []dispatch.WorkerInfo
+	CrashLoops() []crashloop.Loop
 	// PauseFunction pauses or resumes a function. It returns the previous setting, once
 	// the change is on disk.
 	PauseFunction(ctx context.Context, name string, paused bool) (was bool, err error)

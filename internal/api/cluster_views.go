@@ -45,6 +45,7 @@ func (s *Admin) ListWorkers(ctx context.Context, req *pb.ListWorkersRequest) (*p
 	if resp.Coverage = coverage; !req.GetCluster() {
 		return resp, nil
 	}
+	resp.CrashLoops = crashLoopsOf(answers)
 	pages := make([]partialPage[*pb.Worker], len(answers))
 	for i, a := range answers {
 		for _, w := range a.resp.GetWorkers() {
@@ -60,6 +61,17 @@ func (s *Admin) ListWorkers(ctx context.Context, req *pb.ListWorkersRequest) (*p
 		resp.NextPageToken = pageToken(all[len(all)-1].GetWorkerId())
 	}
 	return resp, nil
+}
+
+// crashLoopsOf returns the crash loops of all balancers, those with the most losses first.
+func crashLoopsOf(answers []answer[*pb.ListWorkersResponse]) (all []*pb.CrashLoop) {
+	for _, a := range answers {
+		for _, l := range a.resp.GetCrashLoops() {
+			l.Node, all = a.node, append(all, l)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *pb.CrashLoop) int { return cmp.Compare(b.GetLosses(), a.GetLosses()) })
+	return all
 }
 
 // ListTextPeers implements AdminService.

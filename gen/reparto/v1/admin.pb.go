@@ -472,6 +472,9 @@ type ListWorkersResponse struct {
 	Workers []*Worker              `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
 	// Pass it as `page_token` to get the next page. Empty: this is the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Workers that keep being lost, whether connected or not; those with the most losses first. Only
+	// on the first page of a request without `function`. At most 256 for each balancer.
+	CrashLoops []*CrashLoop `protobuf:"bytes,3,rep,name=crash_loops,json=crashLoops,proto3" json:"crash_loops,omitempty"`
 	// Absent if the balancer works alone.
 	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -522,11 +525,108 @@ func (x *ListWorkersResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *ListWorkersResponse) GetCrashLoops() []*CrashLoop {
+	if x != nil {
+		return x.CrashLoops
+	}
+	return nil
+}
+
 func (x *ListWorkersResponse) GetCoverage() *Coverage {
 	if x != nil {
 		return x.Coverage
 	}
 	return nil
+}
+
+// CrashLoop is a worker that a balancer has lost at least three times in the last hour. Workers
+// with the same host and functions count as one if each connected after the one before was lost.
+type CrashLoop struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The worker that was lost last, and its address without the port.
+	WorkerId string `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	Host     string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// How often it was lost in the last hour; counted up to 1000.
+	Losses      int32                `protobuf:"varint,3,opt,name=losses,proto3" json:"losses,omitempty"`
+	LastLostAgo *durationpb.Duration `protobuf:"bytes,4,opt,name=last_lost_ago,json=lastLostAgo,proto3" json:"last_lost_ago,omitempty"`
+	// Of the last loss: "broken", "silent", "not_reading" or "replaced".
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With `cluster`: the balancer that has lost it.
+	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CrashLoop) Reset() {
+	*x = CrashLoop{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CrashLoop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CrashLoop) ProtoMessage() {}
+
+func (x *CrashLoop) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CrashLoop.ProtoReflect.Descriptor instead.
+func (*CrashLoop) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CrashLoop) GetWorkerId() string {
+	if x != nil {
+		return x.WorkerId
+	}
+	return ""
+}
+
+func (x *CrashLoop) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *CrashLoop) GetLosses() int32 {
+	if x != nil {
+		return x.Losses
+	}
+	return 0
+}
+
+func (x *CrashLoop) GetLastLostAgo() *durationpb.Duration {
+	if x != nil {
+		return x.LastLostAgo
+	}
+	return nil
+}
+
+func (x *CrashLoop) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *CrashLoop) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 // Worker is one connected worker.
@@ -563,7 +663,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[3]
+	mi := &file_reparto_v1_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +675,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[3]
+	mi := &file_reparto_v1_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +688,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Worker) GetWorkerId() string {
@@ -721,7 +821,7 @@ type Running struct {
 
 func (x *Running) Reset() {
 	*x = Running{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[4]
+	mi := &file_reparto_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +833,7 @@ func (x *Running) String() string {
 func (*Running) ProtoMessage() {}
 
 func (x *Running) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[4]
+	mi := &file_reparto_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +846,7 @@ func (x *Running) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Running.ProtoReflect.Descriptor instead.
 func (*Running) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Running) GetTaskId() string {
@@ -814,7 +914,7 @@ type ListFunctionsRequest struct {
 
 func (x *ListFunctionsRequest) Reset() {
 	*x = ListFunctionsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	mi := &file_reparto_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +926,7 @@ func (x *ListFunctionsRequest) String() string {
 func (*ListFunctionsRequest) ProtoMessage() {}
 
 func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[5]
+	mi := &file_reparto_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +939,7 @@ func (x *ListFunctionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsRequest.ProtoReflect.Descriptor instead.
 func (*ListFunctionsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListFunctionsRequest) GetPageSize() int32 {
@@ -878,7 +978,7 @@ type ListFunctionsResponse struct {
 
 func (x *ListFunctionsResponse) Reset() {
 	*x = ListFunctionsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	mi := &file_reparto_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +990,7 @@ func (x *ListFunctionsResponse) String() string {
 func (*ListFunctionsResponse) ProtoMessage() {}
 
 func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[6]
+	mi := &file_reparto_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1003,7 @@ func (x *ListFunctionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFunctionsResponse.ProtoReflect.Descriptor instead.
 func (*ListFunctionsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListFunctionsResponse) GetFunctions() []*Function {
@@ -984,7 +1084,7 @@ type Function struct {
 
 func (x *Function) Reset() {
 	*x = Function{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	mi := &file_reparto_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1096,7 @@ func (x *Function) String() string {
 func (*Function) ProtoMessage() {}
 
 func (x *Function) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[7]
+	mi := &file_reparto_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1109,7 @@ func (x *Function) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Function.ProtoReflect.Descriptor instead.
 func (*Function) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Function) GetName() string {
@@ -1185,7 +1285,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	mi := &file_reparto_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1297,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[8]
+	mi := &file_reparto_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1310,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Latency) GetCount() int64 {
@@ -1244,7 +1344,7 @@ type PauseFunctionRequest struct {
 
 func (x *PauseFunctionRequest) Reset() {
 	*x = PauseFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	mi := &file_reparto_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1356,7 @@ func (x *PauseFunctionRequest) String() string {
 func (*PauseFunctionRequest) ProtoMessage() {}
 
 func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[9]
+	mi := &file_reparto_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1369,7 @@ func (x *PauseFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionRequest.ProtoReflect.Descriptor instead.
 func (*PauseFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PauseFunctionRequest) GetFunction() string {
@@ -1289,7 +1389,7 @@ type PauseFunctionResponse struct {
 
 func (x *PauseFunctionResponse) Reset() {
 	*x = PauseFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1401,7 @@ func (x *PauseFunctionResponse) String() string {
 func (*PauseFunctionResponse) ProtoMessage() {}
 
 func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[10]
+	mi := &file_reparto_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1414,7 @@ func (x *PauseFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFunctionResponse.ProtoReflect.Descriptor instead.
 func (*PauseFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PauseFunctionResponse) GetWasPaused() bool {
@@ -1334,7 +1434,7 @@ type ResumeFunctionRequest struct {
 
 func (x *ResumeFunctionRequest) Reset() {
 	*x = ResumeFunctionRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1446,7 @@ func (x *ResumeFunctionRequest) String() string {
 func (*ResumeFunctionRequest) ProtoMessage() {}
 
 func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[11]
+	mi := &file_reparto_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1459,7 @@ func (x *ResumeFunctionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResumeFunctionRequest) GetFunction() string {
@@ -1378,7 +1478,7 @@ type ResumeFunctionResponse struct {
 
 func (x *ResumeFunctionResponse) Reset() {
 	*x = ResumeFunctionResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1490,7 @@ func (x *ResumeFunctionResponse) String() string {
 func (*ResumeFunctionResponse) ProtoMessage() {}
 
 func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[12]
+	mi := &file_reparto_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1503,7 @@ func (x *ResumeFunctionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFunctionResponse.ProtoReflect.Descriptor instead.
 func (*ResumeFunctionResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeFunctionResponse) GetWasPaused() bool {
@@ -1446,7 +1546,7 @@ type FunctionLimits struct {
 
 func (x *FunctionLimits) Reset() {
 	*x = FunctionLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1558,7 @@ func (x *FunctionLimits) String() string {
 func (*FunctionLimits) ProtoMessage() {}
 
 func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[13]
+	mi := &file_reparto_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1571,7 @@ func (x *FunctionLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLimits.ProtoReflect.Descriptor instead.
 func (*FunctionLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FunctionLimits) GetMaxRunning() int32 {
@@ -1571,7 +1671,7 @@ type KeyMaxRunning struct {
 
 func (x *KeyMaxRunning) Reset() {
 	*x = KeyMaxRunning{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1683,7 @@ func (x *KeyMaxRunning) String() string {
 func (*KeyMaxRunning) ProtoMessage() {}
 
 func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[14]
+	mi := &file_reparto_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1696,7 @@ func (x *KeyMaxRunning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyMaxRunning.ProtoReflect.Descriptor instead.
 func (*KeyMaxRunning) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *KeyMaxRunning) GetPattern() string {
@@ -1626,7 +1726,7 @@ type KeyRate struct {
 
 func (x *KeyRate) Reset() {
 	*x = KeyRate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1738,7 @@ func (x *KeyRate) String() string {
 func (*KeyRate) ProtoMessage() {}
 
 func (x *KeyRate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[15]
+	mi := &file_reparto_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1751,7 @@ func (x *KeyRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRate.ProtoReflect.Descriptor instead.
 func (*KeyRate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *KeyRate) GetPattern() string {
@@ -1684,7 +1784,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1796,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[16]
+	mi := &file_reparto_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1809,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Rate) GetCount() int32 {
@@ -1747,7 +1847,7 @@ type KeyWeight struct {
 
 func (x *KeyWeight) Reset() {
 	*x = KeyWeight{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +1859,7 @@ func (x *KeyWeight) String() string {
 func (*KeyWeight) ProtoMessage() {}
 
 func (x *KeyWeight) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[17]
+	mi := &file_reparto_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +1872,7 @@ func (x *KeyWeight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyWeight.ProtoReflect.Descriptor instead.
 func (*KeyWeight) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *KeyWeight) GetPattern() string {
@@ -1801,7 +1901,7 @@ type SetFunctionLimitsRequest struct {
 
 func (x *SetFunctionLimitsRequest) Reset() {
 	*x = SetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +1913,7 @@ func (x *SetFunctionLimitsRequest) String() string {
 func (*SetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[18]
+	mi := &file_reparto_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +1926,7 @@ func (x *SetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetFunctionLimitsRequest) GetFunction() string {
@@ -1851,7 +1951,7 @@ type SetFunctionLimitsResponse struct {
 
 func (x *SetFunctionLimitsResponse) Reset() {
 	*x = SetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1963,7 @@ func (x *SetFunctionLimitsResponse) String() string {
 func (*SetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[19]
+	mi := &file_reparto_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +1976,7 @@ func (x *SetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 type GetFunctionLimitsRequest struct {
@@ -1889,7 +1989,7 @@ type GetFunctionLimitsRequest struct {
 
 func (x *GetFunctionLimitsRequest) Reset() {
 	*x = GetFunctionLimitsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2001,7 @@ func (x *GetFunctionLimitsRequest) String() string {
 func (*GetFunctionLimitsRequest) ProtoMessage() {}
 
 func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[20]
+	mi := &file_reparto_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2014,7 @@ func (x *GetFunctionLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetFunctionLimitsRequest) GetFunction() string {
@@ -1936,7 +2036,7 @@ type GetFunctionLimitsResponse struct {
 
 func (x *GetFunctionLimitsResponse) Reset() {
 	*x = GetFunctionLimitsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2048,7 @@ func (x *GetFunctionLimitsResponse) String() string {
 func (*GetFunctionLimitsResponse) ProtoMessage() {}
 
 func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[21]
+	mi := &file_reparto_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2061,7 @@ func (x *GetFunctionLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFunctionLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetFunctionLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetFunctionLimitsResponse) GetLimits() *FunctionLimits {
@@ -1995,7 +2095,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2107,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[22]
+	mi := &file_reparto_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2120,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListKeysRequest) GetFunction() string {
@@ -2064,7 +2164,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2176,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[23]
+	mi := &file_reparto_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2189,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -2139,7 +2239,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2251,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[24]
+	mi := &file_reparto_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2264,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Key) GetKey() string {
@@ -2240,7 +2340,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2352,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[25]
+	mi := &file_reparto_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2365,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainWorkerRequest) GetWorkerId() string {
@@ -2288,7 +2388,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2400,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[26]
+	mi := &file_reparto_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2413,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainWorkerResponse) GetNodes() []string {
@@ -2338,7 +2438,7 @@ type CreateCheckpointRequest struct {
 
 func (x *CreateCheckpointRequest) Reset() {
 	*x = CreateCheckpointRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2450,7 @@ func (x *CreateCheckpointRequest) String() string {
 func (*CreateCheckpointRequest) ProtoMessage() {}
 
 func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[27]
+	mi := &file_reparto_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2463,7 @@ func (x *CreateCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 type CreateCheckpointResponse struct {
@@ -2376,7 +2476,7 @@ type CreateCheckpointResponse struct {
 
 func (x *CreateCheckpointResponse) Reset() {
 	*x = CreateCheckpointResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2488,7 @@ func (x *CreateCheckpointResponse) String() string {
 func (*CreateCheckpointResponse) ProtoMessage() {}
 
 func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[28]
+	mi := &file_reparto_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2501,7 @@ func (x *CreateCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CreateCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateCheckpointResponse) GetDirectory() string {
@@ -2425,7 +2525,7 @@ type ListTextPeersRequest struct {
 
 func (x *ListTextPeersRequest) Reset() {
 	*x = ListTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2537,7 @@ func (x *ListTextPeersRequest) String() string {
 func (*ListTextPeersRequest) ProtoMessage() {}
 
 func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[29]
+	mi := &file_reparto_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2550,7 @@ func (x *ListTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ListTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListTextPeersRequest) GetPageSize() int32 {
@@ -2487,7 +2587,7 @@ type ListTextPeersResponse struct {
 
 func (x *ListTextPeersResponse) Reset() {
 	*x = ListTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2599,7 @@ func (x *ListTextPeersResponse) String() string {
 func (*ListTextPeersResponse) ProtoMessage() {}
 
 func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[30]
+	mi := &file_reparto_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2612,7 @@ func (x *ListTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ListTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListTextPeersResponse) GetTextPeers() []*TextPeer {
@@ -2562,7 +2662,7 @@ type TextPeer struct {
 
 func (x *TextPeer) Reset() {
 	*x = TextPeer{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2674,7 @@ func (x *TextPeer) String() string {
 func (*TextPeer) ProtoMessage() {}
 
 func (x *TextPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[31]
+	mi := &file_reparto_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2687,7 @@ func (x *TextPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextPeer.ProtoReflect.Descriptor instead.
 func (*TextPeer) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TextPeer) GetAdapterId() string {
@@ -2662,7 +2762,7 @@ type ReportTextPeersRequest struct {
 
 func (x *ReportTextPeersRequest) Reset() {
 	*x = ReportTextPeersRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2774,7 @@ func (x *ReportTextPeersRequest) String() string {
 func (*ReportTextPeersRequest) ProtoMessage() {}
 
 func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[32]
+	mi := &file_reparto_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2787,7 @@ func (x *ReportTextPeersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersRequest.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReportTextPeersRequest) GetAdapterId() string {
@@ -2719,7 +2819,7 @@ type ReportTextPeersResponse struct {
 
 func (x *ReportTextPeersResponse) Reset() {
 	*x = ReportTextPeersResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2831,7 @@ func (x *ReportTextPeersResponse) String() string {
 func (*ReportTextPeersResponse) ProtoMessage() {}
 
 func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[33]
+	mi := &file_reparto_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2844,7 @@ func (x *ReportTextPeersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTextPeersResponse.ProtoReflect.Descriptor instead.
 func (*ReportTextPeersResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 type GetServerInfoRequest struct {
@@ -2759,7 +2859,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +2871,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[34]
+	mi := &file_reparto_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +2884,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetServerInfoRequest) GetCluster() bool {
@@ -2858,7 +2958,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +2970,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[35]
+	mi := &file_reparto_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +2983,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -3046,7 +3146,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3058,7 +3158,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[36]
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3071,7 +3171,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -3166,7 +3266,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3278,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3291,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 type GetSettingsResponse struct {
@@ -3206,7 +3306,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3318,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3331,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -3263,7 +3363,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3375,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3388,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Setting) GetName() string {
@@ -3335,7 +3435,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3447,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3460,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Principal) GetName() string {
@@ -3427,7 +3527,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +3539,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +3552,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 type ListNodesResponse struct {
@@ -3467,7 +3567,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3479,7 +3579,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3492,7 +3592,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3537,7 +3637,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3649,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3662,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Node) GetName() string {
@@ -3655,7 +3755,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3767,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3780,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -3758,7 +3858,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +3870,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3883,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -3839,11 +3939,20 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x18\n" +
-	"\acluster\x18\x14 \x01(\bR\acluster\"\x9d\x01\n" +
+	"\acluster\x18\x14 \x01(\bR\acluster\"\xd5\x01\n" +
 	"\x13ListWorkersResponse\x12,\n" +
 	"\aworkers\x18\x01 \x03(\v2\x12.reparto.v1.WorkerR\aworkers\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x120\n" +
-	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\x86\x05\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x126\n" +
+	"\vcrash_loops\x18\x03 \x03(\v2\x15.reparto.v1.CrashLoopR\n" +
+	"crashLoops\x120\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xbf\x01\n" +
+	"\tCrashLoop\x12\x1b\n" +
+	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x16\n" +
+	"\x06losses\x18\x03 \x01(\x05R\x06losses\x12=\n" +
+	"\rlast_lost_ago\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastLostAgo\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\"\x86\x05\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -4176,7 +4285,7 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Scope)(0),                         // 0: reparto.v1.Scope
 	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
@@ -4186,148 +4295,151 @@ var file_reparto_v1_admin_proto_goTypes = []any{
 	(*Coverage)(nil),                   // 5: reparto.v1.Coverage
 	(*ListWorkersRequest)(nil),         // 6: reparto.v1.ListWorkersRequest
 	(*ListWorkersResponse)(nil),        // 7: reparto.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 8: reparto.v1.Worker
-	(*Running)(nil),                    // 9: reparto.v1.Running
-	(*ListFunctionsRequest)(nil),       // 10: reparto.v1.ListFunctionsRequest
-	(*ListFunctionsResponse)(nil),      // 11: reparto.v1.ListFunctionsResponse
-	(*Function)(nil),                   // 12: reparto.v1.Function
-	(*Latency)(nil),                    // 13: reparto.v1.Latency
-	(*PauseFunctionRequest)(nil),       // 14: reparto.v1.PauseFunctionRequest
-	(*PauseFunctionResponse)(nil),      // 15: reparto.v1.PauseFunctionResponse
-	(*ResumeFunctionRequest)(nil),      // 16: reparto.v1.ResumeFunctionRequest
-	(*ResumeFunctionResponse)(nil),     // 17: reparto.v1.ResumeFunctionResponse
-	(*FunctionLimits)(nil),             // 18: reparto.v1.FunctionLimits
-	(*KeyMaxRunning)(nil),              // 19: reparto.v1.KeyMaxRunning
-	(*KeyRate)(nil),                    // 20: reparto.v1.KeyRate
-	(*Rate)(nil),                       // 21: reparto.v1.Rate
-	(*KeyWeight)(nil),                  // 22: reparto.v1.KeyWeight
-	(*SetFunctionLimitsRequest)(nil),   // 23: reparto.v1.SetFunctionLimitsRequest
-	(*SetFunctionLimitsResponse)(nil),  // 24: reparto.v1.SetFunctionLimitsResponse
-	(*GetFunctionLimitsRequest)(nil),   // 25: reparto.v1.GetFunctionLimitsRequest
-	(*GetFunctionLimitsResponse)(nil),  // 26: reparto.v1.GetFunctionLimitsResponse
-	(*ListKeysRequest)(nil),            // 27: reparto.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 28: reparto.v1.ListKeysResponse
-	(*Key)(nil),                        // 29: reparto.v1.Key
-	(*DrainWorkerRequest)(nil),         // 30: reparto.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),        // 31: reparto.v1.DrainWorkerResponse
-	(*CreateCheckpointRequest)(nil),    // 32: reparto.v1.CreateCheckpointRequest
-	(*CreateCheckpointResponse)(nil),   // 33: reparto.v1.CreateCheckpointResponse
-	(*ListTextPeersRequest)(nil),       // 34: reparto.v1.ListTextPeersRequest
-	(*ListTextPeersResponse)(nil),      // 35: reparto.v1.ListTextPeersResponse
-	(*TextPeer)(nil),                   // 36: reparto.v1.TextPeer
-	(*ReportTextPeersRequest)(nil),     // 37: reparto.v1.ReportTextPeersRequest
-	(*ReportTextPeersResponse)(nil),    // 38: reparto.v1.ReportTextPeersResponse
-	(*GetServerInfoRequest)(nil),       // 39: reparto.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),      // 40: reparto.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),               // 41: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 42: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 43: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 44: reparto.v1.Setting
-	(*Principal)(nil),                  // 45: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 46: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 47: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 48: reparto.v1.Node
-	(*NodeLink)(nil),                   // 49: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 50: reparto.v1.Journal
-	nil,                                // 51: reparto.v1.Worker.LabelsEntry
-	nil,                                // 52: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 54: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 55: google.protobuf.MethodOptions
+	(*CrashLoop)(nil),                  // 8: reparto.v1.CrashLoop
+	(*Worker)(nil),                     // 9: reparto.v1.Worker
+	(*Running)(nil),                    // 10: reparto.v1.Running
+	(*ListFunctionsRequest)(nil),       // 11: reparto.v1.ListFunctionsRequest
+	(*ListFunctionsResponse)(nil),      // 12: reparto.v1.ListFunctionsResponse
+	(*Function)(nil),                   // 13: reparto.v1.Function
+	(*Latency)(nil),                    // 14: reparto.v1.Latency
+	(*PauseFunctionRequest)(nil),       // 15: reparto.v1.PauseFunctionRequest
+	(*PauseFunctionResponse)(nil),      // 16: reparto.v1.PauseFunctionResponse
+	(*ResumeFunctionRequest)(nil),      // 17: reparto.v1.ResumeFunctionRequest
+	(*ResumeFunctionResponse)(nil),     // 18: reparto.v1.ResumeFunctionResponse
+	(*FunctionLimits)(nil),             // 19: reparto.v1.FunctionLimits
+	(*KeyMaxRunning)(nil),              // 20: reparto.v1.KeyMaxRunning
+	(*KeyRate)(nil),                    // 21: reparto.v1.KeyRate
+	(*Rate)(nil),                       // 22: reparto.v1.Rate
+	(*KeyWeight)(nil),                  // 23: reparto.v1.KeyWeight
+	(*SetFunctionLimitsRequest)(nil),   // 24: reparto.v1.SetFunctionLimitsRequest
+	(*SetFunctionLimitsResponse)(nil),  // 25: reparto.v1.SetFunctionLimitsResponse
+	(*GetFunctionLimitsRequest)(nil),   // 26: reparto.v1.GetFunctionLimitsRequest
+	(*GetFunctionLimitsResponse)(nil),  // 27: reparto.v1.GetFunctionLimitsResponse
+	(*ListKeysRequest)(nil),            // 28: reparto.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 29: reparto.v1.ListKeysResponse
+	(*Key)(nil),                        // 30: reparto.v1.Key
+	(*DrainWorkerRequest)(nil),         // 31: reparto.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),        // 32: reparto.v1.DrainWorkerResponse
+	(*CreateCheckpointRequest)(nil),    // 33: reparto.v1.CreateCheckpointRequest
+	(*CreateCheckpointResponse)(nil),   // 34: reparto.v1.CreateCheckpointResponse
+	(*ListTextPeersRequest)(nil),       // 35: reparto.v1.ListTextPeersRequest
+	(*ListTextPeersResponse)(nil),      // 36: reparto.v1.ListTextPeersResponse
+	(*TextPeer)(nil),                   // 37: reparto.v1.TextPeer
+	(*ReportTextPeersRequest)(nil),     // 38: reparto.v1.ReportTextPeersRequest
+	(*ReportTextPeersResponse)(nil),    // 39: reparto.v1.ReportTextPeersResponse
+	(*GetServerInfoRequest)(nil),       // 40: reparto.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),      // 41: reparto.v1.GetServerInfoResponse
+	(*ServerLimits)(nil),               // 42: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 43: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 44: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 45: reparto.v1.Setting
+	(*Principal)(nil),                  // 46: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 47: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 48: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 49: reparto.v1.Node
+	(*NodeLink)(nil),                   // 50: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 51: reparto.v1.Journal
+	nil,                                // 52: reparto.v1.Worker.LabelsEntry
+	nil,                                // 53: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 54: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 56: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
-	8,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
-	5,  // 1: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	51, // 2: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	53, // 3: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	53, // 4: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
-	9,  // 5: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	53, // 6: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
-	12, // 7: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
-	5,  // 8: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	53, // 9: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
-	13, // 10: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
-	13, // 11: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
-	18, // 12: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	53, // 13: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	53, // 14: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
-	21, // 15: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
-	21, // 16: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
-	22, // 17: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
-	2,  // 18: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
-	3,  // 19: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
-	0,  // 20: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
-	1,  // 21: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	53, // 22: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
-	19, // 23: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
-	20, // 24: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	21, // 25: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	53, // 26: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	18, // 27: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	18, // 28: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	29, // 29: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	5,  // 30: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	53, // 31: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	53, // 32: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	5,  // 33: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	36, // 34: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	5,  // 35: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	4,  // 36: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	53, // 37: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	53, // 38: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	36, // 39: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	53, // 40: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	41, // 41: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	54, // 42: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	45, // 43: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	5,  // 44: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	53, // 45: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	53, // 46: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	53, // 47: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	53, // 48: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	44, // 49: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	45, // 50: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	48, // 51: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	53, // 52: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	50, // 53: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	49, // 54: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	52, // 55: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	53, // 56: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	53, // 57: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	55, // 58: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 59: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	10, // 60: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	39, // 61: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	14, // 62: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	16, // 63: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	23, // 64: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	25, // 65: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	27, // 66: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	30, // 67: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	32, // 68: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	46, // 69: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	42, // 70: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	34, // 71: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	37, // 72: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 73: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	11, // 74: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	40, // 75: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	15, // 76: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	17, // 77: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	24, // 78: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	26, // 79: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	28, // 80: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	31, // 81: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	33, // 82: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	47, // 83: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	43, // 84: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	35, // 85: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	38, // 86: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	73, // [73:87] is the sub-list for method output_type
-	59, // [59:73] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	58, // [58:59] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	9,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
+	8,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
+	5,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
+	54, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	52, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	54, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	54, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	10, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
+	54, // 8: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	13, // 9: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
+	5,  // 10: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
+	54, // 11: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	14, // 12: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
+	14, // 13: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
+	19, // 14: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
+	54, // 15: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	54, // 16: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	22, // 17: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
+	22, // 18: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
+	23, // 19: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
+	2,  // 20: reparto.v1.FunctionLimits.on_limit:type_name -> reparto.v1.OnLimit
+	3,  // 21: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
+	0,  // 22: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
+	1,  // 23: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
+	54, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	20, // 25: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
+	21, // 26: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
+	22, // 27: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	54, // 28: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	19, // 29: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	19, // 30: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	30, // 31: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	5,  // 32: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	54, // 33: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	54, // 34: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	5,  // 35: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	37, // 36: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	5,  // 37: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	4,  // 38: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	54, // 39: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	54, // 40: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	37, // 41: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	54, // 42: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	42, // 43: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	55, // 44: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	46, // 45: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	5,  // 46: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	54, // 47: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	54, // 48: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	54, // 49: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	54, // 50: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	45, // 51: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	46, // 52: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	49, // 53: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	54, // 54: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	51, // 55: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	50, // 56: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	53, // 57: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	54, // 58: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	54, // 59: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	56, // 60: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 61: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 62: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 63: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 64: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 65: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 66: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 67: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 68: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 69: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 70: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	47, // 71: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	43, // 72: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 73: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 74: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 75: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 76: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 77: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 78: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 79: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 80: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 81: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 82: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 83: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 84: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	48, // 85: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	44, // 86: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 87: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 88: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	75, // [75:89] is the sub-list for method output_type
+	61, // [61:75] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	60, // [60:61] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4341,7 +4453,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

@@ -138,6 +138,9 @@ func (s *State) Sessions(now time.Time, function, after string, limit, running i
 	return infos
 }
 
+// Joined returns when the session began.
+func (ses *Session) Joined() time.Time { return ses.joined }
+
 func (ses *Session) oldest(now time.Time, limit int) []RunningInfo {
 	held := slices.Clone(ses.held)
 	slices.SortFunc(held, func(a, b *assignment) int { return cmp.Compare(a.began, b.began) })

@@ -1,6 +1,10 @@
 package dispatch
 
-import "errors"
+import (
+	"errors"
+
+	"reparto/internal/core/crashloop"
+)
 
 // Why a session ended. Compare with errors.Is: a cause may carry details.
 var (
@@ -45,6 +49,7 @@ type sessionTable struct {
 	live     map[*session]struct{}
 	ended    map[EndReason]int64 // counts sessions since the start
 	oversize oversize            // nil until a worker has sent a message that was too large
+	loops    crashloop.Detector
 }
 
 func newSessionTable() sessionTable {
@@ -98,6 +103,11 @@ func (d *Dispatcher) recordEnd(s *session, cause error, held int) {
 	}
 	reason := d.endReason(s, cause)
 	d.sessions.ended[reason]++
+	if _, draining := s.core.Held(); !draining && (reason == EndBroken || reason == EndSilent || reason == EndNotReading || reason == EndReplaced) {
+		d.sessions.loops.Lost(d.now(), crashloop.Session{
+			WorkerID: s.workerID, Address: s.core.Address, Functions: s.core.Functions, Joined: s.core.Joined(), Reason: string(reason),
+		})
+	}
 	log := d.log.With("worker_id", s.workerID, "session_id", s.id, "reason", string(reason), "held", held)
 	if reason == EndSilent || reason == EndNotReading || reason == EndRefused || reason == EndBroken && held > 0 {
 		log.Warn("worker left", "error", cause)

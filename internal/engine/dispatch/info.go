@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/core/crashloop"
 )
 
 // FunctionInfo describes a function at one moment.
@@ -91,6 +92,13 @@ func (d *Dispatcher) Slots() (all, free int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.state.Slots()
+}
+
+// CrashLoops returns the workers that are lost again and again.
+func (d *Dispatcher) CrashLoops() []crashloop.Loop {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.sessions.loops.Loops(d.now())
 }
 
 // maxRunning is how many assignments are listed with each worker.

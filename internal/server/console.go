@@ -2,17 +2,20 @@ package server
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 
 	"reparto/internal/border/console"
 	"reparto/internal/border/httpport"
+	"reparto/internal/engine/dispatch"
 )
 
 // newConsole returns the console, which makes its calls within this process.
 func (s *Server) newConsole() *console.Console {
 	o := console.Options{
-		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots,
+		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots, Health: s.consoleHealth,
 		Connect: func(r *http.Request, token string) grpc.ClientConnInterface {
 			caller := httpport.CallerOf(r)
 			if token != "" {
@@ -27,7 +30,7 @@ func (s *Server) newConsole() *console.Console {
 	return console.New(o)
 }
 
-// maxCharted is how many functions have charts. Each takes 9 KB.
+// maxCharted is how many functions have charts. Each takes up to 25 KB.
 const maxCharted = 1000
 
 // sample returns the present numbers for the console's charts.
@@ -36,20 +39,46 @@ func (s *Server) sample() console.Sample {
 	sample := console.Sample{Functions: make([]console.Reading, len(functions)), Partial: len(functions) == maxCharted}
 	all := &sample.All
 	for i, f := range functions {
-		t := f.Totals
-		sample.Functions[i] = console.Reading{
-			Function: f.Name, Submitted: t.Submitted, Finished: t.Succeeded + t.Failed + t.Cancelled + t.Expired, Failed: t.Failed,
-			Queued: f.Queued, Running: f.Running, Workers: f.Workers, Wait: f.Dispatch.P99, Run: f.Run.P99,
-		}
+		sample.Functions[i] = console.Reading{Function: f.Name, Queued: f.Queued, Running: f.Running, Workers: f.Workers, Wait: f.Dispatch.P99, Run: f.Run.P99}
+		addTotals(&sample.Functions[i], &dispatch.Measure{Totals: f.Totals})
 		all.Wait, all.Run = max(all.Wait, f.Dispatch.P99), max(all.Run, f.Run.P99)
 	}
 	for _, m := range s.dispatch.Measures().Functions { // these include functions that are gone
-		t := m.Totals
-		all.Submitted += t.Submitted
-		all.Finished += t.Succeeded + t.Failed + t.Cancelled + t.Expired
-		all.Failed += t.Failed
+		addTotals(all, &m)
 		all.Queued += m.Queued
 		all.Running += m.Running
+		i, found := slices.BinarySearchFunc(sample.Functions, m.Function, func(r console.Reading, name string) int { return strings.Compare(r.Function, name) })
+		if m.Function == "" || sample.Partial && i == len(sample.Functions) {
+			continue
+		}
+		if !found {
+			sample.Functions = slices.Insert(sample.Functions, i, console.Reading{Function: m.Function})
+		}
+		r := &sample.Functions[i]
+		r.Submitted, r.Finished, r.Failed, r.Expired, r.Retried = 0, 0, 0, 0, 0
+		addTotals(r, &m)
 	}
 	return sample
+}
+
+func addTotals(r *console.Reading, m *dispatch.Measure) {
+	t := &m.Totals
+	r.Submitted += t.Submitted
+	r.Finished += t.Succeeded + t.Failed + t.Cancelled + t.Expired
+	r.Failed += t.Failed
+	r.Expired += t.Expired
+	r.Retried += t.Retried
+}
+
+// consoleHealth returns what the consoles of other balancers show of this one.
+func (s *Server) consoleHealth() console.Health {
+	info := s.dispatch.Info()
+	h := console.Health{Draining: info.Draining}
+	if info.StoreError != nil {
+		h.StoreError = info.StoreError.Error()
+	}
+	if err := s.LinkError(); err != nil {
+		h.LinkError = err.Error()
+	}
+	return h
 }

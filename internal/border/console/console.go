@@ -6,8 +6,8 @@
 //	defer c.Close()
 //
 // A Console makes all its calls as the signed-in caller, so it shows and does nothing that
-// this caller could not do by gRPC. Only the charts and the number of slots come directly from
-// the balancers, on pages whose calls need the right to observe.
+// this caller could not do by gRPC. Only the charts, the number of slots and the health of other balancers
+// come directly from the balancers, on pages whose calls need the right to observe.
 //
 // The pages are HTML from templates; forms and links work
 // without a script. The script only updates numbers on open pages.
@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/internal/border/console/session"
+	"reparto/internal/border/console/survey"
 	"reparto/internal/core/parse"
 )
 
@@ -44,7 +45,9 @@ type Options struct {
 	// Slots returns the number of all slots and of the free ones. It is called concurrently.
 	// Default: the overview shows no number.
 	Slots func() (all, free int)
-	// Others are the balancers that share the store, for their charts and slots. Default: none.
+	// Health is what other balancers show of this one. It is called concurrently. Default: no problem.
+	Health func() Health
+	// Others are the balancers that share the store, for their charts, slots and health. Default: none.
 	Others Others
 	// Sessions is their store, so that a sign-in is valid at all of them. Default: it is valid here.
 	Sessions session.Store
@@ -64,6 +67,7 @@ type Console struct {
 	attempts  attempts
 	shared    sharedUpdates
 	history   history
+	surveys   struct{ cluster, own survey.Cache }
 	assets    map[string]asset
 
 	closing sync.Once

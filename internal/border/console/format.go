@@ -91,13 +91,16 @@ func (p *page) duration(d time.Duration) string {
 	return "0 ms"
 }
 
-// moment returns an element with a time in UTC, which the script shows in local time.
+// timeFormat is the format of all times in pages.
+const timeFormat = time.DateTime + " MST"
+
+// moment returns an element with a time in UTC. The script adds the local time as its title.
 func moment(t *timestamppb.Timestamp) template.HTML {
 	if t == nil {
 		return "–"
 	}
 	at := t.AsTime().UTC()
-	return template.HTML(fmt.Sprintf(`<time datetime="%s">%s UTC</time>`, at.Format("2006-01-02T15:04:05.000Z"), at.Format("2006-01-02 15:04:05")))
+	return template.HTML(fmt.Sprintf(`<time datetime="%s">%s</time>`, at.Format("2006-01-02T15:04:05.000Z"), at.Format(timeFormat)))
 }
 
 // bar returns the points of a horizontal line for a part of a whole, from 0 to 100.

@@ -1,13 +1,10 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
-	"html/template"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -20,7 +17,7 @@ type functionRow struct {
 	Name, Path                       string
 	Paused                           bool
 	Queued, Running, In, Out, Oldest string
-	Run, Workers                     string
+	Run, RunP99, Workers             string
 	QueuedBar, RunningBar            string
 }
 
@@ -38,97 +35,11 @@ func (p *page) rows(functions []*pb.Function) []functionRow {
 		rows[i] = functionRow{
 			Name: f.Name, Path: functionPath(f.Name), Paused: f.Paused,
 			Queued: p.number(f.Queued), Running: p.number(f.Running), In: p.decimal(f.SubmittedPerSecond), Out: p.decimal(f.FinishedPerSecond),
-			Oldest: p.span(f.OldestAge), Run: p.span(f.RunTime.GetP50()), Workers: p.number(int64(f.Workers)),
+			Oldest: p.span(f.OldestAge), Run: p.span(f.RunTime.GetP50()), RunP99: p.span(f.RunTime.GetP99()), Workers: p.number(int64(f.Workers)),
 			QueuedBar: bar(running, all, most), RunningBar: bar(0, running, most),
 		}
 	}
 	return rows
-}
-
-// overviewData is the data of the template "overview".
-type overviewData struct {
-	Server                                                       *pb.GetServerInfoResponse
-	Queued, Running, Scheduled, In, Out, Oldest, Workers, Uptime string
-	Failed, Slots                                                string
-	Charts                                                       []chart
-	Problems                                                     []problem
-	Functions                                                    []functionRow
-}
-
-// problem is something that an operator should look at.
-type problem struct {
-	Text template.HTML
-	Path string
-}
-
-// busiest is how many functions the overview shows.
-const busiest = 10
-
-// maxProblems is how many problems it shows.
-const maxProblems = 20
-
-func (p *page) overview() (any, error) {
-	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
-	if err != nil {
-		return nil, err
-	}
-	p.covers(resp.Coverage)
-	totals, recents := p.info, p.recents("", resp.Coverage)
-	if len(resp.Coverage.GetNodes()) > 1 {
-		if totals, err = p.admin.GetServerInfo(p.r.Context(), &pb.GetServerInfoRequest{Cluster: true}); err != nil {
-			return nil, err
-		}
-	}
-	d := &overviewData{
-		Server: p.info, Queued: p.number(totals.Queued), Running: p.number(totals.Running), Scheduled: p.number(totals.Scheduled),
-		Workers: p.number(totals.Workers), Uptime: p.span(p.info.Uptime),
-	}
-	add := func(key, text, path string) {
-		d.Problems = append(d.Problems, problem{p.Cell("problem "+key, text), path})
-	}
-	if p.info.StoreError != "" {
-		add("store", fmt.Sprintf(p.T["StoreFails"], clean(p.info.StoreError)), "")
-	}
-	nodes, err := p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{})
-	if err != nil {
-		return nil, err
-	}
-	if nodes.LinkError != "" {
-		add("_link", fmt.Sprintf(p.T["LinkFails"], clean(nodes.LinkError)), "/console/cluster") // no function has this name
-	}
-	if p.info.Draining {
-		add("draining", p.T["IsDraining"], "")
-	}
-	linked := slices.ContainsFunc(nodes.Nodes, func(n *pb.Node) bool { return n.Link != nil })
-	var in, out float64
-	var oldest time.Duration
-	for _, f := range resp.Functions {
-		in, out, oldest = in+f.SubmittedPerSecond, out+f.FinishedPerSecond, max(oldest, f.OldestAge.AsDuration())
-		switch at := unservedAt(recents, f.Name); {
-		case f.Queued == 0 || len(d.Problems) == maxProblems:
-		case f.Paused:
-			add(f.Name, fmt.Sprintf(p.T["PausedWaiting"], f.Name, p.number(f.Queued)), functionPath(f.Name))
-		case f.Workers == 0:
-			add(f.Name, fmt.Sprintf(p.T["NoWorker"], f.Name, p.number(f.Queued)), functionPath(f.Name))
-		case len(at) > 0 && len(recents) > 1 && !linked:
-			add(f.Name, fmt.Sprintf(p.T["NoWorkerAt"], f.Name, strings.Join(at, ", ")), functionPath(f.Name))
-		}
-	}
-	d.In, d.Out, d.Oldest = p.decimal(in), p.decimal(out), p.duration(oldest)
-	points := sumOfPoints(recents)
-	d.Charts, d.Failed, d.Slots = p.charts(points, p.T["SlowestP99"]), p.decimal(failuresPerSecond(points)), "–"
-	if p.c.o.Slots != nil {
-		all, free := 0, 0
-		for _, r := range recents {
-			all, free = all+r.Slots, free+r.FreeSlots
-		}
-		d.Slots = p.number(int64(free)) + " / " + p.number(int64(all))
-	}
-	slices.SortStableFunc(resp.Functions, func(a, b *pb.Function) int {
-		return cmp.Or(cmp.Compare(b.Queued+b.Running, a.Queued+a.Running), cmp.Compare(b.Submitted, a.Submitted))
-	})
-	d.Functions = p.rows(resp.Functions[:min(len(resp.Functions), busiest)])
-	return d, nil
 }
 
 func (p *page) functions() (any, error) {
@@ -159,13 +70,14 @@ type named struct{ Name, Value string }
 type functionData struct {
 	Name, Tasks, Failures, Workers, Try, Limits string
 	Paused                                      bool
-	Charts                                      []chart
+	Figures                                     []figure
+	Problems                                    problemsData
+	Charts                                      chartsData
 	Numbers                                     []named
 }
 
 func (p *page) function() (any, error) {
-	name := p.r.FormValue("name")
-	f, covered, err := p.findFunction(name)
+	f, covered, err := p.findFunction(p.r.FormValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -173,18 +85,33 @@ func (p *page) function() (any, error) {
 	if !p.update {
 		p.Title = f.Name
 	}
-	query := url.Values{"function": {f.Name}}.Encode()
+	s, err := p.situation(f.Name, []*pb.Function{f}, covered)
+	if err != nil {
+		return nil, err
+	}
+	query, failed := url.Values{"function": {f.Name}}.Encode(), s.failures(f.Name).Failed
 	return &functionData{
 		Name: f.Name, Paused: f.Paused, Tasks: "/console/tasks?" + query, Failures: "/console/failures?" + query, Try: "/console/try?" + query,
-		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(sumOfPoints(p.recents(f.Name, covered)), p.T["TimesP99"]),
+		Workers: "/console/workers?" + query, Limits: limitsPath(f.Name), Charts: p.charts(s, p.T["TimesP99"]), Problems: p.problems(s, f.Name),
+		Figures: []figure{
+			{Key: "Queued", Name: p.T["Queued"], Value: p.number(f.Queued), Note: p.oldest(f.Queued, f.OldestAge.AsDuration()), Path: tasksPath(f.Name, "QUEUED")},
+			{
+				Key: "Running", Name: p.T["Running"], Value: p.number(f.Running), Path: tasksPath(f.Name, "RUNNING"),
+				Note: fmt.Sprintf(p.T["WorkersAndSlots"], p.number(int64(f.Workers)), p.number(int64(f.FreeSlots))),
+			},
+			{
+				Key: "failed", Name: p.T["FailedInLastHour"], Value: p.bound(failed, s.Failed.Err == nil), Path: tasksPath(f.Name, "FAILED"), Bad: failed > 0,
+				Note: fmt.Sprintf(p.T["OutOfPerSecond"], p.decimal(f.FinishedPerSecond)),
+			},
+			{Key: "run", Name: p.T["RunP50"], Value: p.span(f.RunTime.GetP50()), Note: fmt.Sprintf(p.T["P99Is"], p.span(f.RunTime.GetP99()))},
+		},
 		Numbers: []named{
-			{p.T["Queued"], p.number(f.Queued)}, {p.T["Running"], p.number(f.Running)}, {p.T["Scheduled"], p.number(f.Scheduled)},
-			{p.T["OldestWait"], p.span(f.OldestAge)}, {p.T["Workers"], p.number(int64(f.Workers))}, {p.T["FreeSlots"], p.number(int64(f.FreeSlots))},
-			{p.T["InPerSecond"], p.decimal(f.SubmittedPerSecond)}, {p.T["OutPerSecond"], p.decimal(f.FinishedPerSecond)},
-			{p.T["WaitP99"], p.span(f.DispatchLatency.GetP99())}, {p.T["RunP50"], p.span(f.RunTime.GetP50())}, {p.T["RunP99"], p.span(f.RunTime.GetP99())},
+			{p.T["WaitP50"], p.span(f.DispatchLatency.GetP50())}, {p.T["WaitP99"], p.span(f.DispatchLatency.GetP99())},
+			{p.T["InPerSecond"], p.decimal(f.SubmittedPerSecond)}, {p.T["Scheduled"], p.number(f.Scheduled)},
+			{p.T["Keys"], p.number(f.Keys)}, {p.T["AtLimit"], p.number(f.Limited)},
 			{p.T["Submitted"], p.number(f.Submitted)}, {p.T["Succeeded"], p.number(f.Succeeded)}, {p.T["Failed"], p.number(f.Failed)},
 			{p.T["Cancelled"], p.number(f.Cancelled)}, {p.T["Expired"], p.number(f.Expired)}, {p.T["Retried"], p.number(f.Retried)},
-			{p.T["LostAttempts"], p.number(f.Lost)}, {p.T["Keys"], p.number(f.Keys)}, {p.T["AtLimit"], p.number(f.Limited)},
+			{p.T["LostAttempts"], p.number(f.Lost)},
 		},
 	}, nil
 }

@@ -1,17 +1,36 @@
 package console
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
-// The charts cover historyTime, with a point for each sampleTime.
+// sampleTime is the time between two samples.
+const sampleTime = 5 * time.Second
+
+// timeRange is a time that charts can show; it is an index of timeRanges.
+type timeRange int
+
 const (
-	historyTime = 10 * time.Minute
-	sampleTime  = 5 * time.Second
+	lastTenMinutes timeRange = iota
+	lastHour
+	lastDay
 )
+
+// timeRanges has the name of each range in an address and in words, and the time that it and each of
+// its points cover.
+var timeRanges = [...]struct {
+	name, words string
+	whole, step time.Duration
+}{
+	lastTenMinutes: {"10m", "10 min", 10 * time.Minute, sampleTime},
+	lastHour:       {"1h", "1 h", time.Hour, time.Minute},
+	lastDay:        {"24h", "24 h", 24 * time.Hour, 15 * time.Minute},
+}
 
 // Sample has a balancer's numbers at one moment.
 type Sample struct {
@@ -21,15 +40,13 @@ type Sample struct {
 	Functions []Reading
 	// Partial means that functions after the last one may be missing.
 	Partial bool
-
-	at time.Time
 }
 
 // Reading has the numbers of a function.
 type Reading struct {
 	Function string
-	// Counters of tasks, which may start again from 0.
-	Submitted, Finished, Failed int64
+	// Counters of tasks, and of attempts after the first. They may start again from 0.
+	Submitted, Finished, Failed, Expired, Retried int64
 	// Present numbers of tasks.
 	Queued, Running int
 	// Workers is how many offer the function; 0 in Sample.All.
@@ -38,22 +55,68 @@ type Reading struct {
 	Wait, Run time.Duration
 }
 
-// of returns the numbers of a function, or of all for "". ok is false if they are unknown.
-func (s *Sample) of(function string) (r Reading, ok bool) {
-	if function == "" {
-		return s.All, true
+// since returns r with the counts since an earlier reading.
+func (r Reading) since(a Reading) Reading {
+	if r.Submitted >= a.Submitted && r.Finished >= a.Finished && r.Failed >= a.Failed && r.Expired >= a.Expired && r.Retried >= a.Retried {
+		r.Submitted, r.Finished, r.Failed = r.Submitted-a.Submitted, r.Finished-a.Finished, r.Failed-a.Failed
+		r.Expired, r.Retried = r.Expired-a.Expired, r.Retried-a.Retried
 	}
-	i, found := slices.BinarySearchFunc(s.Functions, function, func(r Reading, name string) int { return strings.Compare(r.Function, name) })
-	if found {
-		return s.Functions[i], true
-	}
-	return Reading{}, !s.Partial || i < len(s.Functions)
+	r.Workers = 0
+	return r
 }
 
-// history holds the samples of the last historyTime, oldest first.
+// plus adds up the counts of two readings, and takes the higher of their other numbers.
+func (r Reading) plus(o Reading) Reading {
+	return Reading{
+		Function: cmp.Or(r.Function, o.Function), Submitted: r.Submitted + o.Submitted, Finished: r.Finished + o.Finished,
+		Failed: r.Failed + o.Failed, Expired: r.Expired + o.Expired, Retried: r.Retried + o.Retried,
+		Queued: max(r.Queued, o.Queued), Running: max(r.Running, o.Running), Wait: max(r.Wait, o.Wait), Run: max(r.Run, o.Run),
+	}
+}
+
+// find returns the reading of a function, or else the zero value.
+func find(sorted []Reading, function string) Reading {
+	if i, found := slices.BinarySearchFunc(sorted, function, func(r Reading, name string) int { return strings.Compare(r.Function, name) }); found {
+		return sorted[i]
+	}
+	return Reading{}
+}
+
+// lastKnown returns the name up to which the sample has all functions.
+func (s *Sample) lastKnown() string {
+	switch {
+	case !s.Partial:
+		return "\xff"
+	case len(s.Functions) == 0:
+		return ""
+	}
+	return s.Functions[len(s.Functions)-1].Function
+}
+
+// period has what happened between two samples.
+type period struct {
+	from, to  time.Time
+	all       Reading
+	functions []Reading // sorted, without idle ones; never modified
+	lastKnown string    // as in Sample
+}
+
+func (p *period) extend(next *period) {
+	byName := make(map[string]Reading, len(p.functions))
+	for _, r := range slices.Concat(p.functions, next.functions) {
+		byName[r.Function] = byName[r.Function].plus(r)
+	}
+	sorted := slices.AppendSeq(make([]Reading, 0, len(byName)), maps.Values(byName))
+	slices.SortFunc(sorted, func(a, b Reading) int { return strings.Compare(a.Function, b.Function) })
+	*p = period{p.from, next.to, p.all.plus(next.all), sorted, min(p.lastKnown, next.lastKnown)}
+}
+
+// history holds the periods of each range, oldest first. The last one grows until it is a whole step.
 type history struct {
 	mu      sync.Mutex
-	samples []Sample
+	last    Sample
+	lastAt  *time.Time // nil before the first sample
+	periods [len(timeRanges)][]period
 }
 
 // record takes samples until stop is closed.
@@ -71,8 +134,26 @@ func (h *history) record(sample func() Sample, stop <-chan struct{}) {
 func (h *history) add(now time.Time, s Sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.at = now
-	h.samples = append(slices.DeleteFunc(h.samples, func(s Sample) bool { return now.Sub(s.at) > historyTime+sampleTime }), s)
+	before, from := h.last, h.lastAt
+	if h.last, h.lastAt = s, &now; from == nil {
+		return
+	}
+	p := period{from: *from, to: now, all: s.All.since(before.All), lastKnown: min(before.lastKnown(), s.lastKnown())}
+	for _, r := range s.Functions {
+		if r = r.since(find(before.Functions, r.Function)); r != (Reading{Function: r.Function}) && r.Function <= p.lastKnown {
+			p.functions = append(p.functions, r)
+		}
+	}
+	p.functions = slices.Clone(p.functions) // without spare capacity
+	for i, r := range timeRanges {
+		all := slices.DeleteFunc(h.periods[i], func(p period) bool { return now.Sub(p.to) > r.whole })
+		if n := len(all) - 1; n >= 0 && all[n].to.Sub(all[n].from) < r.step-sampleTime/2 {
+			all[n].extend(&p)
+		} else {
+			all = append(all, p)
+		}
+		h.periods[i] = all
+	}
 }
 
 // quantity is the meaning of a line in a chart.
@@ -89,41 +170,70 @@ const (
 	quantities
 )
 
-// point describes the time between two samples.
+// point describes a period.
 type point struct {
 	age    time.Duration // at the last sample
 	values [quantities]float64
 }
 
 // points returns the history of a function, or of all for "", oldest first.
-func (h *history) points(function string) []point {
+func (h *history) points(function string, of timeRange) []point {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := make([]point, 0, len(h.samples))
-	for i := 1; i < len(h.samples); i++ {
-		from, to := &h.samples[i-1], &h.samples[i]
-		a, knownBefore := from.of(function)
-		b, known := to.of(function)
-		if !knownBefore || !known {
+	all := make([]point, 0, len(h.periods[of]))
+	for i := range h.periods[of] {
+		p := &h.periods[of][i]
+		r := p.all
+		if function > p.lastKnown {
 			continue
+		} else if function != "" {
+			r = find(p.functions, function)
 		}
-		if b.Submitted < a.Submitted || b.Finished < a.Finished || b.Failed < a.Failed { // the counters have started again
-			a = Reading{}
-		}
-		rate := func(n int64) float64 { return float64(n) / to.at.Sub(from.at).Seconds() }
-		all = append(all, point{h.samples[len(h.samples)-1].at.Sub(to.at), [...]float64{
-			inRate: rate(b.Submitted - a.Submitted), outRate: rate(b.Finished - a.Finished), failureRate: rate(b.Failed - a.Failed),
-			queuedTasks: float64(b.Queued), runningTasks: float64(b.Running), waitSeconds: b.Wait.Seconds(), runSeconds: b.Run.Seconds(),
+		rate := func(n int64) float64 { return float64(n) / p.to.Sub(p.from).Seconds() }
+		all = append(all, point{h.lastAt.Sub(p.to), [...]float64{
+			inRate: rate(r.Submitted), outRate: rate(r.Finished), failureRate: rate(r.Failed),
+			queuedTasks: float64(r.Queued), runningTasks: float64(r.Running), waitSeconds: r.Wait.Seconds(), runSeconds: r.Run.Seconds(),
 		}})
 	}
 	return all
 }
 
-// failuresPerSecond returns the mean of the last minute.
-func failuresPerSecond(points []point) (mean float64) {
-	const perMinute = int(time.Minute / sampleTime)
-	for _, p := range points[max(0, len(points)-perMinute):] {
-		mean += p.values[failureRate] / float64(perMinute)
+// tally counts what went wrong with a function's tasks. It travels as JSON.
+type tally struct {
+	Failed, Expired, Retried int64 `json:",omitempty"`
+}
+
+func (t tally) plus(o tally) tally {
+	return tally{t.Failed + o.Failed, t.Expired + o.Expired, t.Retried + o.Retried}
+}
+
+// tallies returns those of the last hour by function, and for "" those of all functions together.
+func (h *history) tallies() map[string]tally {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := map[string]tally{}
+	count := func(r *Reading) {
+		if t := (tally{r.Failed, r.Expired, r.Retried}); t != (tally{}) {
+			all[r.Function] = all[r.Function].plus(t)
+		}
 	}
-	return mean
+	for _, p := range h.periods[lastHour] {
+		count(&p.all)
+		for i := range p.functions {
+			count(&p.functions[i])
+		}
+	}
+	return all
+}
+
+// unserved returns some functions that had queued tasks and no worker at the last sample.
+func (h *history) unserved() (names []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, r := range h.last.Functions {
+		if r.Queued > 0 && r.Workers == 0 && len(names) < maxOfAKind {
+			names = append(names, r.Function)
+		}
+	}
+	return names
 }

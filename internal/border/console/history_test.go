@@ -27,7 +27,7 @@ func TestOverview_OpenedAfterAnHour_ShowsTheLastTenMinutes(t *testing.T) {
 		time.Sleep(time.Hour + time.Second)
 		shown := httptest.NewRecorder()
 		c.ServeHTTP(shown, httptest.NewRequest(http.MethodGet, "/console/", nil))
-		for _, want := range []string{`"failed">2<`, `"slots">3 / 8<`, `"top 0">10<`, `points="0,20 5,20 `, ` 595,80 600,80 "`} {
+		for _, want := range []string{`>7,200 in the last hour<`, `>3 of 8 slots free<`, `"top 0">10<`, `points="0,20 5,20 `, ` 595,80 600,80 "`} {
 			if !strings.Contains(shown.Body.String(), want) {
 				t.Errorf("the page lacks %s: %s", want, shown.Body)
 			}
@@ -42,7 +42,7 @@ func TestHistory_FunctionComesAndGoes_RatesAreNeverNegative(t *testing.T) {
 		h.add(time.Time{}.Add(time.Duration(i)*sampleTime), s)
 	}
 	var got []float64
-	for _, p := range h.points("f") {
+	for _, p := range h.points("f", lastTenMinutes) {
 		got = append(got, p.values[inRate])
 	}
 	if want := []float64{10, 1, 0, 2}; !slices.Equal(got, want) {

@@ -107,7 +107,7 @@ func (p *page) describeSchedule(s *pb.Schedule) scheduleData {
 	d.MayPause = manages && !s.FromFile && (!s.Paused || s.WaitingRuns > 0)
 	d.MayResume = d.MayStart && s.Paused && (!s.FromFile || s.PausedByFailures)
 	for _, t := range s.NextTimes {
-		d.Ticks = append(d.Ticks, tickData{t.AsTime().In(zone).Format(time.DateTime + " MST"), t.AsTime().Format(time.DateTime)})
+		d.Ticks = append(d.Ticks, tickData{t.AsTime().In(zone).Format(timeFormat), t.AsTime().Format(timeFormat)})
 	}
 	for _, r := range s.LastRuns {
 		d.Runs = append(d.Runs, p.describeRun(r))

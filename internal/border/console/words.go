@@ -1,6 +1,7 @@
 package console
 
 import (
+	"maps"
 	"net/http"
 	"strings"
 )
@@ -9,7 +10,13 @@ import (
 type text struct{ en, es string }
 
 // words are all texts of the pages. Templates use them as {{.T.Key}}.
-var words = map[string]text{
+var words = func() map[string]text {
+	all := maps.Clone(commonWords)
+	maps.Copy(all, problemWords)
+	return all
+}()
+
+var commonWords = map[string]text{
 	// Frame of each page.
 	"SkipToContent": {"Skip to content", "Saltar al contenido"},
 	"Pages":         {"Pages", "Páginas"},
@@ -101,11 +108,6 @@ var words = map[string]text{
 	"ChangeTasks": {"Change tasks", "Cambiar tareas"},
 
 	// Overview and functions.
-	"Problems":         {"Problems", "Problemas"},
-	"NoWorker":         {"No worker offers %s. Tasks that wait: %s.", "Ningún trabajador ofrece %s. Tareas en espera: %s."},
-	"PausedWaiting":    {"%s is paused. Tasks that wait: %s.", "%s está en pausa. Tareas en espera: %s."},
-	"StoreFails":       {"The store fails, so no tasks can be enqueued: %s", "El almacén falla y no se pueden encolar tareas: %s"},
-	"IsDraining":       {"The balancer is stopping and accepts no new tasks.", "El balanceador se está deteniendo y no acepta tareas nuevas."},
 	"BusiestFunctions": {"Busiest functions", "Funciones más activas"},
 	"NoFunctions":      {"No worker is connected, and no task waits.", "No hay trabajadores conectados ni tareas en espera."},
 	"Version":          {"Version", "Versión"},
@@ -133,35 +135,37 @@ var words = map[string]text{
 	"Expired":          {"Expired", "Caducadas"},
 	"Retried":          {"Retried", "Reintentos"},
 	"LostAttempts":     {"Lost attempts", "Intentos perdidos"},
-	"WaitP99":          {"Wait, 99 of 100", "Espera, 99 de 100"},
-	"RunP50":           {"Run time, half", "Duración, la mitad"},
-	"RunP99":           {"Run time, 99 of 100", "Duración, 99 de 100"},
+	"WaitP99":          {"Wait p99", "Espera p99"},
+	"WaitP50":          {"Wait p50", "Espera p50"},
+	"RunP50":           {"Run time p50", "Duración p50"},
+	"RunP99":           {"Run time p99", "Duración p99"},
 
 	// Charts.
-	"TasksPerSecond":  {"Tasks per second", "Tareas por segundo"},
-	"FailedPerSecond": {"Failed per second", "Fallan por segundo"},
-	"In":              {"In", "Entran"},
-	"Out":             {"Out", "Salen"},
-	"Wait":            {"Wait", "Espera"},
-	"TimesP99":        {"Times, 99 of 100", "Tiempos, 99 de 100"},
-	"SlowestP99":      {"Slowest function, 99 of 100", "Función más lenta, 99 de 100"},
-	"TenMinutesAgo":   {"10 min ago", "hace 10 min"},
-	"Now":             {"now", "ahora"},
+	"TasksPerSecond": {"Tasks per second", "Tareas por segundo"},
+	"In":             {"In", "Entran"},
+	"Out":            {"Out", "Salen"},
+	"Wait":           {"Wait", "Espera"},
+	"TimesP99":       {"Times, p99", "Tiempos, p99"},
+	"ChartRange":     {"Time of the charts", "Periodo de los gráficos"},
+	"SlowestP99":     {"Slowest function, p99", "Función más lenta, p99"},
+	"Now":            {"now", "ahora"},
 
 	// Workers.
-	"Progress":      {"Progress", "Progreso"},
-	"RunsNothing":   {"It runs no task.", "No ejecuta ninguna tarea."},
-	"Worker":        {"Worker", "Trabajador"},
-	"NoWorkers":     {"No worker is connected.", "No hay trabajadores conectados."},
-	"Draining":      {"draining", "retirándose"},
-	"StuckSlots":    {"Slots held by stuck handlers", "Plazas con tareas atascadas"},
-	"Done":          {"Done", "Terminadas"},
-	"LastHeard":     {"Last heard", "Última señal"},
-	"Connected":     {"Connected", "Conectado"},
-	"RunningThen":   {"Running when the page was loaded: %s", "En curso al cargar la página: %s"},
-	"Drain":         {"Drain", "Retirar"},
-	"DrainMeans":    {"It gets no new tasks, finishes those that it runs, and leaves.", "No recibe tareas nuevas, termina las que tiene y se va."},
-	"WorkerAddress": {"from %s", "desde %s"},
+	"Progress":         {"Progress", "Progreso"},
+	"RunsNothing":      {"It runs no task.", "No ejecuta ninguna tarea."},
+	"Worker":           {"Worker", "Trabajador"},
+	"NoWorkers":        {"No worker is connected.", "No hay trabajadores conectados."},
+	"Draining":         {"draining", "retirándose"},
+	"CancelledButRuns": {"ended, but its handler still runs", "terminada, pero sigue ejecutándose"},
+	"BusySlots":        {"Busy slots", "Plazas ocupadas"},
+	"StuckColumn":      {"Stuck", "Atascadas"},
+	"StuckSlots":       {"Slots held by stuck handlers", "Plazas con tareas atascadas"},
+	"Done":             {"Done", "Terminadas"},
+	"LastHeard":        {"Last heard", "Última señal"},
+	"Connected":        {"Connected", "Conectado"},
+	"Drain":            {"Drain", "Retirar"},
+	"DrainMeans":       {"It gets no new tasks, finishes those that it runs, and leaves.", "No recibe tareas nuevas, termina las que tiene y se va."},
+	"WorkerAddress":    {"from %s", "desde %s"},
 
 	// Tasks.
 	"Task":            {"Task", "Tarea"},

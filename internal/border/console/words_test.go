@@ -22,7 +22,7 @@ func TestWords_AllTexts_ExistAndAreUsed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if file == "words.go" || strings.HasSuffix(file, "_test.go") {
+			if strings.HasPrefix(file, "words") || strings.HasSuffix(file, "_test.go") {
 				continue
 			}
 			for _, found := range keys.FindAllStringSubmatch(string(source), -1) {

@@ -23,13 +23,24 @@ type workerData struct {
 	Free, Done, Heard, Connected string
 	Stuck                        string // slots held by handlers that have outlived their attempts
 	// About has the worker's address, build and labels.
-	About        string
-	Functions    []string
-	RunningTitle string
-	Running      []runningData
+	About                                 string
+	Functions                             []string
+	Path, Offers, Busy, BusyBar, StuckBar string
+	Running                               []runningData
 }
 
-type runningData struct{ ID, Function, For, Progress string }
+type runningData struct {
+	ID, Function, For, Progress string
+	Cancelled                   bool
+}
+
+func workerPath(w *pb.Worker) string {
+	query := url.Values{"id": {w.WorkerId}}
+	if w.Node != "" {
+		query.Set("at", w.Node)
+	}
+	return "/console/worker?" + query.Encode()
+}
 
 func (p *page) workers() (any, error) {
 	resp, err := p.admin.ListWorkers(p.r.Context(), &pb.ListWorkersRequest{PageSize: 50, PageToken: p.r.FormValue("page"), Function: p.r.FormValue("function"), Cluster: p.wholeCluster()})
@@ -40,9 +51,6 @@ func (p *page) workers() (any, error) {
 	all := make([]workerData, len(resp.Workers))
 	for i, w := range resp.Workers {
 		all[i] = p.describe(w)
-		if !p.update {
-			all[i].Running = p.running(w)
-		}
 	}
 	return struct {
 		Workers []workerData
@@ -84,7 +92,9 @@ func (p *page) describe(w *pb.Worker) workerData {
 		Key: key, At: at, Node: w.Node,
 		ID: w.WorkerId, Draining: w.Draining, Free: p.number(int64(w.FreeSlots)) + " / " + p.number(int64(w.Slots)), Done: p.number(w.TasksDone),
 		Heard: p.span(w.LastHeardAgo), Connected: p.span(w.ConnectedFor), About: p.about(w), Functions: w.Functions,
-		RunningTitle: fmt.Sprintf(p.T["RunningThen"], p.number(int64(w.Slots-w.FreeSlots))), Stuck: p.number(int64(w.StuckSlots)),
+		Path: workerPath(w), Offers: short(strings.Join(w.Functions, ", "), 100), Stuck: p.number(int64(w.StuckSlots)),
+		Busy:    p.number(int64(w.Slots-w.FreeSlots)) + " / " + p.number(int64(w.Slots)),
+		BusyBar: bar(0, float64(w.Slots-w.FreeSlots), float64(w.Slots)), StuckBar: bar(0, float64(w.StuckSlots), float64(w.Slots)),
 	}
 }
 
@@ -94,7 +104,7 @@ func (p *page) running(w *pb.Worker) (all []runningData) {
 		if r.ProgressPercent > 0 || r.ProgressMessage != "" {
 			progress = p.decimal(r.ProgressPercent) + " % " + short(r.ProgressMessage, 100)
 		}
-		all = append(all, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress})
+		all = append(all, runningData{r.TaskId, r.Function, p.span(r.RunningFor), progress, r.Cancelled})
 	}
 	return all
 }

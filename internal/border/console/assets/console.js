@@ -1,12 +1,9 @@
 // Keeps open pages up to date, and adds keys. Every page works without it.
 "use strict";
 
-// Times are in UTC until here.
-const format = {month: "short", day: "numeric", hour: "numeric", minute: "2-digit", second: "2-digit"};
+// Times are in UTC, as in filters and logs. Pointing at one shows the local time.
 for (const e of document.querySelectorAll("time")) {
-  const time = new Date(e.dateTime), year = time.getFullYear() === new Date().getFullYear() ? {} : {year: "numeric"};
-  e.title = e.textContent;
-  e.textContent = time.toLocaleString(document.documentElement.lang, {...format, ...year});
+  e.title = new Date(e.dateTime).toLocaleString(document.documentElement.lang, {dateStyle: "medium", timeStyle: "long"});
 }
 
 // Updates: the server sends the text of cells and the points of lines that have changed.

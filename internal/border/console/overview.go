@@ -1,0 +1,106 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// figure is a number in the template "figures". Note is a smaller line below it.
+type figure struct {
+	Key, Name, Value, Note, Path string
+	Bad                          bool
+}
+
+// overviewData is the data of the template "overview".
+type overviewData struct {
+	Server    *pb.GetServerInfoResponse
+	Uptime    string
+	Figures   []figure
+	Charts    chartsData
+	Problems  problemsData
+	Functions []functionRow
+}
+
+// busiest is how many functions the overview shows.
+const busiest = 10
+
+func (p *page) overview() (any, error) {
+	resp, err := p.admin.ListFunctions(p.r.Context(), &pb.ListFunctionsRequest{PageSize: 1000, Cluster: p.wholeCluster()})
+	if err != nil {
+		return nil, err
+	}
+	p.covers(resp.GetCoverage())
+	totals, functions := p.info, slices.Clone(resp.GetFunctions())
+	if len(resp.GetCoverage().GetNodes()) > 1 {
+		if totals, err = p.admin.GetServerInfo(p.r.Context(), &pb.GetServerInfoRequest{Cluster: true}); err != nil {
+			return nil, err
+		}
+	}
+	s, err := p.situation("", functions, resp.GetCoverage())
+	if err != nil {
+		return nil, err
+	}
+	d := &overviewData{
+		Server: p.info, Uptime: p.span(p.info.GetUptime()), Figures: p.totals(s, totals), Charts: p.charts(s, p.T["SlowestP99"]), Problems: p.problems(s, ""),
+	}
+	if resp.GetNextPageToken() != "" {
+		d.Problems.Unchecked = append(d.Problems.Unchecked, fmt.Sprintf(p.T["TooManyToCheck"], p.T["Functions"]))
+	}
+	slices.SortStableFunc(functions, func(a, b *pb.Function) int {
+		return cmp.Or(cmp.Compare(b.GetQueued()+b.GetRunning(), a.GetQueued()+a.GetRunning()), cmp.Compare(b.GetSubmitted(), a.GetSubmitted()))
+	})
+	d.Functions = p.rows(functions[:min(len(functions), busiest)])
+	return d, nil
+}
+
+// totals returns the figures of the overview.
+func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
+	var in, out float64
+	var oldest time.Duration
+	for _, f := range s.functions {
+		in, out, oldest = in+f.GetSubmittedPerSecond(), out+f.GetFinishedPerSecond(), max(oldest, f.GetOldestAge().AsDuration())
+	}
+	all, free := 0, 0
+	for _, r := range s.recents {
+		all, free = all+r.Slots, free+r.FreeSlots
+	}
+	slots := ""
+	if p.c.o.Slots != nil {
+		slots = fmt.Sprintf(p.T["SlotsFree"], p.number(int64(free)), p.number(int64(all)))
+	}
+	recent := s.failedInLastHour()
+	return []figure{
+		{
+			Key: "failed", Name: p.T["FailedTasks"], Value: p.bound(s.Failed.Kept, s.Failed.KeptAll), Path: "/console/failures",
+			Note: fmt.Sprintf(p.T["SoManyInLastHour"], p.bound(recent, s.Failed.Err == nil)), Bad: recent > 0,
+		},
+		{Key: "queued", Name: p.T["Queued"], Value: p.number(totals.GetQueued()), Note: p.oldest(totals.GetQueued(), oldest), Path: tasksPath("", "QUEUED")},
+		{Key: "running", Name: p.T["Running"], Value: p.number(totals.GetRunning()), Path: tasksPath("", "RUNNING")},
+		{Key: "scheduled", Name: p.T["Scheduled"], Value: p.number(totals.GetScheduled()), Path: tasksPath("", "SCHEDULED")},
+		{Key: "workers", Name: p.T["Workers"], Value: p.number(totals.GetWorkers()), Note: slots, Path: "/console/workers"},
+		{Key: "out", Name: p.T["OutPerSecond"], Value: p.decimal(out), Note: fmt.Sprintf(p.T["SoManyIn"], p.decimal(in))},
+	}
+}
+
+// bound formats a count that is only a lower bound unless it is exact.
+func (p *page) bound(n int64, exact bool) string {
+	switch {
+	case exact:
+		return p.number(n)
+	case n == 0:
+		return "?"
+	}
+	return "≥ " + p.number(n)
+}
+
+// oldest returns the note below a number of queued tasks.
+func (p *page) oldest(queued int64, age time.Duration) string {
+	if queued == 0 {
+		return ""
+	}
+	return fmt.Sprintf(p.T["OldestIs"], p.duration(age))
+}

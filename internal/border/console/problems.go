@@ -1,0 +1,278 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"html/template"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/border/console/survey"
+	"reparto/internal/core/parse"
+)
+
+// maxOfAKind is how many problems of one kind a page shows, so that no kind hides the others.
+const maxOfAKind = 8
+
+// longWait is the wait from which a queued task is a problem.
+const longWait = 30 * time.Second
+
+// problem is something that an operator should look at. Its exported fields are for templates.
+type problem struct {
+	// Key is unique within its Kind, which is a key of words.
+	Kind, Key, Text, Path string
+	Severe                bool
+	Last                  *lastFailure
+
+	functions []string // those that it concerns
+}
+
+// lastFailure is the newest task of a problem.
+type lastFailure struct {
+	Path, Reason, Message string
+	Time                  template.HTML
+}
+
+// problemsData is the data of the template "problems".
+type problemsData struct {
+	List []problem
+	// Unchecked says what could not be examined. Only without it does an empty List mean none.
+	Unchecked []string
+}
+
+// problems returns those of a function, or all for "".
+func (p *page) problems(s *situation, function string) problemsData {
+	d := problemsData{Unchecked: p.unchecked(s)}
+	for _, kind := range []struct {
+		found []problem
+		rest  string // the page that shows all
+	}{
+		{p.balancerProblems(s), "/console/cluster"},
+		{p.failureProblems(s), "/console/failures"},
+		{p.queueProblems(s), "/console/functions"},
+		{p.workerProblems(s), "/console/workers"},
+		{p.scheduleProblems(s), "/console/schedules"},
+		{p.retryProblems(s), "/console/tasks?state=SCHEDULED"},
+	} {
+		found := slices.DeleteFunc(kind.found, func(x problem) bool { return function != "" && !slices.Contains(x.functions, function) })
+		if more := len(found) - maxOfAKind; more > 0 {
+			found = append(found[:maxOfAKind], problem{Kind: found[maxOfAKind].Kind, Text: fmt.Sprintf(p.T["MoreOfAKind"], p.number(int64(more))), Path: kind.rest})
+		}
+		d.List = append(d.List, found...)
+	}
+	return d
+}
+
+// unchecked returns a sentence for each gap in the facts.
+func (p *page) unchecked(s *situation) (all []string) {
+	for _, part := range []struct {
+		word string
+		err  error
+	}{{"FailedTasks", cmp.Or(s.Failed.Err, s.Expired.Err)}, {"Schedules", s.Schedules.Err}, {"Workers", s.Workers.Err}} {
+		if errors.Is(part.err, survey.ErrTooMany) {
+			all = append(all, fmt.Sprintf(p.T["TooManyToCheck"], p.T[part.word]))
+		} else if part.err != nil {
+			all = append(all, fmt.Sprintf(p.T["NotChecked"], p.T[part.word], short(status.Convert(part.err).Message(), 200)))
+		}
+	}
+	missing := slices.Concat(s.Workers.Missing, s.lacking, s.covered.GetSilentNodes(), s.covered.GetOutdatedNodes(), s.covered.GetUnaskedNodes())
+	if slices.Sort(missing); len(missing) > 0 {
+		all = append(all, fmt.Sprintf(p.T["BalancersNotChecked"], clean(strings.Join(slices.Compact(missing), ", "))))
+	}
+	return all
+}
+
+// at returns the words that name a balancer, after a space; nothing if the page shows only one.
+func (p *page) at(s *situation, balancer string) string {
+	if len(s.covered.GetNodes()) < 2 {
+		return ""
+	}
+	return " " + fmt.Sprintf(p.T["AtBalancer"], clean(balancer))
+}
+
+func (p *page) balancerProblems(s *situation) (all []problem) {
+	add := func(kind, key, text string) {
+		all = append(all, problem{Kind: kind, Key: key, Text: text, Path: "/console/cluster", Severe: true})
+	}
+	for _, r := range s.recents {
+		name := ""
+		if len(s.covered.GetNodes()) > 1 {
+			name = clean(r.balancer) + ": "
+		}
+		if r.Health.StoreError != "" {
+			add("StoreKind", r.balancer, name+fmt.Sprintf(p.T["StoreFails"], short(r.Health.StoreError, 500)))
+		}
+		if r.Health.LinkError != "" {
+			add("LinkKind", r.balancer, name+fmt.Sprintf(p.T["LinkFails"], short(r.Health.LinkError, 500)))
+		}
+		if r.Health.Draining {
+			add("Balancer", "draining "+r.balancer, name+p.T["IsDraining"])
+		}
+	}
+	if s.covered.GetCutOff() {
+		add("StoreKind", "cut off", fmt.Sprintf(p.T["IsCutOff"], clean(s.covered.GetNode())))
+	}
+	for _, name := range s.covered.GetSilentNodes() {
+		add("Balancer", "silent "+name, fmt.Sprintf(p.T["IsSilent"], clean(name)))
+	}
+	for i, n := range s.nodes.GetNodes() {
+		switch {
+		case n.GetName() == "" && n.GetTasks() > 0:
+			add("Balancer", fmt.Sprint("orphan ", i), fmt.Sprintf(p.T["Unadopted"], p.number(n.GetTasks())))
+		case n.GetLink() != nil && !n.GetLink().GetConnected() && !n.GetLink().GetDraining() && s.nodes.GetLinkError() == "":
+			add("LinkKind", "peer "+n.GetName(), fmt.Sprintf(p.T["PeerIsSilent"], clean(n.GetName())))
+		}
+	}
+	return all
+}
+
+// counted returns a number with its noun.
+func (p *page) counted(n int64, one, many string) string {
+	if n == 1 {
+		return p.T[one]
+	}
+	return fmt.Sprintf(p.T[many], p.number(n))
+}
+
+func tasksPath(function, state string) string {
+	return "/console/tasks?" + (&filter{Function: function, State: state}).query().Encode()
+}
+
+func (p *page) failureProblems(s *situation) (all []problem) {
+	names := s.failing()
+	size := func(name string) int64 { t := s.failures(name); return t.Failed + t.Expired }
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(size(b), size(a)) })
+	for _, name := range names {
+		t, what := s.failures(name), []string(nil)
+		if t.Failed > 0 {
+			what = append(what, p.counted(t.Failed, "OneFailedTask", "SoManyFailedTasks"))
+		}
+		if t.Expired > 0 {
+			what = append(what, p.counted(t.Expired, "OneExpiredTask", "SoManyExpiredTasks"))
+		}
+		x := problem{Kind: "FailuresKind", Key: name, Severe: true, functions: []string{name}}
+		x.Text = fmt.Sprintf(p.T["InLastHour"], name, strings.Join(what, ", "))
+		if g := cmp.Or(s.Failed.Recent[name], s.Expired.Recent[name]); g != nil {
+			f := g.Last.GetFailure()
+			x.Key, x.Path = name+" kept", tasksPath(name, strings.TrimPrefix(g.Last.GetState().String(), "TASK_STATE_"))
+			x.Last = &lastFailure{
+				Path: "/console/tasks/" + parse.Segment(g.Last.GetTaskId()), Reason: short(f.GetReason(), 128),
+				Message: cmp.Or(short(f.GetMessage(), 200), g.Last.GetTaskId()), Time: moment(g.Last.GetFinishTime()),
+			}
+		} else if s.Failed.Err == nil && s.Expired.Err == nil {
+			x.Text += " " + p.T["NoneKept"]
+		} else {
+			x.Path = tasksPath(name, "FAILED")
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+// queueProblems returns the functions whose tasks can't run or have waited long, the longest wait first.
+func (p *page) queueProblems(s *situation) (all []problem) {
+	linked := slices.ContainsFunc(s.nodes.GetNodes(), func(n *pb.Node) bool { return n.GetLink() != nil })
+	waiting := slices.DeleteFunc(slices.Clone(s.functions), func(f *pb.Function) bool { return f.GetQueued() == 0 })
+	slices.SortStableFunc(waiting, func(a, b *pb.Function) int {
+		return cmp.Compare(b.GetOldestAge().AsDuration(), a.GetOldestAge().AsDuration())
+	})
+	for _, f := range waiting {
+		name, queued := f.GetName(), p.number(f.GetQueued())
+		x := problem{Kind: "WaitingKind", Key: name, Path: functionPath(name), functions: []string{name}}
+		switch at := unservedAt(s.recents, name); {
+		case f.GetPaused():
+			x.Text = fmt.Sprintf(p.T["PausedWaiting"], name, queued)
+		case f.GetWorkers() == 0:
+			x.Text, x.Severe = fmt.Sprintf(p.T["NoWorker"], name, queued), true
+		case len(at) > 0 && len(s.recents) > 1 && !linked:
+			x.Text, x.Severe = fmt.Sprintf(p.T["NoWorkerAt"], name, strings.Join(at, ", ")), true
+		case f.GetOldestAge().AsDuration() < longWait:
+			continue
+		case f.GetLimited() > 0:
+			x.Text, x.Path = fmt.Sprintf(p.T["LimitedWaiting"], name, queued), limitsPath(name)
+		default:
+			x.Text = fmt.Sprintf(p.T["BehindWaiting"], name, queued)
+		}
+		x.Text += " " + fmt.Sprintf(p.T["OldestHasWaited"], p.span(f.GetOldestAge()))
+		all = append(all, x)
+	}
+	return all
+}
+
+// retryProblems returns the functions whose attempts fail while their tasks have not failed yet.
+func (p *page) retryProblems(s *situation) (all []problem) {
+	for _, f := range s.functions {
+		if n := s.tallies[f.GetName()].Retried; n > 0 && f.GetScheduled() > 0 {
+			all = append(all, problem{
+				Kind: "Retried", Key: f.GetName(), Path: tasksPath(f.GetName(), "SCHEDULED"), functions: []string{f.GetName()},
+				Text: fmt.Sprintf(p.T["InLastHour"], f.GetName(), p.counted(n, "OneRetry", "SoManyRetries")),
+			})
+		}
+	}
+	return all
+}
+
+// lossWords are the keys of words for CrashLoop.reason.
+var lossWords = map[string]string{"broken": "LossBroken", "silent": "LossSilent", "not_reading": "LossNotReading", "replaced": "LossReplaced"}
+
+func (p *page) workerProblems(s *situation) (all []problem) {
+	named := map[string]bool{} // a worker that dies is lost at each of its balancers
+	for _, l := range s.Workers.Loops {
+		if id := l.GetWorkerId(); !named[id] {
+			named[id] = true
+			all = append(all, problem{
+				Kind: "Worker", Key: "lost " + l.GetHost() + " " + id, Path: "/console/tasks?" + url.Values{"worker": {id}}.Encode(), Severe: true,
+				Text: fmt.Sprintf(p.T["KeepsDying"], id, clean(l.GetHost()), p.number(int64(l.GetLosses())), p.span(l.GetLastLostAgo()),
+					cmp.Or(p.T[lossWords[l.GetReason()]], clean(l.GetReason()))),
+			})
+		}
+	}
+	for _, w := range s.Workers.Stuck {
+		var functions []string
+		for _, r := range w.GetRunning() {
+			if r.GetCancelled() && !slices.Contains(functions, r.GetFunction()) {
+				functions = append(functions, r.GetFunction())
+			}
+		}
+		text := fmt.Sprintf(p.T["HungHandlers"], w.GetWorkerId()+p.at(s, w.GetNode()), p.number(int64(w.GetStuckSlots())), p.number(int64(w.GetSlots())))
+		if len(functions) > 0 {
+			text += " (" + short(strings.Join(functions, ", "), 200) + ")"
+		}
+		all = append(all, problem{
+			Kind: "Worker", Key: "stuck " + w.GetWorkerId() + " " + w.GetNode(), Text: text + ".", Path: workerPath(w),
+			Severe: w.GetStuckSlots() >= w.GetSlots(), functions: functions,
+		})
+	}
+	return all
+}
+
+func (p *page) scheduleProblems(s *situation) (all []problem) {
+	for _, x := range s.Schedules.Troubled {
+		var said []string
+		if x.GetProblem() != "" {
+			said = append(said, fmt.Sprintf(p.T["ScheduleBlocked"], short(x.GetProblem(), 200)))
+		}
+		if n := int64(x.GetFailures()); n > 0 {
+			said = append(said, p.counted(n, "LastRunFailed", "LastRunsFailed"))
+		}
+		if x.GetPausedByFailures() {
+			said = append(said, p.T["PausedByFailures"])
+		}
+		severe := len(said) > 0
+		if x.Skip != nil {
+			why := cmp.Or(short(x.Skip.GetMessage(), 200), p.T[skipWords[x.Skip.GetStatus()]])
+			said = append(said, p.counted(x.Skip.GetSkipped(), "OneRunSkipped", "SoManyRunsSkipped")+" ("+why+")")
+		}
+		all = append(all, problem{
+			Kind: "Schedule", Key: x.GetScheduleId(), Text: x.GetScheduleId() + ": " + strings.Join(said, "; ") + ".", Severe: severe,
+			Path: "/console/schedule?id=" + url.QueryEscape(x.GetScheduleId()), functions: []string{x.GetTask().GetFunction()},
+		})
+	}
+	return all
+}

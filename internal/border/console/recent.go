@@ -1,0 +1,123 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// recentTopic asks a balancer for its recent numbers.
+const recentTopic = "console.recent"
+
+// recentQuestion selects the points of a function, or of all for "".
+type recentQuestion struct {
+	Function string
+	Range    timeRange
+}
+
+// Health says what keeps a balancer from working. Its zero value means that nothing does.
+type Health struct {
+	StoreError, LinkError string `json:",omitempty"`
+	Draining              bool   `json:",omitempty"`
+}
+
+// recent is what pages show of a balancer beside the responses of calls. It travels as JSON.
+type recent struct {
+	// Points has the values of each step of the range, the latest first; nil where they are unknown.
+	Points           [][]float64
+	Slots, FreeSlots int
+	// Unserved are some functions that have queued tasks there, and no worker.
+	Unserved []string         `json:",omitempty"`
+	Tallies  map[string]tally `json:",omitempty"` // see history.tallies
+	Health   Health
+
+	balancer string
+}
+
+func (c *Console) ownRecent(q recentQuestion) recent {
+	r, step := recent{Unserved: c.history.unserved(), Tallies: c.history.tallies()}, timeRanges[q.Range].step
+	for _, p := range c.history.points(q.Function, q.Range) {
+		i := int((p.age + step - sampleTime/2) / step) // only the growing period has the place 0
+		r.Points = append(r.Points, make([][]float64, max(0, i+1-len(r.Points)))...)
+		r.Points[i] = p.values[:]
+	}
+	if c.o.Slots != nil {
+		r.Slots, r.FreeSlots = c.o.Slots()
+	}
+	return r
+}
+
+func (c *Console) answerRecent(_ context.Context, question []byte) ([]byte, error) {
+	var q recentQuestion
+	if err := json.Unmarshal(question, &q); err != nil {
+		return nil, err
+	}
+	if q.Range < 0 || int(q.Range) >= len(timeRanges) {
+		return nil, fmt.Errorf("this balancer has no range %d", q.Range)
+	}
+	r := c.ownRecent(q)
+	if c.o.Health != nil {
+		r.Health = c.o.Health()
+	}
+	return json.Marshal(r)
+}
+
+// recents returns the recent numbers of the balancers that the page covers, this one first, and the
+// names of those that have not sent them.
+func (p *page) recents(q recentQuestion, covered *pb.Coverage) (all []recent, lacking []string) {
+	all = []recent{p.c.ownRecent(q)}
+	if all[0].balancer = covered.GetNode(); len(covered.GetNodes()) < 2 || p.c.o.Others == nil {
+		return all, nil
+	}
+	question, _ := json.Marshal(q) // never fails with a string and a number
+	for _, reply := range p.c.o.Others.AskOthers(p.r.Context(), recentTopic, question) {
+		r := recent{balancer: reply.Balancer}
+		switch {
+		case !slices.Contains(covered.GetNodes(), reply.Balancer): // the page names it already
+		case reply.Err != nil || json.Unmarshal(reply.Answer, &r) != nil:
+			lacking = append(lacking, reply.Balancer)
+		default:
+			all = append(all, r)
+		}
+	}
+	p.Scope.say(p.T["ChartsLack"], lacking)
+	return all, lacking
+}
+
+// sumOfPoints adds up the histories of balancers, oldest first. Of durations, the longest counts.
+func sumOfPoints(all []recent, of timeRange) (sum []point) {
+	step := timeRanges[of].step
+	for i := int(timeRanges[of].whole / step); i >= 0; i-- {
+		p, known := point{age: time.Duration(i) * step}, false
+		for _, r := range all {
+			if i >= len(r.Points) || len(r.Points[i]) < int(quantities) {
+				continue
+			}
+			for q := range quantities {
+				if known = true; q == waitSeconds || q == runSeconds {
+					p.values[q] = max(p.values[q], r.Points[i][q])
+				} else {
+					p.values[q] += r.Points[i][q]
+				}
+			}
+		}
+		if known {
+			sum = append(sum, p)
+		}
+	}
+	return sum
+}
+
+// unservedAt returns the balancers at which a function's tasks wait without a worker.
+func unservedAt(all []recent, function string) (balancers []string) {
+	for _, r := range all {
+		if slices.Contains(r.Unserved, function) {
+			balancers = append(balancers, clean(r.balancer))
+		}
+	}
+	return balancers
+}

@@ -1,0 +1,98 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/border/console/survey"
+)
+
+// surveyIntervals is for how many updates open pages keep a survey.
+const surveyIntervals = 5
+
+// situation has the facts from which a page derives problems, charts and counts of failures.
+type situation struct {
+	*survey.Survey
+	functions []*pb.Function
+	covered   *pb.Coverage
+	nodes     *pb.ListNodesResponse
+	recents   []recent
+	lacking   []string         // covered balancers that are not among recents
+	tallies   map[string]tally // of all recents together
+	charted   timeRange
+}
+
+// situation collects the facts for a page about a function, or about all for "". The caller must
+// have listed the functions, which proves its right to see a survey that another has taken.
+func (p *page) situation(function string, functions []*pb.Function, covered *pb.Coverage) (s *situation, err error) {
+	s = &situation{functions: functions, covered: covered, tallies: map[string]tally{}}
+	if s.charted, err = p.timeRange(); err != nil {
+		return nil, err
+	}
+	if s.nodes, err = p.admin.ListNodes(p.r.Context(), &pb.ListNodesRequest{}); err != nil {
+		return nil, err
+	}
+	s.Survey = p.survey()
+	s.recents, s.lacking = p.recents(recentQuestion{function, s.charted}, covered)
+	s.recents[0].Health = Health{StoreError: p.info.GetStoreError(), LinkError: s.nodes.GetLinkError(), Draining: p.info.GetDraining()}
+	for _, r := range s.recents {
+		for name, t := range r.Tallies {
+			s.tallies[name] = s.tallies[name].plus(t)
+		}
+	}
+	return s, nil
+}
+
+// survey returns a new survey for a page that is loaded, and a recent one for an update.
+func (p *page) survey() *survey.Survey {
+	cache, maxAge, cluster := &p.c.surveys.own, time.Duration(0), p.wholeCluster()
+	if cluster {
+		cache = &p.c.surveys.cluster
+	}
+	if p.update {
+		maxAge = surveyIntervals * p.c.o.Interval
+	}
+	ctx := context.WithoutCancel(p.r.Context()) // other viewers use it too
+	clients, now := survey.Clients{Tasks: p.tasks, Admin: p.admin, Schedules: p.schedules}, p.info.GetTime().AsTime()
+	return cache.Get(maxAge, func() *survey.Survey { return survey.Take(ctx, clients, now, cluster) })
+}
+
+// failures returns what went wrong with a function in the last hour. The store lacks submitted,
+// retried and deleted tasks, and the balancers' counters lack the time before their start, so the
+// higher number is the better one.
+func (s *situation) failures(function string) tally {
+	t := s.tallies[function]
+	if g := s.Failed.Recent[function]; g != nil {
+		t.Failed = max(t.Failed, g.Tasks)
+	}
+	if g := s.Expired.Recent[function]; g != nil {
+		t.Expired = max(t.Expired, g.Tasks)
+	}
+	return t
+}
+
+// failing returns the functions with failed or expired tasks in the last hour, in order.
+func (s *situation) failing() (names []string) {
+	for name, t := range s.tallies {
+		if name != "" && t.Failed+t.Expired > 0 {
+			names = append(names, name)
+		}
+	}
+	for _, o := range []*survey.Outcomes{&s.Failed, &s.Expired} {
+		for name := range o.Recent {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// failedInLastHour returns the number of failed tasks of all functions.
+func (s *situation) failedInLastHour() (n int64) {
+	for _, name := range s.failing() {
+		n += s.failures(name).Failed
+	}
+	return max(n, s.tallies[""].Failed)
+}

@@ -1,0 +1,195 @@
+// Package survey collects the facts for the console's list of problems that are too costly to read
+// for each update of a page: failed tasks, schedules and workers.
+//
+//	s := cache.Get(maxAge, func() *survey.Survey { return survey.Take(ctx, clients, now, true) })
+//
+// Each part reads a bounded number of entries in bounded time, and says if that was not all.
+package survey
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// Window is the time in which a failure or a skipped run counts as recent.
+const Window = time.Hour
+
+// Limits of each part of a survey.
+const (
+	pageSize  = 1000
+	maxPages  = 3
+	timeLimit = 3 * time.Second
+)
+
+// ErrTooMany means that a part has stopped at its limit of entries.
+var ErrTooMany = errors.New("there are too many entries")
+
+// Clients make the calls of a survey, with the right to observe.
+type Clients struct {
+	Tasks     pb.TaskServiceClient
+	Admin     pb.AdminServiceClient
+	Schedules pb.ScheduleServiceClient
+}
+
+// Survey has the facts of one moment. It must not be modified. A part with an error has what was
+// found before it.
+type Survey struct {
+	Failed, Expired Outcomes
+	Schedules       Schedules
+	Workers         Workers
+}
+
+// Outcomes counts the stored tasks of one final state.
+type Outcomes struct {
+	// Recent has those that ended within Window, by function. Err is set if some may be missing.
+	Recent map[string]*Group
+	Err    error
+	// Kept counts all that were read; KeptAll means that there are no others.
+	Kept    int64
+	KeptAll bool
+}
+
+// Group is some tasks of one function.
+type Group struct {
+	Tasks int64
+	Last  *pb.Task
+}
+
+// Schedules has the schedules that are blocked, whose last task has failed, or that have recently
+// skipped a run.
+type Schedules struct {
+	Troubled []Schedule
+	Err      error
+}
+
+// Schedule is a schedule in trouble.
+type Schedule struct {
+	*pb.Schedule
+	// Skip is its newest entry of skipped runs if that is recent, or nil.
+	Skip *pb.ScheduleRun
+}
+
+// Workers has the workers in trouble.
+type Workers struct {
+	Stuck []*pb.Worker // those with stuck slots
+	Loops []*pb.CrashLoop
+	// Missing names the balancers that did not list their workers.
+	Missing []string
+	Err     error
+}
+
+// Take makes a survey. With cluster, it covers the workers of all balancers of the store; tasks and
+// schedules are always those of all.
+func Take(ctx context.Context, c Clients, now time.Time, cluster bool) *Survey {
+	ctx, cancel := context.WithTimeout(ctx, timeLimit)
+	defer cancel()
+	s, since := &Survey{}, now.Add(-Window)
+	var parts sync.WaitGroup
+	parts.Go(func() { s.Failed = outcomes(ctx, c.Tasks, pb.TaskState_TASK_STATE_FAILED, since) })
+	parts.Go(func() { s.Expired = outcomes(ctx, c.Tasks, pb.TaskState_TASK_STATE_EXPIRED, since) })
+	parts.Go(func() { s.Schedules = schedules(ctx, c.Schedules, since) })
+	parts.Go(func() { s.Workers = workers(ctx, c.Admin, cluster) })
+	parts.Wait()
+	return s
+}
+
+// pages calls read for each page of a listing, up to maxPages.
+func pages(read func(token string) (next string, err error)) (err error) {
+	token := ""
+	for range maxPages {
+		if token, err = read(token); err != nil || token == "" {
+			return err
+		}
+	}
+	return ErrTooMany
+}
+
+func outcomes(ctx context.Context, c pb.TaskServiceClient, state pb.TaskState, since time.Time) Outcomes {
+	o, passed := Outcomes{Recent: map[string]*Group{}}, false
+	err := pages(func(token string) (string, error) {
+		resp, err := c.ListTasks(ctx, &pb.ListTasksRequest{State: state, Order: pb.TaskOrder_TASK_ORDER_FINISHED, PageSize: pageSize, PageToken: token})
+		for _, t := range resp.GetTasks() {
+			o.Kept++
+			if passed = t.GetFinishTime().AsTime().Before(since); passed {
+				continue
+			}
+			if o.Recent[t.GetFunction()] == nil {
+				o.Recent[t.GetFunction()] = &Group{Last: t}
+			}
+			o.Recent[t.GetFunction()].Tasks++
+		}
+		return resp.GetNextPageToken(), err
+	})
+	if o.KeptAll = err == nil; !passed {
+		o.Err = err
+	}
+	return o
+}
+
+func schedules(ctx context.Context, c pb.ScheduleServiceClient, since time.Time) (all Schedules) {
+	all.Err = pages(func(token string) (string, error) {
+		resp, err := c.ListSchedules(ctx, &pb.ListSchedulesRequest{PageSize: pageSize, PageToken: token})
+		for _, s := range resp.GetSchedules() {
+			if s.GetPaused() && !s.GetPausedByFailures() { // somebody has taken care of it
+				continue
+			}
+			if skip := recentSkip(s, since); skip != nil || s.GetProblem() != "" || s.GetFailures() > 0 || s.GetPausedByFailures() {
+				all.Troubled = append(all.Troubled, Schedule{s, skip})
+			}
+		}
+		return resp.GetNextPageToken(), err
+	})
+	return all
+}
+
+// recentSkip returns the newest skipped run that nobody has asked for, if no task was enqueued
+// between it and since. An entry has only the time of its first run, so the next entry tells how
+// long the skipping went on.
+func recentSkip(s *pb.Schedule, since time.Time) *pb.ScheduleRun {
+	for _, r := range s.GetLastRuns() {
+		switch status := r.GetStatus(); {
+		case r.GetSkipped() > 0 && status != pb.RunStatus_RUN_STATUS_SKIPPED_STOPPED && status != pb.RunStatus_RUN_STATUS_SKIPPED_EXISTS:
+			return r
+		case r.GetEnqueueTime() != nil && r.GetEnqueueTime().AsTime().Before(since):
+			return nil
+		}
+	}
+	return nil
+}
+
+func workers(ctx context.Context, c pb.AdminServiceClient, cluster bool) (all Workers) {
+	all.Err = pages(func(token string) (string, error) {
+		resp, err := c.ListWorkers(ctx, &pb.ListWorkersRequest{PageSize: pageSize, PageToken: token, Cluster: cluster})
+		for _, w := range resp.GetWorkers() {
+			if w.GetStuckSlots() > 0 {
+				all.Stuck = append(all.Stuck, w)
+			}
+		}
+		all.Loops = append(all.Loops, resp.GetCrashLoops()...)
+		all.Missing = append(append(all.Missing, resp.GetCoverage().GetSilentNodes()...), resp.GetCoverage().GetOutdatedNodes()...)
+		return resp.GetNextPageToken(), err
+	})
+	return all
+}
+
+// Cache lets pages share a survey. Its zero value is ready for use, and it may be used concurrently.
+type Cache struct {
+	mu    sync.Mutex
+	began time.Time
+	last  func() *Survey
+}
+
+// Get returns the survey that was begun last. If that is older than maxAge, it calls take first.
+func (c *Cache) Get(maxAge time.Duration, take func() *Survey) *Survey {
+	c.mu.Lock()
+	if c.last == nil || time.Since(c.began) >= maxAge {
+		c.began, c.last = time.Now(), sync.OnceValue(take)
+	}
+	last := c.last
+	c.mu.Unlock()
+	return last()
+}

@@ -41,6 +41,16 @@ const actions = {
   fail: ({ reason, message }) => Promise.reject(new Fail(reason, message)),
   retry: ({ message, after_ms }) => Promise.reject(new Retry(message, { after: after_ms })),
   panic: ({ message }) => Promise.reject(new Error(message)),
+  caused: ({ message, value }) => Promise.reject(new Error(message, { cause: new Error(value) })),
+  echo_task: (_, task) => `${task.key}/${task.priority}`,
+  async emit({ n = 0, size = 0, message, hang, value }, task, context) {
+    for (let i = 1; i <= n; i++) {
+      await context.emit(String(i).padEnd(size, "."));
+      emit("emitted", { task: task.id, n: i });
+    }
+    if (message) context.log(message);
+    return hang ? released(task, value, context.signal) : value;
+  },
   bad_text: () => Promise.reject(new Error("bad \ud800 text")),
   hang: ({ value }, task, { signal }) => released(task, value, signal),
   ignore_cancel: ({ value }, task) => released(task, value),

@@ -56,7 +56,8 @@ function quotes(message: string, text: string): boolean {
   return at >= 0 && !/\w/.test(message.charAt(at - 1) + message.charAt(at + text.length));
 }
 
-function ownMessage(error: unknown): string {
+/** Describes a thrown value without the errors inside it. */
+export function ownMessage(error: unknown): string {
   if (error instanceof ConnectError) return error.rawMessage;
   if (typeof error !== "object" || error === null) return String(error);
   const { message } = error as { message?: unknown };

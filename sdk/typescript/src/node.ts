@@ -21,6 +21,7 @@ export {
   type WorkerHandler,
 } from "./worker/handler.js";
 export type { Input } from "./worker/inputs.js";
+export type { ErrorMatcher, HandlerOptions, Middleware } from "./worker/offer.js";
 export type { WorkerOptions } from "./worker/options.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 

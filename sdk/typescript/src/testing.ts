@@ -10,10 +10,15 @@ import { TaskState } from "./gen/reparto/v1/task_pb.js";
 import { onlyNames } from "./names.js";
 import { Fail, Task, type WorkerContext, type WorkerHandler } from "./worker/handler.js";
 import { Input } from "./worker/inputs.js";
+import { dataOf } from "./worker/output.js";
 
 const START_MS = 60_000;
 
-type Overrides = Partial<WorkerContext & Pick<Task, "id" | "function" | "attempt" | "metadata">> & {
+type Overrides = Partial<
+  Omit<WorkerContext, "emit"> & Pick<Task, "id" | "function" | "attempt" | "metadata" | "key" | "priority">
+> & {
+  /** Gets what the handler emits. */
+  emit?: (value: string | Uint8Array) => unknown;
   /** The results of the task's dependencies; a `Fail` stands for one that has failed. */
   inputs?: readonly (Data | Fail)[];
 };
@@ -22,6 +27,10 @@ const checkOverrides = onlyNames<Overrides>("call", {
   signal: true,
   deadline: true,
   progress: true,
+  emit: true,
+  log: true,
+  key: true,
+  priority: true,
   id: true,
   function: true,
   attempt: true,
@@ -46,6 +55,7 @@ export async function call<In, Out>(
     signal = new AbortController().signal,
     deadline = new Date(Date.now() + 300_000),
     progress = () => {},
+    log = () => {},
   } = overrides;
   const inputs = await Promise.all(
     (overrides.inputs ?? []).map((value, i) => inputOf(`${id}.${i + 1}`, value)),
@@ -55,6 +65,12 @@ export async function call<In, Out>(
     signal,
     deadline,
     progress,
+    log,
+    async emit(value) {
+      dataOf(value);
+      signal.throwIfAborted();
+      await overrides.emit?.(value);
+    },
     get client() {
       if (overrides.client) return overrides.client;
       throw new Error("this context has no client: pass one among the overrides of call");

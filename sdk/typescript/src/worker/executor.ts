@@ -1,47 +1,50 @@
 import { Code } from "@connectrpc/connect";
 import type { Blobs } from "../blobs.js";
-import { quote, shorten } from "../check.js";
+import { quote } from "../check.js";
 import type { Client } from "../client/client.js";
-import { encode, type Source, type TypedFunction } from "../content.js";
+import { encode, type Source } from "../content.js";
 import { messageOf } from "../causes.js";
 import { NoVerdict } from "../errors.js";
 import type { Download } from "../gen/reparto/v1/payload_pb.js";
 import { json } from "../json.js";
-import { failureOf, giveBack, overLimit, tooLarge } from "./failure.js";
-import { Cancelled, Fail, Retry, Task, type WorkerHandler } from "./handler.js";
+import { withConsole } from "./console.js";
+import { giveBack, overLimit, tooLarge } from "./failure.js";
+import { Cancelled, Fail, Retry, Task } from "./handler.js";
 import { Input } from "./inputs.js";
-import { JobContext, type Job } from "./job.js";
+import { JobContext, type Host, type Job, type Outcome } from "./job.js";
+import type { Offer } from "./offer.js";
 import type { Settings } from "./options.js";
-import { Pool, type Outcome } from "./pool.js";
-import { Stragglers } from "./stragglers.js";
+import { callOnError, failureFor, framesOf, reportFailure } from "./report.js";
+import { stackOf } from "./stack.js";
 import { guarded, type StrayKind } from "./strays.js";
-import { Watchdog } from "./watchdog.js";
+import type { Watchdog } from "./watchdog.js";
 
-/** A function that the worker offers. */
-export interface Offer {
-  /** Its position among the worker's functions. */
-  index: number;
-  handler: WorkerHandler<unknown, unknown>;
-  typed?: TypedFunction<unknown, unknown>;
+/** What the executors of a worker share. */
+export interface Equipment {
+  offers: ReadonlyMap<string, Offer>;
+  blobs: Blobs;
+  client: () => Client;
 }
 
-/** Runs the jobs of its pool: it gets the payload, calls the handler, and stores the result. */
+/** Runs jobs: it gets the payload, calls the handler, and stores the result. */
 export class Executor {
-  readonly pool: Pool;
-  readonly watchdog: Watchdog;
+  private readonly offers: Equipment["offers"];
+  private readonly blobs: Blobs;
+  private readonly client: () => Client;
 
   constructor(
     private readonly settings: Settings,
-    private readonly offers: ReadonlyMap<string, Offer>,
-    private readonly blobs: Blobs,
-    private readonly client: () => Client,
+    { offers, blobs, client }: Equipment,
+    private readonly host: Host,
+    private readonly watchdog: Watchdog,
   ) {
-    this.pool = new Pool(settings, new Stragglers(settings), (job) => this.#run(job));
-    this.watchdog = new Watchdog([...offers.keys()]);
+    this.offers = offers;
+    this.blobs = blobs;
+    this.client = client;
   }
 
   // Callbacks instead of `await`: with AsyncLocalStorage, promises are the main cost of a short task.
-  #run(job: Job): void {
+  run(job: Job): void {
     const { function: name, payload, payloadDownload, inputs } = job.assigned;
     const offer = this.offers.get(name);
     if (!offer)
@@ -56,13 +59,17 @@ export class Executor {
     );
   }
 
-  #call(job: Job, { index, handler, typed }: Offer, payload: Source, inputs?: Input[]): void {
+  #call(job: Job, offer: Offer, payload: Source, inputs?: Input[]): void {
+    const { index, handler, typed } = offer;
     const task = new Task(job.assigned, payload, typed?.input, inputs);
-    const invoke = () => handler(task, new JobContext(job, this.pool.report, this.client));
+    const context = new JobContext(job, this.host, this.client);
+    const invoke = this.settings.captureConsole
+      ? () => withConsole(job.assigned.takesOutput ? context.log : undefined, () => handler(task, context))
+      : () => handler(task, context);
     const onThrow = (error: unknown) => {
       this.watchdog.count(index, -1);
-      if (!job.cancelled) void this.#reportError(error, task);
-      this.#fail(job, error);
+      if (!job.cancelled) reportFailure(this.settings, error, task);
+      this.#fail(job, error, offer);
     };
     const onReturn = (value: unknown) => {
       try {
@@ -87,38 +94,32 @@ export class Executor {
 
   #succeed(job: Job, result: Uint8Array | Blob): void {
     if (result instanceof Uint8Array && !this.#uploads(job, result.length))
-      return this.pool.finish(job, { result });
+      return this.host.finish(job, { result });
     this.#store(job, result instanceof Blob ? result : new Blob([result as BlobPart])).then(
-      (outcome) => this.pool.finish(job, outcome),
+      (outcome) => this.host.finish(job, outcome),
       (error) => this.#fail(job, error),
     );
   }
 
-  #fail(job: Job, error: unknown): void {
-    if (performance.now() >= job.deadline) job.expire();
-    this.pool.finish(job, { failure: failureOf(job.cancelled ?? error) });
+  #fail(job: Job, error: unknown, offer?: Offer): void {
+    this.host.finish(job, { failure: failureFor(job, error, offer) });
   }
 
   /** Fails the task at once, because its handler may wait for the failed step for ever. */
   #crash(job: Job, task: Task, kind: StrayKind, error: unknown): void {
+    if (job.cancelled && error === job.cancelled) return; // from an `emit` that nothing awaits
     const effect = job.answer ? "had its outcome already" : "has failed";
-    this.settings.logger.warn(`${kind} in ${task.function}; task ${task.id} ${effect}${trace(error)}`);
-    void this.#reportError(error, task);
+    this.settings.logger.warn(`${kind} in ${task.function}; task ${task.id} ${effect}${framesOf(error)}`);
+    void callOnError(this.settings, error, task);
     if (job.answer) return;
-    this.#fail(job, new Fail("PANIC", `${kind}: ${messageOf(error)}`));
+    const failure = failureFor(job, new Fail("PANIC", `${kind}: ${messageOf(error)}`));
+    if (!job.cancelled) failure.stack = stackOf(error);
+    this.host.finish(job, { failure });
     job.cancel(new Cancelled("PANIC"));
   }
 
-  async #reportError(error: unknown, task: Task): Promise<void> {
-    try {
-      await this.settings.onError?.(error, task);
-    } catch (thrown) {
-      this.settings.logger.warn(`onError threw for task ${task.id}${trace(thrown)}`);
-    }
-  }
-
   #uploads(job: Job, size: number): boolean {
-    return job.assigned.uploadResult && size >= this.pool.limits.minBlob;
+    return job.assigned.uploadResult && size >= this.host.limits.minBlob;
   }
 
   async #store(job: Job, result: Blob): Promise<Outcome> {
@@ -126,7 +127,7 @@ export class Executor {
       const task = { function: job.assigned.function, taskId: job.assigned.taskId, result: true };
       return { resultRef: await this.blobs.upload(result, task, job.signal).catch(transferFailed) };
     }
-    if (result.size > this.pool.limits.payload) throw tooLarge(result.size, this.pool.limits.payload);
+    if (result.size > this.host.limits.payload) throw tooLarge(result.size, this.host.limits.payload);
     return { result: new Uint8Array(await result.arrayBuffer()) };
   }
 
@@ -170,18 +171,4 @@ function transferFailed(error: unknown): never {
 
 function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | undefined)?.then === "function";
-}
-
-/** Returns the stack without the message, which may quote the payload. */
-function trace(error: unknown): string {
-  try {
-    if (!(error instanceof Error)) return "";
-    const frames =
-      String(error.stack)
-        .replace(error.message, "")
-        .match(/\n +at .*/g) ?? [];
-    return shorten(`: ${error.name}${frames.join("")}`, 4096);
-  } catch {
-    return ""; // a getter or a proxy has thrown
-  }
 }

@@ -2,7 +2,9 @@ import { create } from "@bufbuild/protobuf";
 import { messageOf, unwrap } from "../causes.js";
 import { FailureSchema, type Failure } from "../gen/reparto/v1/task_pb.js";
 import { milliseconds } from "../time.js";
+import { cut } from "./cut.js";
 import { Cancelled, Fail, Retry } from "./handler.js";
+import { stackOf } from "./stack.js";
 
 /** Converts anything that a handler throws. It never throws. */
 export function failureOf(thrown: unknown): Failure {
@@ -12,11 +14,22 @@ export function failureOf(thrown: unknown): Failure {
     return create(FailureSchema, {
       reason: cut(messageOf(verdict?.reason || "HANDLER_ERROR"), 128),
       message,
+      stack: thrown instanceof Cancelled ? "" : stackOf(thrown),
       retry: verdict instanceof Retry,
       retryAfterMs: verdict instanceof Retry ? BigInt(milliseconds("after", verdict.after)) : 0n,
     });
   } catch {
-    return create(FailureSchema, { reason: "HANDLER_ERROR", message }); // a getter or a proxy has thrown
+    // A getter or a proxy has thrown.
+    return create(FailureSchema, { reason: "HANDLER_ERROR", message, stack: stackOf(thrown) });
+  }
+}
+
+/** Reports whether a handler has thrown this without deciding about its task. It never throws. */
+export function isUnexpected(thrown: unknown): boolean {
+  try {
+    return !(thrown instanceof Cancelled) && !verdictIn(thrown);
+  } catch {
+    return true;
   }
 }
 
@@ -46,10 +59,4 @@ export function tooLarge(size: number, limit: number): Fail {
 export function overLimit(size: number, limit: bigint): Fail {
   const message = `the payload has ${size} bytes, and the worker's maxPayload is ${limit}: update the balancer`;
   return new Fail("PAYLOAD_TOO_LARGE_FOR_WORKER", message);
-}
-
-/** Returns valid Unicode of at most `bytes` bytes in UTF-8, without splitting a character. */
-export function cut(text: string, bytes: number): string {
-  const buffer = Buffer.allocUnsafe(Math.min(bytes, 3 * text.length));
-  return buffer.toString("utf8", 0, buffer.write(text));
 }

@@ -26,11 +26,18 @@ export class Task<T = unknown> extends Content<T> {
   /** Counts the assignments of this task, from 1. */
   readonly attempt: number;
   readonly metadata: Readonly<Record<string, string>>;
+  /** The tenant, user or account that the task is for. Empty if it has none, or the balancer is too old. */
+  readonly key: string;
+  /** 1 (urgent) to 5 (idle). 0 if the balancer is too old to send it. */
+  readonly priority: number;
   /** The outcomes of the tasks that this one has waited for, in the order of its `after`. */
   readonly inputs: readonly Input[];
 
   constructor(
-    assigned: { taskId: string } & Pick<Task, "function" | "attempt" | "metadata">,
+    assigned: { taskId: string; key?: string; priority?: number } & Pick<
+      Task,
+      "function" | "attempt" | "metadata"
+    >,
     payload: Source,
     parse?: (value: unknown) => T,
     inputs = NO_INPUTS,
@@ -40,6 +47,8 @@ export class Task<T = unknown> extends Content<T> {
     this.function = assigned.function;
     this.attempt = assigned.attempt;
     this.metadata = assigned.metadata;
+    this.key = assigned.key ?? "";
+    this.priority = assigned.priority ?? 3;
     this.inputs = inputs;
   }
 
@@ -84,8 +93,8 @@ export interface Context {
   /** When the task or this attempt times out. */
   readonly deadline: Date;
   /**
-   * Shows operators how far the task is: 0 to 100 percent, and up to 1024 bytes of text. It may be
-   * called often, since a frame carries only the latest report.
+   * Shows readers and operators how far the task is: 0 to 100 percent, and up to 1024 bytes of text. It may
+   * be called often: at most five reports a second are sent, and always the last one.
    */
   readonly progress: (percent: number, message?: string) => void;
 }
@@ -98,6 +107,17 @@ export interface WorkerContext extends Context {
    * tasks never run. Enqueue a task that comes `after` them; see `mapJoin` and `Task.childId`.
    */
   readonly client: Client;
+  /**
+   * Sends a partial result of at most 16 KiB to the readers of the task's output. Await it: it waits while
+   * 256 KiB are not yet stored, and rejects with a {@link Cancelled} once the result is no longer wanted.
+   * A submitted task has no output, so there it sends nothing.
+   */
+  readonly emit: (value: string | Uint8Array) => Promise<void>;
+  /**
+   * Adds lines to the task's log, and cuts them at 16 KiB. It never waits: while `emit` would, lines are dropped
+   * and counted. A submitted task has no log.
+   */
+  readonly log: (text: string) => void;
 }
 
 /** A {@link Handler} that may use all of its worker's context. */

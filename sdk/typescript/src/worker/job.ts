@@ -1,15 +1,21 @@
 import type { Client } from "../client/client.js";
+import { EMPTY } from "../content.js";
 import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
-import { Cancelled, type Context, type WorkerContext } from "./handler.js";
+import { cut } from "./cut.js";
+import { Cancelled, type WorkerContext } from "./handler.js";
+import { dataOf, linesOf, type JobOutput, type Sink } from "./output.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
 
 /** One assignment, from its arrival until the balancer has acknowledged its answer. */
 export class Job {
-  state: "waiting" | "running" | "finished" | "sent" = "waiting";
+  /** While it is "flushing", its answer waits until its output is sent. */
+  state: "waiting" | "running" | "finished" | "flushing" | "sent" = "waiting";
   answer?: TaskResult;
   cancelled?: Cancelled;
+  /** Made when the handler first sends something. */
+  output?: JobOutput;
   /** Receives what escapes from the handler, and from the listeners of its signal. */
   owner?: Owner;
   /** On the clock of `performance.now`. */
@@ -53,25 +59,47 @@ export class Job {
     guarded(this.owner, () => this.#controller?.abort(cause));
   }
 
-  finish(answer: TaskResult): void {
+  finish({ result = EMPTY, resultRef = "", failure }: Outcome): void {
+    const { taskId, attempt, token } = this.assigned;
+    this.assigned.payload = EMPTY;
     this.state = "finished";
-    this.answer = answer;
+    // A literal is much faster than `create`.
+    this.answer = {
+      $typeName: "reparto.v1.TaskResult",
+      taskId,
+      attempt,
+      token,
+      result,
+      resultRef,
+      resultMetadata: {},
+      outputItems: 0n,
+      failure,
+    };
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
+    this.output?.end();
   }
 }
 
-type Report = (job: Job, percent: number, message?: string) => void;
+export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure">>;
 
-/** The part of a job that its handler sees. */
+/** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
+export interface Host {
+  readonly limits: { payload: number; minBlob: number };
+  /** Only the first outcome of a job counts. */
+  finish(job: Job, outcome: Outcome): void;
+  sinkOf(job: Job): Sink;
+}
+
+/** The part of a job that its handler sees. What it sends after the job's outcome is dropped. */
 export class JobContext implements WorkerContext {
   readonly #job: Job;
-  readonly #report: Report;
+  readonly #host: Host;
   readonly #client: () => Client;
 
-  constructor(job: Job, report: Report, client: () => Client) {
+  constructor(job: Job, host: Host, client: () => Client) {
     this.#job = job;
-    this.#report = report;
+    this.#host = host;
     this.#client = client;
   }
 
@@ -87,7 +115,26 @@ export class JobContext implements WorkerContext {
     return new Date(Date.now() + this.#job.deadline - performance.now());
   }
 
-  get progress(): Context["progress"] {
-    return (percent, message) => this.#report(this.#job, percent, message);
+  get progress(): WorkerContext["progress"] {
+    return (percent, message = "") =>
+      this.#sink?.progress(Math.min(Math.max(percent, 0), 100) || 0, cut(String(message), 1024));
+  }
+
+  get log(): WorkerContext["log"] {
+    return (text) => {
+      if (this.#job.assigned.takesOutput) for (const line of linesOf(text)) this.#sink?.log(line);
+    };
+  }
+
+  get emit(): WorkerContext["emit"] {
+    return async (value) => {
+      const data = dataOf(value);
+      if (this.#job.cancelled) throw this.#job.cancelled;
+      await this.#sink?.emit(data);
+    };
+  }
+
+  get #sink(): Sink | undefined {
+    return this.#job.answer ? undefined : this.#host.sinkOf(this.#job);
   }
 }

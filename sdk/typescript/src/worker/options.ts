@@ -53,7 +53,15 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * `process.exit` and `queueMicrotask` while it runs. Other code can still end the process. Default: true.
    */
   catchRejections?: boolean;
-  /** Default: warnings go to the console. A blocked event loop is always reported on stderr. */
+  /**
+   * Copy what a handler, or anything that it has started, writes with `console.log`, `info`, `debug`, `warn` and
+   * `error` to the log of its task. For this, the worker wraps these methods while it runs. Default: false.
+   */
+  captureConsole?: boolean;
+  /**
+   * Default: warnings, such as the unexpected errors of handlers, go to the console. A blocked event loop is
+   * always reported on stderr.
+   */
   logger?: Logger;
   /** Gets the errors of handlers that were not cancelled, e.g. for a tracker. It can't affect the task. */
   onError?: (error: unknown, task: Task) => unknown;
@@ -73,6 +81,7 @@ export const WORKER_NAMES: Names<WorkerOptions> = {
   drainTimeout: true,
   stallTimeout: true,
   catchRejections: true,
+  captureConsole: true,
   logger: true,
   onError: true,
 };
@@ -105,6 +114,7 @@ export function settingsOf(options: WorkerOptions) {
     drainTimeout: milliseconds("drainTimeout", options.drainTimeout),
     stallTimeout: milliseconds("stallTimeout", options.stallTimeout),
     catchRejections: options.catchRejections ?? true,
+    captureConsole: !!options.captureConsole,
     logger: options.logger ?? defaultLogger,
     onError: options.onError,
   };

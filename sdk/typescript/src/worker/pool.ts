@@ -1,11 +1,10 @@
 import { create } from "@bufbuild/protobuf";
 import { EMPTY } from "../content.js";
 import {
-  ProgressSchema,
   RunningTaskSchema,
   type Ack,
   type AssignTask,
-  type Progress,
+  type OutputAck,
   type RunningTask,
   type TaskResult,
   type WorkerLimits,
@@ -14,29 +13,31 @@ import {
 import { protectBuffer } from "../grpc/shared-buffer.js";
 import { Queue } from "../queue.js";
 import { Table } from "../table.js";
-import { cut, failureOf, tooLarge } from "./failure.js";
+import { failureOf, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
-import { Job } from "./job.js";
+import { Job, type Host, type Outcome } from "./job.js";
+import { JobOutput } from "./output.js";
 import type { Stragglers } from "./stragglers.js";
 
 const FRAME_BYTES = 1 << 20;
+/** The most that a report of progress takes in a frame. */
+const REPORT_BYTES = 1056;
 const MAX_CLAIMS = 131_072;
 /** Room in a registration for everything but claims. */
 const REGISTER_BYTES = 64 << 10;
 /** How long the pool starts handlers before it lets the event loop serve the stream. */
 const TURN_MS = 10;
 
-export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure">>;
-
 /** Holds the jobs of a worker across its sessions, and starts them as slots become free. */
-export class Pool {
+export class Pool implements Host {
   /** Those of the latest session. */
   limits = limitsOf(undefined);
   /** Called when there is something to send. */
   onChange = () => {};
   readonly #run: (job: Job) => void;
   readonly #jobs = new Table<bigint, Job>();
-  readonly #progress = new Map<Job, Progress>();
+  /** The jobs that may have output or progress to send. */
+  readonly #withOutput = new Set<Job>();
   // The queues may hold jobs whose state has changed since. Their readers skip those.
   readonly #waiting = new Queue<Job>();
   #finished = new Queue<Job>();
@@ -110,24 +111,11 @@ export class Pool {
   }
 
   /** Queues the answer of a job and frees its slot. Only the first outcome counts. */
-  finish(job: Job, { result = EMPTY, resultRef = "", failure }: Outcome): void {
+  finish(job: Job, outcome: Outcome): void {
     if (job.answer) return;
     const ran = job.state === "running";
-    const { taskId, attempt, token } = job.assigned;
-    job.assigned.payload = EMPTY;
-    // A literal is much faster than `create`.
-    job.finish({
-      $typeName: "reparto.v1.TaskResult",
-      taskId,
-      attempt,
-      token,
-      result,
-      resultRef,
-      resultMetadata: {},
-      failure,
-    });
+    job.finish(outcome);
     this.#unfinished--;
-    this.#progress.delete(job);
     this.#finished.push(job);
     this.onChange();
     if (!ran) return;
@@ -135,15 +123,12 @@ export class Pool {
     this.start();
   }
 
-  readonly report = (job: Job, percent: number, message = ""): void => {
-    if (job.state !== "running") return;
-    percent = Math.min(Math.max(percent, 0), 100) || 0;
-    this.#progress.set(
-      job,
-      create(ProgressSchema, { token: job.assigned.token, percent, message: cut(String(message), 1024) }),
-    );
-    this.onChange();
-  };
+  sinkOf(job: Job): JobOutput {
+    return (job.output ??= new JobOutput(job, () => {
+      this.#withOutput.add(job);
+      this.onChange();
+    }));
+  }
 
   cancel(token: bigint, reason: string): void {
     const job = this.#jobs.get(token);
@@ -159,6 +144,7 @@ export class Pool {
   #cancel(job: Job, cause: Cancelled): void {
     if (job.state === "waiting") this.finish(job, { failure: failureOf(cause) });
     else if (job.state === "running") job.cancel(cause);
+    else job.output?.abandon(cause);
   }
 
   /** Drops answers that the balancer has stored, even if they are queued to be sent again. */
@@ -169,6 +155,10 @@ export class Pool {
       job.state = "sent";
       this.#jobs.delete(token);
     }
+  }
+
+  acknowledgeOutput(acks: OutputAck[]): void {
+    for (const { token, number } of acks) this.#jobs.get(token)?.output?.acknowledge(number);
   }
 
   /** Lists the jobs for a registration, as many as fit. The balancer counts the others as lost. */
@@ -191,36 +181,75 @@ export class Pool {
     this.limits.message = Math.max(this.limits.message / 2, 2 * REGISTER_BYTES);
   }
 
-  /** Queues all unacknowledged answers again, in the order of their claims. */
+  /** Queues all unacknowledged output and answers again, in the order of their claims. */
   beginSession(ack: Ack): void {
     this.limits = limitsOf(ack.limits);
     this.#keepsAnswers = ack.acknowledgesResults;
     this.#finished = new Queue();
     for (const job of this.#jobs.values()) {
+      job.output?.rewind();
       if (!job.answer) continue;
       job.state = "finished";
       this.#finished.push(job);
     }
   }
 
-  /** Moves answers into the frame, and then progress reports, as many as fit. */
-  fill({ taskResults, progress }: WorkRequest): void {
-    let room = Math.min(FRAME_BYTES, this.limits.message);
+  /** Moves answers and output into the frame, as much as fits. */
+  fill(frame: WorkRequest): void {
+    const room = Math.min(FRAME_BYTES, this.limits.message);
+    if (this.#withOutput.size === 0) return void this.#fillAnswers(frame, room);
+    // Answers come first, so that output can't delay other tasks. Then those that waited for their output.
+    const left = this.#fillOutput(frame, this.#fillAnswers(frame, room));
+    this.#fillAnswers(frame, left);
+  }
+
+  /** Returns the room that is left. */
+  #fillAnswers({ taskResults, output, progress }: WorkRequest, room: number): number {
     for (let job; (job = this.#finished.peek()); this.#finished.shift()) {
       if (job.state !== "finished") continue;
+      if (job.output && !job.output.flushed) {
+        job.state = "flushing";
+        continue;
+      }
       const answer = this.#withinLimits(job.answer!);
-      room -= overhead(answer) + answer.result.length;
-      if (taskResults.length === this.limits.frameTasks || (room < 0 && taskResults.length > 0)) break;
+      const size = overhead(answer) + answer.result.length;
+      if (taskResults.length === this.limits.frameTasks) break;
+      if (size > room && taskResults.length + output.length + progress.length > 0) break;
+      room -= size;
+      if (job.output) answer.outputItems = BigInt(job.output.last);
       taskResults.push(answer);
       job.state = "sent";
       if (!this.#keepsAnswers) this.#jobs.delete(answer.token);
     }
-    for (const [job, report] of this.#progress) {
-      room -= Buffer.byteLength(report.message) + 32;
-      if (room < 0 || progress.length === this.limits.frameTasks) break;
-      progress.push(report);
-      this.#progress.delete(job);
+    return room;
+  }
+
+  /** Returns the room that is left. A job whose items don't all fit is served last in the next frame. */
+  #fillOutput({ output, progress }: WorkRequest, room: number): number {
+    for (const job of this.#withOutput) {
+      const source = job.output!;
+      const { token } = job.assigned;
+      if (room < REPORT_BYTES || Math.max(output.length, progress.length) === this.limits.frameTasks) break;
+      this.#withOutput.delete(job);
+      if (job.state === "sent") continue;
+      if (source.report && !job.answer) {
+        const { percent, message } = source.report;
+        progress.push({ $typeName: "reparto.v1.Progress", token, percent, message });
+        room -= Buffer.byteLength(message) + 32;
+      }
+      source.report = undefined;
+      const { items, bytes } = source.take(room);
+      if (items.length > 0) output.push({ $typeName: "reparto.v1.Output", token, items });
+      room -= bytes;
+      if (source.due) {
+        this.#withOutput.add(job);
+        break;
+      }
+      if (job.state !== "flushing" || !source.flushed) continue;
+      job.state = "finished";
+      this.#finished.push(job);
     }
+    return room;
   }
 
   /** Checked on sending, because the limit may change with the balancer. */
@@ -246,9 +275,9 @@ function limitsOf(limits: WorkerLimits | undefined) {
 /** Returns an upper bound of an answer's bytes in a frame, without those of its result. */
 function overhead({ taskId, resultRef, failure }: TaskResult): number {
   return (
-    48 +
+    60 +
     taskId.length +
     resultRef.length +
-    (failure ? 40 + Buffer.byteLength(failure.reason + failure.message) : 0)
+    (failure ? 40 + Buffer.byteLength(failure.reason + failure.message + failure.stack) : 0)
   );
 }

@@ -3,7 +3,6 @@ import { create } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import { pause } from "../abort.js";
 import { RegisterSchema, type Ack, type Register } from "../gen/reparto/v1/worker_pb.js";
-import type { Executor } from "./executor.js";
 import type { Settings } from "./options.js";
 import type { Pool } from "./pool.js";
 import { Redial } from "./redial.js";
@@ -39,7 +38,7 @@ export class Runner {
 
   constructor(
     private readonly settings: Settings,
-    { pool, watchdog }: Executor,
+    { pool, watchdog }: { pool: Pool; watchdog: Watchdog },
     proven = false,
   ) {
     this.#refusals = new Refusals(proven);

@@ -95,6 +95,7 @@ export class Session {
   #receive(frame: WorkResponse): void {
     this.#ticksSinceReceived = 0;
     this.pool.acknowledge(frame.ackedTokens);
+    this.pool.acknowledgeOutput(frame.outputAcks);
     if (this.#phase !== "working") this.#begin(frame.ack);
     this.pool.add(frame.assignTasks);
     for (const { token, reason } of frame.cancelTasks) this.pool.cancel(token, reason);
@@ -140,7 +141,8 @@ export class Session {
     this.pool.fill(frame);
     if (this.#drainDue) frame.drain = create(DrainSchema);
     this.#drainDue = false;
-    if (frame.taskResults.length > 0 || frame.progress.length > 0 || frame.drain) return true;
+    if (frame.taskResults.length + frame.output.length + frame.progress.length > 0 || frame.drain)
+      return true;
     // A heartbeat is due if the next tick would be too late for it.
     if (performance.now() - this.#sentAt < heartbeatMs(this.#ack!) * (1 - 1 / TICKS_PER_HEARTBEAT))
       return false;

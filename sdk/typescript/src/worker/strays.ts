@@ -67,7 +67,7 @@ function guardMicrotasks(queue: typeof queueMicrotask): typeof queueMicrotask {
 }
 
 /** Wraps a function of an object. Returns a function that undoes this, unless it was replaced meanwhile. */
-function wrap<T, K extends keyof T>(object: T, name: K, guard: (original: T[K]) => T[K]): () => void {
+export function wrap<T, K extends keyof T>(object: T, name: K, guard: (original: T[K]) => T[K]): () => void {
   const original = object[name];
   const guarded = (object[name] = guard(original));
   return () => {

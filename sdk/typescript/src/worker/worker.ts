@@ -7,12 +7,17 @@ import { grpcClient } from "../client/grpc-client.js";
 import type { Data, TypedFunction } from "../content.js";
 import { Channel } from "../grpc/channel.js";
 import { onlyNames } from "../names.js";
-import { Executor, type Offer } from "./executor.js";
+import { captureConsole } from "./console.js";
+import { Executor } from "./executor.js";
 import type { WorkerHandler } from "./handler.js";
+import { Offer, type HandlerOptions, type Middleware } from "./offer.js";
 import { settingsOf, type Settings, type WorkerOptions } from "./options.js";
+import { Pool } from "./pool.js";
 import { Runner } from "./runner.js";
 import { Runners } from "./runners.js";
 import { onSignals } from "./signals.js";
+import { Stragglers } from "./stragglers.js";
+import { Watchdog } from "./watchdog.js";
 
 export interface WorkerRunOptions {
   /**
@@ -38,6 +43,7 @@ const checkNames = onlyNames<WorkerRunOptions>("run", { signals: true, signal: t
 export class Worker {
   readonly #settings: Settings;
   readonly #offers = new Map<string, Offer>();
+  readonly #middleware: Middleware[] = [];
   readonly #stop = new AbortController();
   readonly #uploads: Channel;
   readonly #blobs: Blobs;
@@ -62,11 +68,12 @@ export class Worker {
 
   /**
    * Offers a function, one of at most 256. Its name is `[A-Za-z0-9._/-]{1,128}` and does not begin
-   * with `_`. Throws if the name is invalid or taken, or if `run` has been called.
+   * with `_`. Throws if the name is invalid or taken, if an option is invalid, or if `run` has been called.
    */
   task<In = unknown, Out = Data | void>(
     fn: string | TypedFunction<In, Out>,
     handler: NoInfer<WorkerHandler<In, Out>>,
+    options: HandlerOptions = {},
   ): this {
     const typed = typeof fn === "string" ? undefined : fn;
     const name = string("function", typed?.name ?? (fn as string));
@@ -76,8 +83,33 @@ export class Worker {
     if (typeof handler !== "function") throw new TypeError(`invalid handler for "${name}": pass a function`);
     if (this.#offers.has(name)) throw new Error(`"${name}" has a handler already`);
     if (this.#running) throw new Error(`can't add "${name}" now: call task() before run()`);
-    this.#offers.set(name, { index: this.#offers.size, handler: handler as Offer["handler"], typed });
+    this.#offers.set(name, new Offer(this.#offers.size, handler as Offer["handler"], typed, options));
     return this;
+  }
+
+  /**
+   * Adds middleware around all handlers, also those that are added later. The first is the outermost.
+   *
+   * ```ts
+   * worker.use((task, context, next) => tenants.run(task.key, next));
+   * ```
+   */
+  use(middleware: Middleware): this {
+    if (typeof middleware !== "function") throw new TypeError("invalid middleware: pass a function");
+    if (this.#running) throw new Error("can't add middleware now: call use() before run()");
+    this.#middleware.push(middleware);
+    return this;
+  }
+
+  /** @internal Returns the functions, with the handlers inside the middleware. */
+  offers(): ReadonlyMap<string, Offer> {
+    for (const offer of this.#offers.values()) offer.wrap(this.#middleware);
+    return this.#offers;
+  }
+
+  /** @internal */
+  get onError(): WorkerOptions["onError"] {
+    return this.#settings.onError;
   }
 
   /**
@@ -109,8 +141,13 @@ export class Worker {
   }
 
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
-    const runnerFor = (settings: Settings, proven = false) =>
-      new Runner(settings, new Executor(settings, this.#offers, this.#blobs, this.#lendClient), proven);
+    const equipment = { offers: this.offers(), blobs: this.#blobs, client: this.#lendClient };
+    const runnerFor = (settings: Settings, proven = false) => {
+      const watchdog = new Watchdog([...this.#offers.keys()]);
+      const pool: Pool = new Pool(settings, new Stragglers(settings), (job) => executor.run(job));
+      const executor = new Executor(settings, equipment, pool, watchdog);
+      return new Runner(settings, { pool, watchdog }, proven);
+    };
     const runner = this.#settings.allAddresses
       ? new Runners(this.#settings, runnerFor)
       : runnerFor(this.#settings);
@@ -125,6 +162,7 @@ export class Worker {
     };
     const cleanups = [onAbort(signal, drain), onAbort(this.#stop.signal, drain), () => this.#uploads.close()];
     if (signals) cleanups.push(onSignals(drainAloud));
+    if (this.#settings.captureConsole) cleanups.push(captureConsole());
     try {
       await runner.run();
     } finally {

@@ -1,0 +1,123 @@
+// A function that a worker offers: its handler, with the middleware and the retry policy around it.
+
+import { unwrap } from "../causes.js";
+import { quote } from "../check.js";
+import type { TypedFunction } from "../content.js";
+import type { Failure } from "../gen/reparto/v1/task_pb.js";
+import { onlyNames } from "../names.js";
+import { milliseconds, type Duration } from "../time.js";
+import { failureOf, isUnexpected } from "./failure.js";
+import type { Task, WorkerContext, WorkerHandler } from "./handler.js";
+
+/**
+ * Runs around each handler of a worker. `next` calls the later middleware and the handler. What the middleware
+ * returns or throws is the outcome. A result of a typed function is not yet JSON here.
+ */
+export type Middleware = (task: Task, context: WorkerContext, next: () => Promise<unknown>) => unknown;
+
+/** A class, which also matches among the causes of an error, or a function that gets what was thrown. */
+export type ErrorMatcher = (abstract new (...args: never[]) => Error) | ((error: unknown) => boolean);
+
+/** The policy of one function. */
+export interface HandlerOptions {
+  /**
+   * The errors that ask for another attempt, like a `Retry`. A `Fail` never does, and the task's `maxAttempts`
+   * still applies. Default: none.
+   */
+  retryOn?: ErrorMatcher | readonly ErrorMatcher[];
+  /**
+   * The waits after such errors, and after a `Retry` without `after`: `initial` (100 ms) after the first
+   * attempt, times `multiplier` (2) for each further one, up to `maximum` (10 s, or `initial` if that is
+   * longer). `jitter` is 0 to 1. Default: the task's backoff.
+   */
+  backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
+}
+
+const checkOptions = onlyNames<HandlerOptions>(
+  "task",
+  { retryOn: true, backoff: true },
+  { maxAttempts: "pass it with each task, or set the function's default at the balancer" },
+);
+
+const checkBackoff = onlyNames<NonNullable<HandlerOptions["backoff"]>>(
+  "backoff",
+  { initial: true, multiplier: true, maximum: true, jitter: true },
+  { max: "did you mean maximum?" },
+);
+
+type AnyHandler = WorkerHandler<unknown, unknown>;
+
+export class Offer {
+  /** The handler inside its middleware. */
+  handler: AnyHandler;
+  readonly #bare: AnyHandler;
+  readonly #matchers: ((error: unknown) => boolean)[];
+  readonly #waitAfter?: (attempt: number) => number;
+
+  /** `index` is its position among the worker's functions. Throws if an option is invalid. */
+  constructor(
+    readonly index: number,
+    handler: AnyHandler,
+    readonly typed: TypedFunction<unknown, unknown> | undefined,
+    options: HandlerOptions,
+  ) {
+    checkOptions(options);
+    this.handler = this.#bare = handler;
+    this.#matchers = [options.retryOn ?? []].flat().map(matcherOf);
+    this.#waitAfter = options.backoff === undefined ? undefined : waitsOf(options.backoff);
+  }
+
+  /** Replaces the middleware. The first is the outermost. */
+  wrap(middleware: readonly Middleware[]): void {
+    this.handler = middleware.reduceRight<AnyHandler>(
+      (inner, outer) => (task, context) => outer(task, context, async () => inner(task, context)),
+      this.#bare,
+    );
+  }
+
+  /** Converts what the handler has thrown, by the policy. It never throws. */
+  failure(thrown: unknown, attempt: number): Failure {
+    const failure = failureOf(thrown);
+    failure.retry ||= this.#matchers.length > 0 && isUnexpected(thrown) && this.#matches(thrown);
+    if (failure.retry && !failure.retryAfterMs && this.#waitAfter)
+      failure.retryAfterMs = BigInt(this.#waitAfter(attempt));
+    return failure;
+  }
+
+  #matches(thrown: unknown): boolean {
+    return this.#matchers.some((matches) => {
+      try {
+        return matches(thrown);
+      } catch {
+        return false; // such as `error.response.status` for an error without a response
+      }
+    });
+  }
+}
+
+function matcherOf(matcher: ErrorMatcher): (error: unknown) => boolean {
+  if (typeof matcher !== "function")
+    throw new TypeError(`invalid retryOn ${quote(matcher)}: pass classes of errors, or a function`);
+  if (matcher === Error || matcher.prototype instanceof Error)
+    return (thrown) => [...unwrap(thrown)].some((error) => error instanceof matcher);
+  if (matcher.constructor.name === "AsyncFunction")
+    throw new TypeError("invalid retryOn: it is async: pass a function that returns a boolean");
+  return (thrown) => !!(matcher as (error: unknown) => unknown)(thrown);
+}
+
+function waitsOf(backoff: NonNullable<HandlerOptions["backoff"]>): (attempt: number) => number {
+  checkBackoff(backoff);
+  const initial = milliseconds("backoff.initial", backoff.initial) || 100;
+  const maximum = milliseconds("backoff.maximum", backoff.maximum) || Math.max(initial, 10_000);
+  const multiplier = between("backoff.multiplier", backoff.multiplier ?? 2, 1, 100);
+  const jitter = between("backoff.jitter", backoff.jitter ?? 0, 0, 1);
+  return (attempt) => {
+    const wait = Math.min(initial * multiplier ** Math.max(attempt - 1, 0), maximum);
+    return Math.max(Math.round(wait * (1 + jitter * (2 * Math.random() - 1))), 1);
+  };
+}
+
+function between(name: string, value: number, least: number, most: number): number {
+  if (typeof value === "number" && value >= least && value <= most) return value;
+  throw new RangeError(`invalid ${name} ${quote(value)}: pass a number from ${least} to ${most}`);
+}

@@ -1,0 +1,53 @@
+// Who learns of a handler's error: the balancer, the worker's log and the option onError.
+
+import { shorten } from "../check.js";
+import type { Failure } from "../gen/reparto/v1/task_pb.js";
+import { failureOf, isUnexpected } from "./failure.js";
+import type { Task } from "./handler.js";
+import type { Job } from "./job.js";
+import type { Offer } from "./offer.js";
+import type { Settings } from "./options.js";
+import { stackOf } from "./stack.js";
+
+/** Returns the answer to a job that has ended with an error. With `offer`, its policy applies. */
+export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
+  if (performance.now() >= job.deadline) job.expire();
+  if (job.cancelled) return failureOf(job.cancelled);
+  return offer ? offer.failure(error, job.assigned.attempt) : failureOf(error);
+}
+
+/** Logs the error unless it is a Fail or a Retry, and passes it to `onError`. */
+export function reportFailure(settings: Settings, error: unknown, task: Task): void {
+  if (isUnexpected(error)) {
+    // The message may quote a payload, which must neither control a terminal nor pass for a line of the log.
+    const stack = stackOf(error)
+      .replace(/[^\P{Cc}\n\t]/gu, "\ufffd")
+      .replaceAll("\n", "\n  ");
+    settings.logger.warn(
+      `${task.function} has failed for task ${task.id}, attempt ${task.attempt}: ${stack}`,
+    );
+  }
+  void callOnError(settings, error, task);
+}
+
+export async function callOnError({ onError, logger }: Settings, error: unknown, task: Task): Promise<void> {
+  try {
+    await onError?.(error, task);
+  } catch (thrown) {
+    logger.warn(`onError threw for task ${task.id}${framesOf(thrown)}`);
+  }
+}
+
+/** Returns the stack without the message, which may quote the payload. */
+export function framesOf(error: unknown): string {
+  try {
+    if (!(error instanceof Error)) return "";
+    const frames =
+      String(error.stack)
+        .replace(error.message, "")
+        .match(/\n +at .*/g) ?? [];
+    return shorten(`: ${error.name}${frames.join("")}`, 4096);
+  } catch {
+    return ""; // a getter or a proxy has thrown
+  }
+}

@@ -23,6 +23,8 @@ export {
 export type { Input } from "./worker/inputs.js";
 export type { ErrorMatcher, HandlerOptions, Middleware } from "./worker/offer.js";
 export type { WorkerOptions } from "./worker/options.js";
+export { ProcessDied } from "./worker/processes/child.js";
+export type { ProcessOptions } from "./worker/processes/options.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 
 export interface ClientOptions extends CommonClientOptions, GrpcOptions {}

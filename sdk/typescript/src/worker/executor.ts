@@ -63,9 +63,7 @@ export class Executor {
     const { index, handler, typed } = offer;
     const task = new Task(job.assigned, payload, typed?.input, inputs);
     const context = new JobContext(job, this.host, this.client);
-    const invoke = this.settings.captureConsole
-      ? () => withConsole(job.assigned.takesOutput ? context.log : undefined, () => handler(task, context))
-      : () => handler(task, context);
+    const invoke = this.#surround(job, context, () => handler(task, context));
     const onThrow = (error: unknown) => {
       this.watchdog.count(index, -1);
       if (!job.cancelled) reportFailure(this.settings, error, task);
@@ -90,6 +88,12 @@ export class Executor {
       onThrow(error);
     }
     this.watchdog.current = -1;
+  }
+
+  #surround({ assigned, span }: Job, context: JobContext, call: () => unknown): () => unknown {
+    const traced = span ? () => span.run(call) : call;
+    if (!this.settings.captureConsole) return traced;
+    return () => withConsole(assigned.takesOutput ? context.log : undefined, traced);
   }
 
   #succeed(job: Job, result: Uint8Array | Blob): void {

@@ -2,6 +2,7 @@ import type { Client } from "../client/client.js";
 import { EMPTY } from "../content.js";
 import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
+import type { TaskSpan } from "../tracing.js";
 import { cut } from "./cut.js";
 import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, type JobOutput, type Sink } from "./output.js";
@@ -16,10 +17,11 @@ export class Job {
   cancelled?: Cancelled;
   /** Made when the handler first sends something. */
   output?: JobOutput;
+  span?: TaskSpan;
   /** Receives what escapes from the handler, and from the listeners of its signal. */
   owner?: Owner;
   /** On the clock of `performance.now`. */
-  readonly deadline: number;
+  deadline: number;
   readonly #timeoutReason: "DEADLINE" | "ATTEMPT_TIMEOUT";
   #controller?: AbortController;
   #cancelTimeout?: () => void;
@@ -78,6 +80,7 @@ export class Job {
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
     this.output?.end();
+    this.span?.end({ reason: failure?.reason });
   }
 }
 

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { hostname } from "node:os";
+import { availableParallelism, hostname } from "node:os";
 import type { BlobOptions } from "../blobs.js";
 import { integer, quote, string, strings } from "../check.js";
 import { CLIENT_NAMES } from "../client/names.js";
@@ -7,9 +7,12 @@ import { endpointOf, GRPC_NAMES, type GrpcOptions } from "../grpc/connection.js"
 import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames, type Names } from "../names.js";
 import { milliseconds, type Duration } from "../time.js";
+import { tracingOf, type Tracing } from "../tracing.js";
 import type { Task } from "./handler.js";
+import { processSettingsOf, type ProcessOptions } from "./processes/options.js";
 
 const MAX_SLOTS = 65_536;
+const MAX_PROCESSES = 1024;
 
 export interface WorkerOptions extends GrpcOptions, BlobOptions {
   /**
@@ -22,8 +25,14 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * rejects. Default: the host's name and a random suffix.
    */
   id?: string;
-  /** How many handlers run at once, 1 to 65,536. Default: 64. Use 1 for handlers that only compute. */
+  /** How many handlers run at once, 1 to 65,536. Default: 64; with `processes`, the number of processors. */
   slots?: number;
+  /**
+   * Run each slot's handlers in a child process, for handlers that block, crash or leak. A crash, an overrun of
+   * memory, a cancel or a timeout ends that process and that attempt alone. The SDK must not be bundled.
+   * Default: handlers run on the caller's event loop.
+   */
+  processes?: ProcessOptions;
   /**
    * How many tasks may wait here for a slot. Other workers can't run them, so use it only for very
    * short tasks. At most 65,536 together with `slots`. Default: 0.
@@ -65,6 +74,8 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
   logger?: Logger;
   /** Gets the errors of handlers that were not cancelled, e.g. for a tracker. It can't affect the task. */
   onError?: (error: unknown, task: Task) => unknown;
+  /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
+  tracing?: Tracing;
 }
 
 export const WORKER_NAMES: Names<WorkerOptions> = {
@@ -74,6 +85,7 @@ export const WORKER_NAMES: Names<WorkerOptions> = {
   allAddresses: true,
   id: true,
   slots: true,
+  processes: true,
   prefetch: true,
   labels: true,
   build: true,
@@ -84,6 +96,7 @@ export const WORKER_NAMES: Names<WorkerOptions> = {
   captureConsole: true,
   logger: true,
   onError: true,
+  tracing: true,
 };
 
 const checkNames = onlyNames<WorkerOptions>(
@@ -99,12 +112,20 @@ export type Settings = ReturnType<typeof settingsOf>;
 export function settingsOf(options: WorkerOptions) {
   const endpoint = endpointOf(options);
   checkNames(options);
-  const slots = integer("slots", options.slots ?? 64, 1, MAX_SLOTS);
+  const processes = options.processes === undefined ? undefined : processSettingsOf(options.processes);
+  const slots = processes
+    ? integer("slots", options.slots ?? availableParallelism(), 1, MAX_PROCESSES)
+    : integer("slots", options.slots ?? 64, 1, MAX_SLOTS);
+  if (processes && options.allAddresses)
+    throw new TypeError(
+      "allAddresses needs slots for each balancer, and processes has one set: use only one of them",
+    );
   const id = string("id", options.id ?? randomId());
   if (!/^[\w.:@-]+$/.test(id)) throw new TypeError(`invalid id ${quote(id)}: use letters, digits and ._:@-`);
   return {
     id,
     slots,
+    processes,
     capacity: slots + integer("prefetch", options.prefetch ?? 0, 0, MAX_SLOTS - slots),
     endpoint,
     allAddresses: !!options.allAddresses,
@@ -117,6 +138,7 @@ export function settingsOf(options: WorkerOptions) {
     captureConsole: !!options.captureConsole,
     logger: options.logger ?? defaultLogger,
     onError: options.onError,
+    tracing: tracingOf(options.tracing),
   };
 }
 

@@ -75,11 +75,12 @@ export function wrap<T, K extends keyof T>(object: T, name: K, guard: (original:
   };
 }
 
-/** Installs the hooks until the returned function is called. */
-export function catchStrays(): () => void {
+/** Installs the hooks until the returned function is called. Without `guardsExit`, a handler may end the process. */
+export function catchStrays({ guardsExit = true } = {}): () => void {
   if (workers++ === 0) {
     process.prependListener("unhandledRejection", onRejection).on("uncaughtExceptionMonitor", onException);
-    restore = [wrap(process, "exit", guardExit), wrap(globalThis, "queueMicrotask", guardMicrotasks)];
+    restore = [wrap(globalThis, "queueMicrotask", guardMicrotasks)];
+    if (guardsExit) restore.push(wrap(process, "exit", guardExit));
     syncBuiltinESMExports(); // for `import { exit } from "node:process"`
   }
   return () => {

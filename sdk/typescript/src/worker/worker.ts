@@ -8,11 +8,13 @@ import type { Data, TypedFunction } from "../content.js";
 import { Channel } from "../grpc/channel.js";
 import { onlyNames } from "../names.js";
 import { captureConsole } from "./console.js";
-import { Executor } from "./executor.js";
+import { Executor, type Equipment } from "./executor.js";
 import type { WorkerHandler } from "./handler.js";
 import { Offer, type HandlerOptions, type Middleware } from "./offer.js";
 import { settingsOf, type Settings, type WorkerOptions } from "./options.js";
 import { Pool } from "./pool.js";
+import { childRole, serveParent } from "./processes/parent.js";
+import { Processes } from "./processes/processes.js";
 import { Runner } from "./runner.js";
 import { Runners } from "./runners.js";
 import { onSignals } from "./signals.js";
@@ -32,7 +34,7 @@ export interface WorkerRunOptions {
 const checkNames = onlyNames<WorkerRunOptions>("run", { signals: true, signal: true });
 
 /**
- * Runs tasks for a balancer, on the event loop of the caller.
+ * Runs tasks for a balancer, on the event loop of the caller or in `processes`.
  *
  * ```ts
  * const worker = new Worker({ balancer: "http://localhost:9090", slots: 16 });
@@ -142,16 +144,16 @@ export class Worker {
 
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
     const equipment = { offers: this.offers(), blobs: this.#blobs, client: this.#lendClient };
-    const runnerFor = (settings: Settings, proven = false) => {
-      const watchdog = new Watchdog([...this.#offers.keys()]);
-      const pool: Pool = new Pool(settings, new Stragglers(settings), (job) => executor.run(job));
-      const executor = new Executor(settings, equipment, pool, watchdog);
-      return new Runner(settings, { pool, watchdog }, proven);
-    };
+    const role = childRole();
+    if (role) return serveParent(role, this.#settings, equipment);
+    const processes = this.#settings.processes && new Processes(this.#settings, equipment.offers);
+    const runnerFor = (settings: Settings, proven = false) =>
+      new Runner(settings, assemble(settings, equipment, processes), proven);
     const runner = this.#settings.allAddresses
       ? new Runners(this.#settings, runnerFor)
       : runnerFor(this.#settings);
-    const drain = () => runner.drain();
+    const draining = new AbortController();
+    const drain = () => (draining.abort(), runner.drain());
     const drainAloud = () => {
       const { unfinished } = runner;
       if (unfinished > 0)
@@ -164,10 +166,24 @@ export class Worker {
     if (signals) cleanups.push(onSignals(drainAloud));
     if (this.#settings.captureConsole) cleanups.push(captureConsole());
     try {
+      if (processes) await processes.start(draining.signal);
       await runner.run();
     } finally {
+      if (processes) await processes.close();
       for (const cleanup of cleanups) cleanup();
       this.#client?.close();
     }
   }
+}
+
+/** Returns the pool of one runner, connected to what runs its jobs. */
+function assemble(settings: Settings, equipment: Equipment, processes: Processes | undefined) {
+  const watchdog = new Watchdog([...equipment.offers.keys()]);
+  const pool: Pool = new Pool(settings, new Stragglers(settings), (job) => {
+    job.span = settings.tracing?.process(job.assigned, settings.id);
+    if (processes) processes.run(job, pool);
+    else executor.run(job);
+  });
+  const executor = new Executor(settings, equipment, pool, watchdog);
+  return { pool, watchdog };
 }

@@ -1,0 +1,44 @@
+// What clients and workers need of a tracer. otel.ts implements it, so that only its users load OpenTelemetry.
+
+/** Makes the spans of tasks. Get one from `openTelemetry` of `@reparto/sdk/otel`. */
+export interface Tracing {
+  /** @internal Starts the span of a task that is sent, and puts it into the task's metadata. */
+  send(verb: "submit" | "enqueue", task: TracedTask): TaskSpan;
+  /** @internal Starts the span of an attempt, as a child of the span in the task's metadata. */
+  process(task: TracedTask & { attempt: number }, workerId: string): TaskSpan;
+  /** @internal Stands for a span of another process, which also ends it. */
+  remote(carrier: Record<string, string>): TaskSpan;
+  /** @internal Returns the metadata with the active span. */
+  inject(metadata: Record<string, string>): Record<string, string>;
+  /** @internal Exports the spans that have ended, before the process exits. */
+  flush(): Promise<void>;
+}
+
+export interface TracedTask {
+  readonly function: string;
+  /** Empty if the balancer chooses it. */
+  readonly taskId: string;
+  metadata: Record<string, string>;
+}
+
+export interface TaskSpan {
+  /** Calls `action` with this span as the active one. */
+  run<T>(action: () => T): T;
+  /** Returns its W3C context. */
+  carrier(): Record<string, string>;
+  end(outcome: SpanOutcome): void;
+}
+
+export interface SpanOutcome {
+  taskId?: string;
+  attempt?: number;
+  workerId?: string;
+  /** Why it has failed. A failure's message is left out, because it may quote the payload. */
+  reason?: string;
+}
+
+/** Checks the option `tracing`. */
+export function tracingOf(tracing: Tracing | undefined): Tracing | undefined {
+  if (tracing === undefined || typeof tracing?.send === "function") return tracing;
+  throw new TypeError('invalid tracing: pass openTelemetry(provider), from "@reparto/sdk/otel"');
+}

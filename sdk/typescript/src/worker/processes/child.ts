@@ -1,0 +1,161 @@
+import { fork, type ChildProcess } from "node:child_process";
+import type { Readable } from "node:stream";
+import { messageOf } from "../../causes.js";
+import { EVENTS_FD, eventReader, GUARD_FD, type Event, type Order, type Role } from "./messages.js";
+
+const START_MS = 120_000;
+const EXIT_MS = 2000;
+/** How long the pipes of a dead process are read, if another process keeps them open. */
+const CLOSE_MS = 500;
+const STDERR_CHARACTERS = 2500;
+const HAS_GROUPS = process.platform !== "win32";
+
+/** The process of a handler has ended during its task. Name it in `retryOn` to run such tasks again. */
+export class ProcessDied extends Error {
+  override name = "ProcessDied";
+
+  constructor(
+    readonly reason: "PROCESS_DIED" | "MEMORY_EXCEEDED",
+    message: string,
+    /** The end of what the process wrote to standard error during the task. */
+    readonly stderr = "",
+  ) {
+    super(message);
+    this.stack = `${this.name}: ${message}`; // the parent's frames say nothing about it
+  }
+}
+
+/** One child process, as its parent sees it. */
+export class Child {
+  /** Resolves when the process has ended and all its events were handled. Never rejects. */
+  readonly ended: Promise<ProcessDied>;
+  /** Resolves with whether the process got as far as serving tasks. */
+  readonly ready: Promise<boolean>;
+  onEvent: (event: Event) => void = () => {};
+  readonly #process: ChildProcess;
+  #stderr = "";
+  #exceeded = "";
+  #trouble = "";
+  #killTimer?: NodeJS.Timeout;
+  #exited = false;
+
+  constructor(role: Role) {
+    const heap = role.maxMemory ? [`--max-old-space-size=${Math.ceil(role.maxMemory / 2 ** 20)}`] : [];
+    this.#process = fork(
+      new URL("./main.js", import.meta.url),
+      [JSON.stringify(role), ...process.argv.slice(2)],
+      {
+        // In a group of its own, it does not get the terminal's Ctrl-C, and can be killed with its children.
+        detached: HAS_GROUPS,
+        execArgv: [...heap, ...inheritedFlags()],
+        serialization: "advanced",
+        stdio: ["ignore", "inherit", "pipe", "ipc", "pipe", "pipe"],
+      },
+    );
+    this.ended = this.#end();
+    this.ready = new Promise((resolve) => {
+      this.onEvent = () => resolve(true);
+      void this.ended.then(() => resolve(false));
+    });
+    const timer = setTimeout(() => this.#killFor(`it was not ready after ${START_MS} ms`), START_MS);
+    void this.ready.then(() => clearTimeout(timer));
+    this.#read(role);
+  }
+
+  send(order: Order): void {
+    if (order.kind === "run") this.#stderr = "";
+    if (this.#process.connected) this.#process.send(order, () => {}); // `ended` reports a broken channel
+  }
+
+  /** Asks the process to exit, and kills it if it does not. */
+  retire(): void {
+    this.send({ kind: "exit" });
+    this.killAfter(EXIT_MS);
+  }
+
+  /** Replaces the time of an earlier call. */
+  killAfter(ms: number): void {
+    clearTimeout(this.#killTimer);
+    if (!this.#exited) this.#killTimer = setTimeout(() => this.#kill(), ms);
+  }
+
+  #killFor(trouble: string): void {
+    this.#trouble ||= trouble;
+    this.#kill();
+  }
+
+  #kill(): void {
+    const { pid } = this.#process;
+    if (!pid || this.#exited) return; // by now the number may be another's
+    try {
+      process.kill(HAS_GROUPS ? -pid : pid, "SIGKILL");
+    } catch {
+      // Nothing of it is left.
+    }
+  }
+
+  #read({ maxMemory }: Role): void {
+    // There are no pipes if the system had no descriptors for them.
+    const pipe = (fd: number) => (this.#process.stdio?.at(fd) as Readable | undefined)?.on("error", () => {});
+    const read = eventReader((event) => this.onEvent(event));
+    pipe(EVENTS_FD)?.on("data", (chunk: Buffer) => {
+      try {
+        read(chunk);
+      } catch (error) {
+        this.#killFor(`its messages can't be read: ${messageOf(error)}`);
+      }
+    });
+    pipe(GUARD_FD)?.on("data", () => (this.#exceeded = `maxMemory (${Math.round(maxMemory / 2 ** 20)} MiB)`));
+    pipe(2)
+      ?.setEncoding("utf8")
+      .on("data", (text: string) => {
+        process.stderr.write(text);
+        const both = this.#stderr + text;
+        if (/FATAL ERROR: .*heap out of memory/.test(both)) this.#exceeded ||= "the limit of its heap";
+        this.#stderr = both.slice(-STDERR_CHARACTERS);
+      });
+  }
+
+  async #end(): Promise<ProcessDied> {
+    const child = this.#process;
+    const closed = new Promise((resolve) => child.on("close", resolve));
+    await new Promise<void>((resolve) => {
+      child.on("exit", () => resolve());
+      child.on("error", (error) => {
+        this.#trouble ||= messageOf(error);
+        if (!child.pid) resolve();
+      });
+    });
+    this.#kill(); // the programs that it has started
+    this.#exited = true;
+    clearTimeout(this.#killTimer);
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([
+      closed,
+      new Promise((resolve) => (timer = setTimeout(setImmediate, CLOSE_MS, resolve))),
+    ]);
+    clearTimeout(timer);
+    for (const pipe of child.stdio ?? []) pipe?.destroy();
+    return this.#cause();
+  }
+
+  #cause(): ProcessDied {
+    const { exitCode, signalCode } = this.#process;
+    const stderr = this.#stderr.toWellFormed().trim();
+    if (this.#exceeded && exitCode !== 0)
+      return new ProcessDied("MEMORY_EXCEEDED", `the handler's process exceeded ${this.#exceeded}`, stderr);
+    const hint = signalCode === "SIGKILL" ? ", as when the system runs out of memory" : "";
+    const how = signalCode ? `was ended by ${signalCode}${hint}` : `exited with code ${exitCode}`;
+    const message = `the handler's process ${this.#trouble ? `has failed: ${this.#trouble}` : how}`;
+    return new ProcessDied("PROCESS_DIED", message, stderr);
+  }
+}
+
+/** Returns Node's flags, such as those of loaders, without those that choose a program or open a port. */
+function inheritedFlags(): string[] {
+  const hasValue = (flag = "") => /^(-e|-p|-pe|--eval|--print|--input-type|--watch-path)$/.test(flag);
+  return process.execArgv.filter(
+    (flag, i, all) =>
+      !hasValue(flag) && !hasValue(all[i - 1]) && !/^--(eval|print|input-type|inspect|watch|test)/.test(flag),
+  );
+}

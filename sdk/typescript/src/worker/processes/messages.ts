@@ -1,0 +1,68 @@
+// What a worker and its child processes say to each other. Orders travel on Node's IPC channel. Events travel
+// on a pipe of their own, because a handler that blocks can write to that, while `process.send` may need
+// the event loop.
+
+import { writeSync } from "node:fs";
+import { deserialize, serialize } from "node:v8";
+import type { AssignTask } from "../../gen/reparto/v1/worker_pb.js";
+import type { Host, Outcome } from "../job.js";
+
+export const EVENTS_FD = 4;
+/** Closes when the parent dies. The child writes to it before it kills itself for its memory. */
+export const GUARD_FD = 5;
+
+/** The key on `globalThis` of a child's {@link Role}. The program may use another copy of the SDK. */
+export const ROLE = Symbol.for("reparto.child");
+
+export interface Role {
+  module: string;
+  /** The functions of the worker that the child serves. */
+  functions: string[];
+  maxMemory: number;
+}
+
+export type Order =
+  | {
+      kind: "run";
+      assigned: AssignTask;
+      remainingMs: number;
+      limits: Host["limits"];
+      trace?: Record<string, string>;
+    }
+  | { kind: "cancel"; reason: string }
+  /** The oldest call of `emit` may return. */
+  | { kind: "emitted" }
+  | { kind: "exit" };
+
+export type Event =
+  | { kind: "ready" | "started" }
+  | { kind: "emit"; data: Uint8Array }
+  | { kind: "log"; line: string }
+  | { kind: "progress"; percent: number; message: string }
+  /** With `spent`, the process must not run another task. */
+  | { kind: "outcome"; outcome: Outcome; spent: boolean };
+
+/** Blocks until the pipe has taken the event. */
+export function writeEvent(event: Event): void {
+  const body = serialize(event);
+  const frame = Buffer.concat([Buffer.alloc(4), body]);
+  frame.writeUInt32BE(body.length);
+  for (let offset = 0; offset < frame.length;) offset += writeSync(EVENTS_FD, frame, offset);
+}
+
+/** Returns a function that takes the chunks of the pipe. It throws for bytes that are no event. */
+export function eventReader(onEvent: (event: Event) => void): (chunk: Buffer) => void {
+  let chunks: Buffer[] = [];
+  let size = 0;
+  let needed = 4;
+  return (chunk) => {
+    chunks.push(chunk);
+    if ((size += chunk.length) < needed) return;
+    let rest = Buffer.concat(chunks);
+    while (rest.length >= (needed = 4 + (rest.length < 4 ? 0 : rest.readUInt32BE()))) {
+      onEvent(deserialize(rest.subarray(4, needed)));
+      rest = rest.subarray(needed);
+    }
+    [chunks, size] = [[rest], rest.length];
+  };
+}

@@ -1,0 +1,118 @@
+import { onAbort } from "../../abort.js";
+import { Queue } from "../../queue.js";
+import { captureConsole } from "../console.js";
+import { Executor, type Equipment } from "../executor.js";
+import { Cancelled } from "../handler.js";
+import { Job, type Host, type Outcome } from "../job.js";
+import type { Settings } from "../options.js";
+import type { Sink } from "../output.js";
+import { Stragglers } from "../stragglers.js";
+import { catchStrays } from "../strays.js";
+import { Watchdog } from "../watchdog.js";
+import { ROLE, writeEvent, type Order, type Role } from "./messages.js";
+
+/** Returns the role of this process, if it is the child of a worker. */
+export function childRole(): Role | undefined {
+  return (globalThis as { [ROLE]?: Role })[ROLE];
+}
+
+/** Runs the parent's jobs until the process ends. Any other worker of the module stays idle here. */
+export function serveParent(role: Role, settings: Settings, equipment: Equipment): Promise<never> {
+  if (settings.processes && String([...equipment.offers.keys()]) === String(role.functions)) {
+    role.functions = []; // a second worker with the same functions must not serve too
+    new Parent(settings, equipment).serve();
+  }
+  return new Promise(() => {});
+}
+
+/** The parent, as a child sees it. It sends one job at a time. */
+class Parent implements Host, Sink {
+  limits = { payload: 0, minBlob: Infinity };
+  readonly #executor: Executor;
+  readonly #stragglers: Stragglers;
+  /** The calls of `emit` that the parent has not confirmed. */
+  readonly #emits = new Queue<{ resolve(): void; reject(reason: unknown): void }>();
+  #job?: Job;
+  #lastProgress = "";
+
+  constructor(
+    private readonly settings: Settings,
+    equipment: Equipment,
+  ) {
+    this.#executor = new Executor(settings, equipment, this, new Watchdog([...equipment.offers.keys()]));
+    this.#stragglers = new Stragglers(settings);
+  }
+
+  serve(): void {
+    if (this.settings.catchRejections) catchStrays({ guardsExit: false });
+    if (this.settings.captureConsole) captureConsole();
+    process.on("message", (order: Order) => this.#obey(order));
+    writeEvent({ kind: "ready" });
+  }
+
+  finish(job: Job, outcome: Outcome): void {
+    if (job.answer) return;
+    job.finish(outcome);
+    for (const { resolve } of this.#emits.clear()) resolve(); // the parent has their items
+    const { maxMemory } = this.settings.processes!;
+    const tooLarge = maxMemory > 0 && process.memoryUsage.rss() > maxMemory;
+    const spent = tooLarge || !!job.cancelled || outcome.failure?.reason === "PANIC";
+    writeEvent({ kind: "outcome", outcome, spent });
+  }
+
+  sinkOf(): Sink {
+    return this;
+  }
+
+  emit(data: Uint8Array): Promise<void> {
+    if (!this.#job!.assigned.takesOutput) return Promise.resolve();
+    writeEvent({ kind: "emit", data });
+    return new Promise((resolve, reject) => this.#emits.push({ resolve, reject }));
+  }
+
+  log(line: string): void {
+    writeEvent({ kind: "log", line });
+  }
+
+  // Only the parent can limit the rate: no timer fires here while a handler blocks.
+  progress(percent: number, message: string): void {
+    const report = `${percent} ${message}`;
+    if (report !== this.#lastProgress) writeEvent({ kind: "progress", percent, message });
+    this.#lastProgress = report;
+  }
+
+  #obey(order: Order): void {
+    switch (order.kind) {
+      case "run":
+        return this.#run(order);
+      case "cancel":
+        return this.#job?.cancel(new Cancelled(order.reason));
+      case "emitted":
+        return this.#emits.shift()?.resolve();
+      case "exit":
+        void this.#exit();
+    }
+  }
+
+  #run({ assigned, remainingMs, limits, trace }: Order & { kind: "run" }): void {
+    const job = (this.#job = new Job(assigned, 0, this.#stragglers));
+    job.state = "running";
+    job.deadline = performance.now() + remainingMs;
+    job.span = trace && this.settings.tracing?.remote(trace);
+    onAbort(job.signal, (reason) => this.#emits.clear().forEach(({ reject }) => reject(reason)));
+    this.limits = limits;
+    this.#lastProgress = "";
+    writeEvent({ kind: "started" });
+    this.#executor.run(job);
+  }
+
+  async #exit(): Promise<void> {
+    const written = (stream: NodeJS.WriteStream) => new Promise((resolve) => stream.write("", resolve));
+    await Promise.allSettled([
+      this.settings.tracing?.flush(),
+      written(process.stdout),
+      written(process.stderr),
+    ]);
+    process.exit(0);
+  }
+}

@@ -1,0 +1,51 @@
+// A worker with processes, whose handlers block, crash and leak.
+
+import { spawn } from "node:child_process";
+import { existsSync, writeSync } from "node:fs";
+import { ProcessDied, Worker } from "@reparto/sdk/node";
+
+const { processes, broken, ...options } = JSON.parse(process.argv[2]);
+if (process.send && broken && existsSync(broken)) throw new Error("the module is broken");
+
+const say = (text) => writeSync(1, `${text}\n`);
+const leaked = [];
+
+function blockUntil(file) {
+  while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+}
+
+const endings = {
+  segfault: () => process.kill(process.pid, "SIGSEGV"),
+  exit: () => (console.error("last words"), process.exit(3)),
+  stray: () => new Promise(() => setTimeout(() => JSON.parse("{"))),
+  buffers() {
+    for (let i = 0; i < 64; i++) leaked.push(Buffer.alloc(8 << 20, 1));
+    blockUntil("");
+  },
+};
+
+await new Worker({
+  ...options,
+  processes: { module: import.meta.url, ...processes },
+  onError: (error, task) => say(`onError ${task.function} ${error.reason}`),
+})
+  .use(async (task, _, next) => (task.metadata.wrap ? `[${await next()}]` : next()))
+  .task("pid", () => `${process.pid}`)
+  .task("echo", (task) => new Blob([task.bytes(), ...task.inputs.map((input) => input.bytes())]))
+  .task("throw", (task) => task.missing.field)
+  .task("end", (task) => endings[task.text()]())
+  .task("endOnce", (task) => (task.attempt === 1 ? endings.exit() : "survived"), { retryOn: ProcessDied })
+  .task("spin", (task) => {
+    const helper = spawn("sleep", ["600"], { stdio: "ignore" });
+    say(`${task.id} runs in ${process.pid} ${helper.pid}.`);
+    for (const end = Date.now() + 600_000; Date.now() < end;);
+  })
+  .task("wait", (task) => (say(`${task.id} runs in ${process.pid}.`), blockUntil(task.text()), "released"))
+  .task("talk", async (task, { emit, log, progress }) => {
+    for (let i = 0; i < 40; i++) await emit(String(i).padEnd(16 << 10));
+    console.log("from the console");
+    log("from log");
+    for (let i = 1; i <= 10_000; i++) progress(i / 100);
+    blockUntil(task.text());
+  })
+  .run({ signals: true });

@@ -24,6 +24,7 @@ from ._codecs import Codec
 from ._context import Context, current_context
 from ._endpoint import TLS
 from ._errors import (
+    BatchRefused,
     Code,
     Fail,
     NoVerdict,
@@ -33,14 +34,22 @@ from ._errors import (
     TaskFateUnknown,
     WorkerError,
 )
+from ._filters import TaskFilter
+from ._function import Function, TaskId
 from ._graphs import Step
 from ._hooks import Next
-from ._info import Attempt, State, TaskInfo
+from ._info import Attempt, NoRetry, Progress, State, TaskInfo
 from ._inputs import Input
 from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._outbox import OUTBOX_SQL, OutboxRow, outbox_row
+from ._output_items import OutputItem
+from ._reports import BulkResult, Change, Explanation, FailureGroup, FailureReasons
+from ._results import Outcome
+from ._schedule_info import ScheduleInfo, ScheduleOptions, ScheduleRun, Timing
+from ._schedules import Schedules
 from ._services import Services
 from ._sync import SyncClient
+from ._sync_schedules import SyncSchedules
 from ._time import Duration
 from ._worker import Worker
 
@@ -50,7 +59,10 @@ __all__ = [
     "After",
     "Attempt",
     "Backoff",
+    "BatchRefused",
+    "BulkResult",
     "Callback",
+    "Change",
     "Client",
     "ClientOptions",
     "Code",
@@ -58,24 +70,40 @@ __all__ = [
     "Context",
     "Duration",
     "EnqueueOptions",
+    "Explanation",
     "Fail",
+    "FailureGroup",
+    "FailureReasons",
+    "Function",
     "Input",
     "Next",
+    "NoRetry",
     "NoVerdict",
     "OUTBOX_SQL",
     "OutboxRow",
+    "Outcome",
+    "OutputItem",
+    "Progress",
     "RepartoError",
     "Retry",
+    "ScheduleInfo",
+    "ScheduleOptions",
+    "ScheduleRun",
+    "Schedules",
     "Services",
     "State",
     "Step",
     "SubmitOptions",
     "SyncClient",
+    "SyncSchedules",
     "TLS",
     "TaskFailed",
     "TaskFateUnknown",
+    "TaskFilter",
+    "TaskId",
     "TaskInfo",
     "TaskOptions",
+    "Timing",
     "Worker",
     "WorkerError",
     "current_context",

@@ -1,51 +1,69 @@
-"""The calls of a client, which the asynchronous and the blocking one share."""
+"""The calls of a client that make tasks. `SyncClient` runs them in its background thread."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import io
-import weakref
-from collections.abc import Iterable
-from contextlib import AbstractContextManager, nullcontext
-from threading import get_ident
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _codecs, _graphs, _keywords, _options, _status
-from ._codecs import Codec
-from ._connection import INLINE, Connection
-from ._endpoint import Endpoint, refuse_fork
-from ._graphs import Step
-from ._info import TaskInfo, info_of
-from ._options import ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from . import _codecs, _graphs, _keywords, _options
+from ._connection import INLINE
+from ._errors import BatchRefused
+from ._function import (
+    DECLARED,
+    AnyFunction,
+    Async,
+    AsyncWithoutPayload,
+    Plain,
+    PlainWithoutPayload,
+    Returns,
+    TaskId,
+    result_type,
+    target_of,
+)
+from ._graphs import AnyStep, Step
+from ._options import EnqueueOptions, SubmitOptions, TaskOptions
+from ._queries import _Queries
+from ._results import _Results
+from ._schedules import Schedules
 from ._submit import Call
-from ._text import shorten
-from ._time import ConnectTimeout, Duration, seconds
-from ._tracing import Tracing
-from .v1 import task_pb2 as pb
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-T = TypeVar("T")
+P = TypeVar("P")
+R = TypeVar("R")
 
 
-class _Calls:
-    """The methods of `Client`. `SyncClient` runs them in its background thread."""
+class _Calls(_Results, _Queries):
+    """All methods of `Client`."""
 
-    def __init__(self, address: str = "localhost:9090", **options: Unpack[ClientOptions]) -> None:
-        _keywords.check(options, ClientOptions.__annotations__, ("address",))
-        self._endpoint = Endpoint(
-            address,
-            tls=options.get("tls", False),
-            token=options.get("token"),
-            token_file=options.get("token_file"),
-            insecure=options.get("insecure", False),
-        )
-        self._connect_timeout = seconds("connect_timeout", options.get("connect_timeout") or 0)
-        provider = options.get("tracer_provider")
-        self._tracing = Tracing(provider, "reparto/client") if provider else None
-        self._connection: Connection | None = None
-        self._closed = False
+    @property
+    def schedules(self) -> Schedules:
+        """The calls for schedules, which enqueue a task at each of their times."""
+        return Schedules(self._transport)
+
+    @overload
+    async def submit(
+        self, function: Async[P, R], payload: P, **options: Unpack[SubmitOptions]
+    ) -> R:
+        ...
+
+    @overload
+    async def submit(
+        self, function: Plain[P, R], payload: P, **options: Unpack[SubmitOptions]
+    ) -> R:
+        ...
+
+    @overload
+    async def submit(self, function: AsyncWithoutPayload[R], **options: Unpack[SubmitOptions]) -> R:
+        ...
+
+    @overload
+    async def submit(self, function: PlainWithoutPayload[R], **options: Unpack[SubmitOptions]) -> R:
+        ...
 
     @overload
     async def submit(
@@ -59,17 +77,17 @@ class _Calls:
         function: str,
         payload: object = b"",
         *,
-        returns: type[T] | Codec[T],
+        returns: Returns[R],
         **options: Unpack[SubmitOptions],
-    ) -> T:
+    ) -> R:
         ...
 
     async def submit(
         self,
-        function: str,
+        function: AnyFunction,
         payload: object = b"",
         *,
-        returns: Any = bytes,
+        returns: Any = DECLARED,
         **options: Unpack[SubmitOptions],
     ) -> Any:
         """Run a task and return its result. The task is not stored; see `enqueue` for that.
@@ -77,11 +95,12 @@ class _Calls:
         Cancelling this call cancels the task.
 
         Args:
-            function: The name that a worker offers.
+            function: The name that a worker offers, a `Function`, or a handler with `Worker.task`.
             payload: Bytes are sent unchanged, a str as UTF-8, a binary file from its current
                 position, a protobuf message in its encoding, and anything else as JSON.
             returns: The type of the result, as in a handler's annotation, or a `Codec`. With
                 `BinaryIO`, the result may have any size, and is a file that you must close.
+                Default: the type that the function declares, or bytes for a name.
             **options: timeout, idempotent, fail_fast, id, metadata, key, priority, max_attempts,
                 attempt_timeout; see `SubmitOptions`.
 
@@ -92,14 +111,20 @@ class _Calls:
             NoVerdict: The task was refused or expired, or no balancer could be reached.
             ValueError: The result is not of the type `returns`.
         """
-        connection = self._connect()
-        content = payload if type(payload) is bytes else _codecs.encode(payload)
+        if type(function) is str:
+            content = payload if type(payload) is bytes else _codecs.encode(payload)
+            returns = bytes if returns is DECLARED else result_type(returns, bytes)
+        else:
+            target = target_of(function)
+            function, content = target.name, target.encode(payload)
+            returns = result_type(returns, target.returns)
         decode = None if returns is bytes else _codecs.decoder(returns)
         individual = options and not _options.SHARED.issuperset(options)
-        special = individual or self._tracing or decode is io.BytesIO
+        special = individual or self._tracing or self._stand_in or decode is io.BytesIO
         if special or not isinstance(content, bytes) or len(content) > INLINE:
             with self._span("submit", function, options):
-                return await connection.submit(function, content, returns, options)
+                return await self._transport().submit(function, content, returns, options)
+        connection = self._connect()
         # The usual case of Connection.submit, without the cost of the others.
         fields, timeout = _options.shared_fields(function, **options)
         call = Call(asyncio.Future(loop=connection.loop), fields, content, timeout)
@@ -110,8 +135,38 @@ class _Calls:
             connection.submitter.cancel(call)
             raise
 
+    @overload
+    async def enqueue(
+        self, function: Async[P, R], payload: P, **options: Unpack[EnqueueOptions]
+    ) -> TaskId[R]:
+        ...
+
+    @overload
+    async def enqueue(
+        self, function: Plain[P, R], payload: P, **options: Unpack[EnqueueOptions]
+    ) -> TaskId[R]:
+        ...
+
+    @overload
+    async def enqueue(
+        self, function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]
+    ) -> TaskId[R]:
+        ...
+
+    @overload
+    async def enqueue(
+        self, function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]
+    ) -> TaskId[R]:
+        ...
+
+    @overload
     async def enqueue(
         self, function: str, payload: object = b"", **options: Unpack[EnqueueOptions]
+    ) -> str:
+        ...
+
+    async def enqueue(
+        self, function: AnyFunction, payload: object = b"", **options: Unpack[EnqueueOptions]
     ) -> str:
         """Store a task, and return its ID once the task is on the balancer's disk.
 
@@ -121,80 +176,53 @@ class _Calls:
 
         Args:
             function, payload: As in `submit`.
-            **options: id, delay, run_at, time_to_live, retention, failed_retention, backoff,
-                metadata, key, priority, max_attempts, attempt_timeout, on_finish, after; see
-                `EnqueueOptions`.
+            **options: id, delay, run_at, time_to_live, expire_at, retention, failed_retention,
+                backoff, metadata, key, priority, max_attempts, attempt_timeout, on_finish, after;
+                see `EnqueueOptions`.
 
         Raises:
             TaskFateUnknown: The connection broke and did not return within the connect timeout.
             NoVerdict: The task was refused, or no balancer could be reached.
         """
-        connection = self._connect()
-        with self._span("enqueue", function, options):
-            task = _options.enqueue_task(function, options)
-            return await connection.enqueue(task, _codecs.encode(payload), bool(options))
+        transport, target = self._transport(), target_of(function)
+        with self._span("enqueue", target.name, options):
+            task = _options.enqueue_task(target.name, options)
+            id = await transport.enqueue(task, target.encode(payload), bool(options))
+        return target.task_id(id)
 
-    @_keywords.checked
-    async def chain(self, *steps: Step | str, id: str | None = None) -> str:
-        """Store tasks that run one after another, and return the ID of the last, to `wait` for.
+    async def enqueue_many(self, tasks: Iterable[Step[R]]) -> list[TaskId[R]]:
+        """Store any number of tasks, 1,000 in a request, and return their IDs in order::
 
-        A step without a payload gets the result of the one before as its payload, so any worker
-        can run it. A step with a payload gets that result as its only input. If a step does not
-        succeed, the later ones are cancelled with DEPENDENCY_FAILED.
-
-        Args:
-            steps: Names of functions, or `Step`s. Only the first may have an `after` of its own.
-            id: That of the last task; the others are ID.1, ID.2 and so on. With it, repeating the
-                call after an error or a crash completes the chain and runs nothing twice.
+            ids = await client.enqueue_many(Step(resize, job, key=job.user) for job in jobs)
 
         Raises:
-            NoVerdict: As in `enqueue`, for the first task that is refused. Those before it run.
+            BatchRefused: Some were not stored, as `enqueue` would report. The others were.
         """
-        return await self._enqueue_graph(_graphs.chain(steps, id))
-
-    @_keywords.checked
-    async def map_join(
-        self, each: Step | str, items: Iterable[object], join: Step | str, *, id: str | None = None
-    ) -> str:
-        """Store a task for each item, and one that waits for them. Return the ID of that one.
-
-        Args:
-            each: The function for the items, or a `Step` with options and without a payload.
-            items: Up to 10,000 payloads. Without any, `join` runs at once.
-            join: Its handler gets the outcomes in the order of the items, as `Context.inputs`.
-                Its `after` may have options, and further IDs, whose outcomes come last.
-            id: That of `join`; as in `chain`, which also has the errors.
-        """
-        return await self._enqueue_graph(_graphs.map_join(each, items, join, id))
+        steps = [_graphs.single(step) for step in tasks]
+        if not (batch := [_graphs.task_of(step) for step in steps]):
+            return []
+        with self._traced(batch):
+            errors = await self._transport().enqueue_each(batch)
+        ids = [s._target.task_id(task.task_id) for s, (task, _) in zip(steps, batch, strict=True)]
+        if any(errors):
+            raise BatchRefused.of([error or id for id, error in zip(ids, errors, strict=True)])
+        return ids
 
     @overload
-    async def wait(self, id: str, *, timeout: Duration | None = None) -> bytes:
+    async def run(self, function: Async[P, R], payload: P, **options: Unpack[EnqueueOptions]) -> R:
         ...
 
     @overload
-    async def wait(
-        self, id: str, *, returns: type[T] | Codec[T], timeout: Duration | None = None
-    ) -> T:
+    async def run(self, function: Plain[P, R], payload: P, **options: Unpack[EnqueueOptions]) -> R:
         ...
 
-    @_keywords.checked
-    async def wait(self, id: str, *, returns: Any = bytes, timeout: Duration | None = None) -> Any:
-        """Wait for an enqueued task and return its result, as the type `returns`.
+    @overload
+    async def run(self, function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]) -> R:
+        ...
 
-        It continues while the balancer is unreachable or restarts; only `timeout` limits it. Any
-        client may wait for a task, repeatedly, until its retention has passed. Cancelling this
-        call does not affect the task. The timeout includes the round trip: to poll, use `get`.
-
-        Raises:
-            TaskFailed: The handler failed, or no attempts are left.
-            NoVerdict: With reason TASK_CANCELLED, SUPERSEDED or TASK_NOT_FOUND, for example.
-            TimeoutError: The timeout has passed. The task continues.
-        """
-        limit = None if timeout is None else seconds("timeout", timeout)
-        try:
-            return await asyncio.wait_for(self._connect().wait(id, returns), limit)
-        except asyncio.TimeoutError:
-            raise TimeoutError(f"task {shorten(id, 200)} has no outcome after {limit} s") from None
+    @overload
+    async def run(self, function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]) -> R:
+        ...
 
     @overload
     async def run(
@@ -208,17 +236,17 @@ class _Calls:
         function: str,
         payload: object = b"",
         *,
-        returns: type[T] | Codec[T],
+        returns: Returns[R],
         **options: Unpack[EnqueueOptions],
-    ) -> T:
+    ) -> R:
         ...
 
     async def run(
         self,
-        function: str,
+        function: AnyFunction,
         payload: object = b"",
         *,
-        returns: Any = bytes,
+        returns: Any = DECLARED,
         **options: Unpack[EnqueueOptions],
     ) -> Any:
         """`enqueue` a task and `wait` for its result, with their arguments and errors.
@@ -227,80 +255,108 @@ class _Calls:
         continues to wait for the same task.
         """
         _keywords.check(options, EnqueueOptions.__annotations__, ("payload", "returns"))
-        _codecs.decoder(returns)  # reject an unfit type before the task is stored
-        return await self.wait(await self.enqueue(function, payload, **options), returns=returns)
+        target = target_of(function)
+        returns = result_type(returns, target.returns)  # an unfit type fails before the task runs
+        with self._span("enqueue", target.name, options):
+            task = _options.enqueue_task(target.name, options)
+            return await self._transport().run(task, target.encode(payload), returns)
+
+    @overload
+    async def chain(self, steps: Step[R], /, *, id: str | None = None) -> TaskId[R]:
+        ...
+
+    @overload
+    async def chain(self, *steps: AnyStep, id: str | None = None) -> TaskId[Any]:
+        ...
 
     @_keywords.checked
-    async def get(self, id: str) -> TaskInfo:
-        """Return the state of an enqueued task, or raise `NoVerdict` (TASK_NOT_FOUND)."""
-        call, request = self._connect().unary.call, pb.GetTaskRequest(task_id=id, blobs=True)
-        return info_of((await call("TaskService/GetTask", request, pb.GetTaskResponse)).task)
+    async def chain(self, *steps: AnyStep, id: str | None = None) -> str:
+        """Store tasks that run one after another, and return the ID of the last, to `wait` for.
 
-    @_keywords.checked
-    async def cancel(self, id: str) -> TaskInfo:
-        """Cancel an enqueued task, unless it has finished, and return its state as `get` does."""
-        call, request = self._connect().unary.call, pb.CancelTaskRequest(task_id=id)
-        return info_of((await call("TaskService/CancelTask", request, pb.CancelTaskResponse)).task)
+        A step without a payload gets the result of the one before as its payload, so any worker
+        can run it. A step with a payload gets that result as its only input. If a step does not
+        succeed, the later ones are cancelled with DEPENDENCY_FAILED.
 
-    @_keywords.checked
-    async def retry(self, id: str) -> TaskInfo:
-        """Queue a failed, cancelled or expired task again, and return its state as `get` does.
+        Args:
+            steps: Functions, or `Step`s. Only the first may have an `after` of its own. Join them
+                with `Step.then` to have each result checked against the next payload's type.
+            id: That of the last task; the others are ID.1, ID.2 and so on. With it, repeating the
+                call after an error or a crash completes the chain and runs nothing twice.
 
         Raises:
-            NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
-                also mean that the call succeeded, but its first answer was lost.
+            NoVerdict: As in `enqueue`, for the first task that is refused. Those before it run.
         """
-        call, request = self._connect().unary.call, pb.RetryTaskRequest(task_id=id)
-        return info_of((await call("TaskService/RetryTask", request, pb.RetryTaskResponse)).task)
+        return await self._enqueue_graph(_graphs.chain(steps, id), steps[-1])
+
+    @overload
+    async def map_join(
+        self,
+        each: Plain[P, Any] | Step[Any] | str,
+        items: Iterable[P],
+        join: Step[R],
+        *,
+        id: str | None = None,
+    ) -> TaskId[R]:
+        ...
+
+    @overload
+    async def map_join(
+        self,
+        each: Plain[P, Any] | Step[Any] | str,
+        items: Iterable[P],
+        join: AsyncWithoutPayload[R],
+        *,
+        id: str | None = None,
+    ) -> TaskId[R]:
+        ...
+
+    @overload
+    async def map_join(
+        self,
+        each: Plain[P, Any] | Step[Any] | str,
+        items: Iterable[P],
+        join: PlainWithoutPayload[R],
+        *,
+        id: str | None = None,
+    ) -> TaskId[R]:
+        ...
+
+    @overload
+    async def map_join(
+        self,
+        each: Plain[P, Any] | Step[Any] | str,
+        items: Iterable[P],
+        join: str,
+        *,
+        id: str | None = None,
+    ) -> str:
+        ...
 
     @_keywords.checked
-    async def delete(self, id: str) -> None:
-        """Delete a finished task before its retention has passed. Its ID is then free.
+    async def map_join(
+        self, each: AnyStep, items: Iterable[object], join: AnyStep, *, id: str | None = None
+    ) -> str:
+        """Store a task for each item, and one that waits for them. Return the ID of that one.
 
-        Raises:
-            NoVerdict: With reason TASK_NOT_FINISHED if the task has no outcome. TASK_NOT_FOUND
-                may also mean that the call succeeded, but its first answer was lost.
+        Args:
+            each: The function for the items, or a `Step` with options and without a payload.
+            items: Up to 10,000 payloads. Without any, `join` runs at once.
+            join: Its handler gets the outcomes in the order of the items, as `Context.inputs`.
+                Its `after` may have options, and further IDs, whose outcomes come last.
+            id: That of `join`; as in `chain`, which also has the errors.
         """
-        call, request = self._connect().unary.call, pb.DeleteTaskRequest(task_id=id)
-        await call("TaskService/DeleteTask", request, pb.DeleteTaskResponse)
+        return await self._enqueue_graph(_graphs.map_join(each, items, join, id), join)
 
-    async def close(self) -> None:
-        """Disconnect, which cancels submitted tasks but not enqueued ones.
+    async def _enqueue_graph(self, graph: _graphs.Graph, last: AnyStep) -> str:
+        with self._traced(graph):
+            return _graphs.step_of(last)._target.task_id(
+                await self._transport().enqueue_graph(graph)
+            )
 
-        Pending and later calls raise `NoVerdict` (CLIENT_CLOSED). Closing again does nothing.
-        """
-        if self._connection and self._connection.loop.is_closed():
-            self._connection.abandon()
-            self._connection = None
-        connection = self._connection and self._connect()
-        self._connection, self._closed = None, True
-        if connection:
-            await connection.close()
-
-    async def _enqueue_graph(self, graph: _graphs.Graph) -> str:
-        connection, last = self._connect(), graph[-1][0]
+    @contextlib.contextmanager
+    def _traced(self, graph: _graphs.Graph) -> Iterator[None]:
         traced: TaskOptions = {}
-        with self._span("enqueue", last.function, traced):
+        with self._span("enqueue", graph[-1][0].function, traced):
             for task, _ in graph:
                 task.metadata.update({**(traced.get("metadata") or {}), **task.metadata})
-            return await connection.enqueue_graph(graph)
-
-    def _connect(self) -> Connection:
-        refuse_fork()
-        connection = self._connection
-        # Cheaper than asyncio.get_running_loop, which makes a system call before Python 3.12.
-        if connection and connection.thread == get_ident() and connection.loop.is_running():
-            return connection
-        if self._closed:
-            raise _status.closed()
-        if connection:
-            raise RuntimeError(
-                "this client belongs to another event loop: "
-                "make one for each loop, or share a Client.sync() between threads"
-            )
-        self._connection = Connection(self._endpoint, ConnectTimeout(self._connect_timeout))
-        weakref.finalize(self, self._connection.abandon).atexit = False
-        return self._connection
-
-    def _span(self, verb: str, function: str, options: TaskOptions) -> AbstractContextManager[None]:
-        return self._tracing.send(verb, function, options) if self._tracing else nullcontext()
+            yield

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ._calls import _Calls
+from ._environment import DEFAULT_ADDRESS
 from ._options import ClientOptions
 from ._sync import SyncClient
 
@@ -16,12 +17,13 @@ class Client(_Calls):
     """Submits tasks to a balancer, from asyncio. `Client.sync` makes one for other code.
 
     Make one client and share it: any number of coroutines may call it at once, and their tasks
-    travel together. It connects at its first call, belongs to the event loop of that call, and
-    reconnects by itself. End it with `async with` or `close`.
+    travel together. It connects at its first call, belongs to the event loop of that call until
+    that is closed, and reconnects by itself. End it with `async with` or `close`.
 
     Args:
         address: Host and port of the balancer, as "host:9090", ":9090" or "http://host:9090".
-            "https://" selects TLS.
+            "https://" selects TLS. Without an address, REPARTO_BALANCER and the command line's
+            variables for the token and for TLS apply.
         **options: tls, token, token_file, insecure, connect_timeout, tracer_provider; see
             `ClientOptions`.
 
@@ -31,7 +33,7 @@ class Client(_Calls):
     """
 
     @staticmethod
-    def sync(address: str = "localhost:9090", **options: Unpack[ClientOptions]) -> SyncClient:
+    def sync(address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> SyncClient:
         """Return a client whose methods block, and which any number of threads may share."""
         return SyncClient(address, **options)
 

@@ -5,29 +5,35 @@ import math
 import os
 import threading
 import time
-from typing import Any
+from collections.abc import AsyncGenerator
+from typing import Any, TypeVar
 
-from . import _codecs, _features, _options, _status
+from google.protobuf.message import Message
+
+from . import _codecs, _features, _following, _options, _status, _store_refusals
 from ._blobs import IN_MEMORY, RENEWALS, Blobs
 from ._endpoint import Endpoint
 from ._enqueue import Enqueuer
 from ._errors import Code, NoVerdict
 from ._graphs import Graph
-from ._info import error_of, failure_in
+from ._info import failure_in, result_of
 from ._store_errors import is_expired
 from ._storing import Storing
 from ._submit import EXPIRY_GRACE, Call, Submitter
 from ._threads import post
 from ._time import ConnectTimeout, backoff, milliseconds
-from ._unary import Unary
+from ._unary import Unary, is_temporary
 from ._waits import Waits
 from .v1 import payload_pb2
 from .v1 import task_pb2 as pb
+
+M = TypeVar("M", bound=Message)
 
 #: The most bytes that go into a message if there is a blob store: the balancer's default limit.
 INLINE = 3 << 20
 _INLINE_FILE = 256 << 10
 _JOIN_SECONDS = 120  # for the blob store to join the parts of an upload
+_SECOND_TRY = _store_refusals.REASON, "TOKEN_EXPIRED"
 
 
 class Connection:
@@ -55,6 +61,7 @@ class Connection:
             return
         self._blobs.close()
         if self.loop.is_closed():
+            self.unary.close()
             self.submitter.abandon()
         else:
             post(self.loop, self.submitter.abandon)
@@ -99,6 +106,46 @@ class Connection:
         needs = tuple({feature for task, _ in graph for feature in _features.needed_by(task)})
         await self._enqueuer.enqueue_in_order([task for task, _ in graph], needs)
         return graph[-1][0].task_id
+
+    async def enqueue_each(self, tasks: Graph) -> list[NoVerdict | None]:
+        failed_uploads: dict[int, NoVerdict] = {}
+        for number, (task, payload) in enumerate(tasks):
+            try:
+                await self._attach(task, payload)
+            except NoVerdict as error:
+                failed_uploads[number] = _status.for_task(error, task.task_id)
+        ready = [task for number, (task, _) in enumerate(tasks) if number not in failed_uploads]
+        refusals = iter(await self._enqueuer.enqueue_each(ready))
+        return [failed_uploads.get(number) or next(refusals) for number in range(len(tasks))]
+
+    async def run(self, task: pb.EnqueueTask, payload: _codecs.Content, returns: Any) -> Any:
+        async with self._storing.in_order(task):
+            await self._attach(task, payload)
+            answer = await self._start(task)
+        if answer.done and not answer.task.HasField("result_blob"):
+            return result_of(answer.task, returns)
+        return await self.wait(task.task_id, returns)
+
+    async def _start(self, task: pb.EnqueueTask) -> pb.RunTaskResponse:
+        """Store a task with RunTask. Many callers at once, and a second try, use Enqueue."""
+        doubtful = False
+        if not self._waits.busy:
+            try:
+                return await self._waits.run(task)
+            except NoVerdict as error:
+                too_old = error.reason == "FEATURE_MISSING" and "method" in error.metadata
+                if not (too_old or is_temporary(error) or error.reason in _SECOND_TRY):
+                    raise _status.for_task(error, task.task_id) from None
+                self.unary.connect_timeout.note(error.reason)
+                task.fresh_id, doubtful = False, _status.may_have_arrived(error)
+        await self._enqueuer.enqueue(task, _features.needed_by(task), doubtful)
+        return pb.RunTaskResponse()
+
+    async def call(self, method: str, request: Message, response: type[M]) -> M:
+        return await self.unary.call(method, request, response)
+
+    def stream(self, method: str, request: Message, response: type[M]) -> AsyncGenerator[M, None]:
+        return _following.responses(self.unary, method, request, response)
 
     async def _attach(
         self, task: pb.SubmitRequest | pb.EnqueueTask, payload: _codecs.Content
@@ -163,15 +210,9 @@ class Connection:
             await asyncio.sleep(wait)
 
     async def wait(self, task_id: str, returns: Any) -> Any:
-        decode = _codecs.decoder(returns)
         task = await self._waits.finished(task_id)
-        if failure := error_of(task):
-            raise failure
-        if task.content_withheld:
-            message = "the task has succeeded, but you may not see its result"
-            raise NoVerdict(Code.PERMISSION_DENIED, "CONTENT_WITHHELD", message, task_id=task_id)
-        if not task.HasField("result_blob"):
-            return decode(task.result)
+        if task.content_withheld or not task.HasField("result_blob"):
+            return result_of(task, returns)
         request = payload_pb2.PrepareDownloadRequest(task_id=task_id)
         method, response = "PayloadService/PrepareDownload", payload_pb2.PrepareDownloadResponse
         for renewals_left in reversed(range(RENEWALS + 1)):

@@ -61,11 +61,13 @@ class TLS:
         ca_file: The authorities that may sign the balancer's certificate. None: gRPC's own list.
         cert_file: A client certificate, for mutual TLS.
         key_file: The private key of that certificate.
+        server_name: The name in the balancer's certificate. None: the host of the address.
     """
 
     ca_file: str | os.PathLike[str] | None = None
     cert_file: str | os.PathLike[str] | None = None
     key_file: str | os.PathLike[str] | None = None
+    server_name: str | None = None
 
     def __post_init__(self) -> None:
         if bool(self.cert_file) != bool(self.key_file):
@@ -133,7 +135,10 @@ class Endpoint:
         target = self.address
         if addresses:
             target = ("ipv6:" if addresses[0].startswith("[") else "ipv4:") + ",".join(addresses)
-        if target != self._name:
+        if self.tls and self.tls.server_name:
+            options.append(("grpc.default_authority", self.tls.server_name))
+            options.append(("grpc.ssl_target_name_override", self.tls.server_name))
+        elif target != self._name:
             options.append(("grpc.default_authority", self._name))
             if self.tls:
                 options.append(("grpc.ssl_target_name_override", _lookup.split(self._name)[0]))

@@ -4,8 +4,9 @@ import asyncio
 import time
 from collections import deque
 from dataclasses import dataclass
+from typing import cast
 
-from . import _status, _store_refusals
+from . import _features, _status, _store_refusals
 from ._errors import Code, NoVerdict
 from ._threads import resolve
 from ._time import backoff
@@ -46,9 +47,11 @@ class Enqueuer:
         self._dropping = False
         self._answered_at = 0.0
 
-    async def enqueue(self, task: pb.EnqueueTask, needs: tuple[str, ...]) -> None:
+    async def enqueue(
+        self, task: pb.EnqueueTask, needs: tuple[str, ...], may_be_stored: bool = False
+    ) -> None:
         """Return when the task is stored. It must have an ID, so that it can be sent again."""
-        entry = _Entry(task, asyncio.Future(), time.monotonic(), needs)
+        entry = _Entry(task, asyncio.Future(), time.monotonic(), needs, may_be_stored)
         self._waiting.append(entry)
         if len(self._senders) < _SENDERS:
             self._add_sender()
@@ -71,6 +74,15 @@ class Enqueuer:
                 errors = [entry.stored.exception() for entry in batch if entry.stored.done()]
             if error := next(filter(None, errors), None):
                 raise error
+
+    async def enqueue_each(self, tasks: list[pb.EnqueueTask]) -> list[NoVerdict | None]:
+        """Send one request after another, and return the refusal of each task."""
+        now = time.monotonic()
+        entries = [_Entry(t, asyncio.Future(), now, _features.needed_by(t)) for t in tasks]
+        waiting = deque(entries)
+        while batch := _take(waiting):
+            await self._send(batch)
+        return [cast(NoVerdict | None, entry.stored.exception()) for entry in entries]
 
     async def close(self) -> None:
         while self._waiting:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from typing import Mapping
+from typing import Mapping, Sequence
 
 from . import _keywords
 from ._time import Duration, seconds
@@ -103,6 +103,34 @@ class TaskFateUnknown(NoVerdict):
     To avoid this error, submit with `idempotent=True`, or use `Client.run`. After `enqueue`,
     it is safe to enqueue the task again with `id=error.task_id`.
     """
+
+
+class BatchRefused(NoVerdict):
+    """`Client.enqueue_many` has not stored all its tasks. Code and reason are the first error's.
+
+    Attributes:
+        results: For each task, in order: its ID if it is stored, or else its error.
+    """
+
+    results: Sequence[str | NoVerdict] = ()
+
+    @classmethod
+    def of(cls, results: Sequence[str | NoVerdict]) -> BatchRefused:
+        errors = [each for each in results if isinstance(each, NoVerdict)]
+        first = errors[0]
+        message = (
+            f"{len(errors)} of {len(results)} tasks failed, first {first.task_id}: {first.message}"
+        )
+        refused = cls(
+            first.code,
+            first.reason,
+            message,
+            retry_after=first.retry_after,
+            task_id=first.task_id,
+            metadata=first.metadata,
+        )
+        refused.results = results
+        return refused
 
 
 class WorkerError(RepartoError):

@@ -5,17 +5,23 @@ from collections.abc import Collection
 from ._errors import Code, NoVerdict
 from ._server_info_pb2 import ServerInfo
 from .v1 import task_pb2 as pb
+from .v1.schedule_pb2 import PutScheduleRequest
 
 _OPTIONS = {
-    "after": "the option after",
+    "after": "the option after, or the condition waiting",
     "blobs": "a payload in the blob store",
     "callbacks": "the option on_finish",
     "failed-retention": "the option failed_retention",
+    "keep-paused": "the option keep_paused",
+    "key-filter": "the condition key",
     "keys": "the option key",
+    "output": "the output of tasks",
+    "task-filters": "conditions other than state and function",
+    "task-order": "an order by time",
 }
 
 #: What the last release without announcements has. Also assumed if a balancer can't be asked.
-UNANNOUNCED = frozenset({"blobs", "callbacks", "keys"})
+UNANNOUNCED = frozenset({"blobs", "callbacks", "keys", "task-filters"})
 
 
 def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
@@ -23,6 +29,18 @@ def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
     used = {"blobs": task.payload_ref, "callbacks": callback, "keys": task.key}
     used["after"] = isinstance(task, pb.EnqueueTask) and task.HasField("after")
     used["failed-retention"] = isinstance(task, pb.EnqueueTask) and task.failed_retention.ByteSize()
+    return tuple(feature for feature, value in used.items() if value)
+
+
+def needed_by_request(request: object) -> tuple[str, ...]:
+    """Return the features for a call that enqueues no task itself."""
+    if isinstance(request, PutScheduleRequest):
+        return needed_by(request.schedule.task) + (("keep-paused",) if request.keep_paused else ())
+    used: dict[str, object] = {"output": isinstance(request, pb.ReadOutputRequest)}
+    if conditions := getattr(request, "filter", None):
+        used |= {"after": conditions.waiting, "key-filter": conditions.key}
+    if isinstance(request, pb.ListTasksRequest):
+        used |= {"task-filters": request.HasField("filter"), "task-order": request.order}
     return tuple(feature for feature, value in used.items() if value)
 
 

@@ -15,6 +15,7 @@ from google.protobuf import duration_pb2, timestamp_pb2
 from . import _after, _keywords
 from ._after import After
 from ._endpoint import TLS
+from ._function import AnyFunction, target_of
 from ._text import quote
 from ._time import Duration, milliseconds, seconds
 from .v1 import task_pb2 as pb
@@ -88,6 +89,8 @@ class EnqueueOptions(TaskOptions, total=False):
     """Instead of `delay`: the task does not run before this time, which needs a time zone."""
     time_to_live: Duration | None
     """The task expires so long after it may first run. Default: the balancer's (7 days)."""
+    expire_at: datetime | None
+    """Instead of `time_to_live`: the task expires at this time, which needs a time zone."""
     retention: Duration | None
     """How long the outcome is kept. Default: the balancer's (24 h)."""
     failed_retention: Duration | None
@@ -115,7 +118,7 @@ class Callback:
         metadata: At most 32 entries and 4 KiB. No key may begin with "finished-".
     """
 
-    function: str
+    function: AnyFunction
     metadata: Mapping[str, str] | None = None
 
 
@@ -181,8 +184,8 @@ def submit_request(task: pb.StreamTask) -> pb.SubmitRequest:
         priority=task.priority,
         max_attempts=task.max_attempts,
         fail_fast=task.fail_fast,
-        timeout=_duration("timeout", task.timeout_ms / 1000),
-        attempt_timeout=_duration("attempt_timeout", task.attempt_timeout_ms / 1000),
+        timeout=duration("timeout", task.timeout_ms / 1000),
+        attempt_timeout=duration("attempt_timeout", task.attempt_timeout_ms / 1000),
         download_result=True,
     )
 
@@ -191,12 +194,13 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
     _keywords.check(options, EnqueueOptions.__annotations__, ("payload",))
     task = pb.EnqueueTask(
         function=function,
-        delay=_duration("delay", options.get("delay")),
-        run_at=_timestamp("run_at", options.get("run_at")),
-        attempt_timeout=_duration("attempt_timeout", options.get("attempt_timeout")),
-        time_to_live=_duration("time_to_live", options.get("time_to_live")),
-        retention=_duration("retention", options.get("retention")),
-        failed_retention=_duration("failed_retention", options.get("failed_retention")),
+        delay=duration("delay", options.get("delay")),
+        run_at=timestamp("run_at", options.get("run_at")),
+        attempt_timeout=duration("attempt_timeout", options.get("attempt_timeout")),
+        time_to_live=duration("time_to_live", options.get("time_to_live")),
+        expire_time=timestamp("expire_at", options.get("expire_at")),
+        retention=duration("retention", options.get("retention")),
+        failed_retention=duration("failed_retention", options.get("failed_retention")),
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
         after=_after.message(options.get("after")),
@@ -232,9 +236,10 @@ def _common(options: TaskOptions) -> dict[str, Any]:
 def _callback(callback: Callback | None) -> pb.Callback | None:
     if callback is None:
         return None
-    if not isinstance(callback, Callback) or not isinstance(callback.function, str):
+    if not isinstance(callback, Callback):
         raise TypeError(f"invalid on_finish {quote(callback)}: give Callback(name of a function)")
-    return pb.Callback(function=callback.function, **_common({"metadata": callback.metadata}))
+    function = target_of(callback.function).name
+    return pb.Callback(function=function, **_common({"metadata": callback.metadata}))
 
 
 def _backoff(backoff: Backoff | None) -> pb.Backoff | None:
@@ -243,14 +248,14 @@ def _backoff(backoff: Backoff | None) -> pb.Backoff | None:
     if not isinstance(backoff, Backoff):
         raise TypeError(f"invalid backoff {quote(backoff)}: give Backoff(initial=..., ...)")
     return pb.Backoff(
-        initial=_duration("backoff.initial", backoff.initial),
+        initial=duration("backoff.initial", backoff.initial),
         multiplier=backoff.multiplier,
-        maximum=_duration("backoff.maximum", backoff.maximum),
+        maximum=duration("backoff.maximum", backoff.maximum),
         jitter=backoff.jitter,
     )
 
 
-def _duration(name: str, value: Duration | None) -> duration_pb2.Duration | None:
+def duration(name: str, value: Duration | None) -> duration_pb2.Duration | None:
     if not value:
         return None
     message = duration_pb2.Duration()
@@ -258,7 +263,7 @@ def _duration(name: str, value: Duration | None) -> duration_pb2.Duration | None
     return message
 
 
-def _timestamp(name: str, value: datetime | None) -> timestamp_pb2.Timestamp | None:
+def timestamp(name: str, value: datetime | None) -> timestamp_pb2.Timestamp | None:
     if value is None:
         return None
     if not isinstance(value, datetime) or value.utcoffset() is None:

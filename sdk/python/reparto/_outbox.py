@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from google.protobuf.json_format import MessageToDict
 
-from . import _codecs, _options
+from . import _options
+from ._function import AnyFunction, target_of
 from ._options import EnqueueOptions
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ class OutboxRow:
 
 
 def outbox_row(
-    function: str, payload: object = b"", **options: Unpack[EnqueueOptions]
+    function: AnyFunction, payload: object = b"", **options: Unpack[EnqueueOptions]
 ) -> OutboxRow:
     """Encode a task that exists if your transaction commits, and only then::
 
@@ -48,8 +49,8 @@ def outbox_row(
     Raises:
         TypeError, ValueError: The task can't be encoded, or its payload exceeds 3 MiB.
     """
-    task = _options.enqueue_task(function, options)
-    content = _codecs.encode(payload)
+    target = target_of(function)
+    task, content = _options.enqueue_task(target.name, options), target.encode(payload)
     if not isinstance(content, bytes):
         content = content.read(_MAX_PAYLOAD + 1)
     if len(content) > _MAX_PAYLOAD:
@@ -57,7 +58,7 @@ def outbox_row(
     task.metadata.update(_trace_context())
     task.function, task.fresh_id = "", False
     encoded = json.dumps(MessageToDict(task, preserving_proto_field_name=True))
-    return OutboxRow(task.task_id, (function, content, encoded))
+    return OutboxRow(task.task_id, (target.name, content, encoded))
 
 
 def _trace_context() -> dict[str, str]:

@@ -25,7 +25,9 @@ _WARN_EVERY = 60.0
 _FEATURES_FOR = 5.0
 _TEMPORARY = {"DRAINING", "BLOBS_UNAVAILABLE", "ISSUER_UNREACHABLE"}
 #: The calls that may be at two balancers at the same time.
-_COPIED = {"CancelTask", "Enqueue", "GetServerInfo", "GetTask", "PrepareDownload", "WaitTask"}
+_COPIED = {"CancelTask", "Enqueue", "GetServerInfo", "GetTask", "PrepareDownload"}
+#: Likewise, with the field that says how long the balancer may wait.
+_WAITING = {"RunTask": "wait", "WaitTask": "timeout"}
 
 
 class Unary:
@@ -45,10 +47,11 @@ class Unary:
     ) -> M:
         """Make a call that is safe to repeat, until the connect timeout passes, or `forever`."""
         began, waits, expired = time.monotonic(), backoff(2), False
+        needs = _features.needed_by_request(request)
         store = _store_refusals.StoreRefusals(self.connect_timeout.seconds)
         while True:
             try:
-                return await self.once(method, request, response)
+                return await self.once(method, request, response, needs=needs)
             except NoVerdict as error:
                 # A token may expire during a call. The next call reads it again.
                 expired_before, expired = expired, error.reason == "TOKEN_EXPIRED"
@@ -88,20 +91,21 @@ class Unary:
             return await self.channels.call(path, request.SerializeToString(), timeout)
 
         async def send_copy() -> bytes:
-            await self._require(needs)
+            await self.require(needs)
             before_copy()
             return await send()
 
         await self.channels.move()
         try:
-            if method.partition("/")[2] in _COPIED:
-                await self._require(needs)
-                asked_wait = request.timeout.ToNanoseconds() / 1e9 if "Wait" in method else 0
+            if (name := method.partition("/")[2]) in _COPIED or name in _WAITING:
+                await self.require(needs)
+                field = _WAITING.get(name)
+                asked_wait = getattr(request, field).ToNanoseconds() / 1e9 if field else 0
                 waits = (each + asked_wait for each in patiences(request.ByteSize()))
                 encoded = await self._first_answer(send, send_copy, waits)
             else:
                 await _within(timeout, self.channels.ensure_answers())
-                await _within(timeout, self._require(needs))
+                await _within(timeout, self.require(needs))
                 encoded = await send()
         except NoVerdict as error:
             raise _status.for_task(error, getattr(request, "task_id", "")) from None
@@ -149,7 +153,7 @@ class Unary:
                     raise
                 await asyncio.sleep(replace_at - time.monotonic())
 
-    async def _require(self, needs: Collection[str]) -> None:
+    async def require(self, needs: Collection[str]) -> None:
         """Raise NoVerdict unless the balancer that the next call reaches has these features."""
         if not needs:
             return

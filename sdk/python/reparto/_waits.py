@@ -3,7 +3,7 @@
 import asyncio
 import re
 
-from . import _status
+from . import _features, _status
 from ._unary import Unary
 from ._watches import Watches
 from .v1 import task_pb2 as pb
@@ -22,10 +22,33 @@ class Waits:
         self._places = asyncio.Semaphore(_CALLS)
         self._asking = 0  # callers that have a place or queue for one
 
+    @property
+    def busy(self) -> bool:
+        """Whether a further call would have to queue."""
+        return self._asking >= _CALLS
+
+    async def run(self, task: pb.EnqueueTask) -> pb.RunTaskResponse:
+        """Call RunTask once, in place of Enqueue and the first WaitTask."""
+        request = pb.RunTaskRequest(task=task)
+        request.wait.FromMilliseconds(_POLL_MS)
+
+        def before_copy() -> None:
+            request.task.fresh_id = False
+
+        method, needs = "TaskService/RunTask", _features.needed_by(task)
+        self._asking += 1
+        try:
+            async with self._places:
+                return await self._unary.once(
+                    method, request, pb.RunTaskResponse, needs=needs, before_copy=before_copy
+                )
+        finally:
+            self._asking -= 1
+
     async def finished(self, task_id: str) -> pb.Task:
         """Return a task once it has its outcome, or raise NoVerdict."""
         watchable = bool(_VALID_ID.fullmatch(task_id))
-        ask = not watchable or self._asking < _CALLS
+        ask = not watchable or not self.busy
         while True:
             if ask and (answer := await self._ask(task_id)).done:
                 return answer.task

@@ -1,0 +1,86 @@
+"""A client's settings, and its connection for the current event loop."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from threading import get_ident
+from typing import TYPE_CHECKING
+
+from . import _environment, _keywords, _status
+from ._connection import Connection
+from ._endpoint import Endpoint, refuse_fork
+from ._environment import DEFAULT_ADDRESS
+from ._options import ClientOptions, TaskOptions
+from ._time import ConnectTimeout, seconds
+from ._tracing import Tracing
+from ._transport import Transport
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class _Base:
+    #: Takes the place of the connection. A fake sets it on a client, or on the class for all.
+    _stand_in: Transport | None = None
+
+    def __init__(self, address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> None:
+        _keywords.check(options, ClientOptions.__annotations__, ("address",))
+        address, options = _environment.complete(address, options)
+        self._endpoint = Endpoint(
+            address,
+            tls=options.get("tls", False),
+            token=options.get("token"),
+            token_file=options.get("token_file"),
+            insecure=options.get("insecure", False),
+        )
+        self._connect_timeout = seconds("connect_timeout", options.get("connect_timeout") or 0)
+        provider = options.get("tracer_provider")
+        self._tracing = Tracing(provider, "reparto/client") if provider else None
+        self._connection: Connection | None = None
+        self._abandon: Callable[[], object] = lambda: None
+        self._closed = False
+
+    async def close(self) -> None:
+        """Disconnect, which cancels submitted tasks but not enqueued ones.
+
+        Pending and later calls raise `NoVerdict` (CLIENT_CLOSED). Closing again does nothing.
+        """
+        self._leave_closed_loop()
+        connection = self._connection and self._connect()
+        self._connection, self._closed = None, True
+        if connection:
+            await connection.close()
+
+    def _transport(self) -> Transport:
+        return self._stand_in if self._stand_in and not self._closed else self._connect()
+
+    def _connect(self) -> Connection:
+        refuse_fork()
+        connection = self._connection
+        # Cheaper than asyncio.get_running_loop, which makes a system call before Python 3.12.
+        if connection and connection.thread == get_ident() and connection.loop.is_running():
+            return connection
+        if self._closed:
+            raise _status.closed()
+        self._leave_closed_loop()
+        if self._connection:
+            raise RuntimeError(
+                "this client belongs to another event loop, which is still open: "
+                "make one for each loop, or share a Client.sync() between threads"
+            )
+        connection = Connection(self._endpoint, ConnectTimeout(self._connect_timeout))
+        finalizer = weakref.finalize(self, connection.abandon)
+        finalizer.atexit = False
+        self._connection, self._abandon = connection, finalizer
+        return connection
+
+    def _leave_closed_loop(self) -> None:
+        """No call can continue on a closed loop, so another loop may have the client."""
+        if self._connection and self._connection.loop.is_closed():
+            self._connection = None
+            self._abandon()
+
+    def _span(self, verb: str, function: str, options: TaskOptions) -> AbstractContextManager[None]:
+        return self._tracing.send(verb, function, options) if self._tracing else nullcontext()

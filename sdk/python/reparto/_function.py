@@ -1,0 +1,151 @@
+"""Typed definitions of functions, which clients and workers share."""
+
+from __future__ import annotations
+
+import contextlib
+import weakref
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar, Union, cast, get_args
+
+from . import _codecs, _keywords
+from ._codecs import Codec
+from ._text import quote
+
+if TYPE_CHECKING:
+    from ._context import Context
+
+P = TypeVar("P")
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
+
+
+class Function(Generic[P, R]):
+    """The name of a function with the types of its payload and its result::
+
+        resize = Function[Job, Thumbnail]("resize")
+
+    Put it into a module that clients and workers import. `Worker.task` and the methods of `Client`
+    take it in place of the name; then type checkers compare handlers, payloads and results with
+    it. The types select the formats, as annotations do. `None` stands for no payload or no result.
+
+    Args:
+        codec: The format of payload and result, instead of the types.
+    """
+
+    @_keywords.checked
+    def __init__(self, name: str, *, codec: Codec[Any] | None = None) -> None:
+        if not isinstance(name, str):
+            raise TypeError(f"invalid function {quote(name)}: give its name")
+        self.name = name
+        self.codec = codec
+
+    def __repr__(self) -> str:
+        return f"Function({self.name!r})"
+
+    def _types(self) -> tuple[Any, ...]:
+        """Return those of payload and result. typing records them after the constructor."""
+        if self.codec:
+            return self.codec, self.codec
+        if types := get_args(getattr(self, "__orig_class__", None)):
+            return types
+        raise TypeError(f"{self} has no types: write Function[Payload, Result]({self.name!r})")
+
+
+class TaskId(str, Generic[R_co]):
+    """The ID of a task of a typed function: a `str` from which `wait` knows the result's type."""
+
+    _returns: Any = bytes
+
+
+# What stands for a typed function. One union for both kinds of handlers is too much for mypy.
+Async: TypeAlias = Union[
+    Function[P, R], Callable[[P], Awaitable[R]], Callable[["Context", P], Awaitable[R]]
+]
+Plain: TypeAlias = Union[Function[P, R], Callable[[P], R], Callable[["Context", P], R]]
+AsyncWithoutPayload: TypeAlias = Union[
+    Function[None, R], Callable[[], Awaitable[R]], Callable[["Context"], Awaitable[R]]
+]
+PlainWithoutPayload: TypeAlias = Union[Callable[[], R], Callable[["Context"], R]]
+AnyFunction: TypeAlias = Union[str, Function[Any, Any], Callable[..., Any]]
+#: The values of `returns=`.
+Returns: TypeAlias = Union[type[R], Codec[R], Function[Any, R]]
+
+
+class _Declared:
+    def __repr__(self) -> str:
+        return repr(bytes)
+
+
+#: The default of `returns=`: the type that the function declares, or else bytes.
+DECLARED: Any = _Declared()
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """What a client knows about a function."""
+
+    name: str
+    returns: Any = bytes
+    codec: Codec[Any] | None = None  # for the payload
+
+    def encode(self, payload: object) -> _codecs.Content:
+        return _codecs.encode(self.codec.dumps(payload) if self.codec else payload)
+
+    def task_id(self, id: str) -> TaskId[Any]:
+        if self.returns is bytes:
+            return cast(TaskId[Any], id)
+        typed: TaskId[Any] = TaskId(id)
+        typed._returns = self.returns
+        return typed
+
+
+_registered: weakref.WeakKeyDictionary[Any, dict[str, Target]] = weakref.WeakKeyDictionary()
+
+
+def register(handler: object, target: Target) -> None:
+    """Let a handler stand for its function."""
+    with contextlib.suppress(TypeError):  # it has no hash, or allows no weak reference
+        _registered.setdefault(handler, {})[target.name] = target
+
+
+def target_of(function: AnyFunction) -> Target:
+    """Raise TypeError unless the argument names one function."""
+    if isinstance(function, str):
+        return Target(function)
+    if isinstance(function, Function):
+        takes = get_args(getattr(function, "__orig_class__", None))[:1]
+        codec = None if takes == (type(None),) else function.codec
+        return Target(function.name, function._types()[1], codec)
+    targets = _targets_of(function)
+    if len(targets) > 1:
+        raise TypeError(f"the handler serves {quote(sorted(targets))}: give the name of one")
+    if not targets:
+        raise TypeError(
+            f"invalid function {quote(function)}: give its name, a Function, "
+            "or a handler that has the decorator @worker.task"
+        )
+    return next(iter(targets.values()))
+
+
+def _targets_of(handler: object) -> dict[str, Target]:
+    """Also look behind the decorators above `Worker.task`."""
+    with contextlib.suppress(TypeError):
+        if found := _registered.get(handler):
+            return found
+    wrapped = getattr(handler, "__wrapped__", None)
+    return _targets_of(wrapped) if wrapped else {}
+
+
+def result_type(returns: Any, declared: Any) -> Any:
+    """Resolve the argument `returns`. Raise TypeError if that type can't be decoded."""
+    if returns is DECLARED:
+        returns = declared
+    elif isinstance(returns, Function):
+        returns = returns._types()[1]
+    _codecs.decoder(returns)
+    return returns
+
+
+def declared_by(id: str) -> Any:
+    return id._returns if isinstance(id, TaskId) else bytes

@@ -1,0 +1,189 @@
+"""The calls of a client that inspect and change enqueued tasks."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import AsyncGenerator, Iterable
+from typing import TYPE_CHECKING, Any
+
+from . import _filters, _keywords, _output_items, _reports
+from ._base import _Base
+from ._filters import Order, TaskFilter
+from ._info import TaskInfo, info_of
+from ._output_items import OutputItem, OutputKind
+from ._reports import BulkResult, Change, Explanation, FailureReasons
+from ._text import quote
+from ._transport import pages
+from .v1 import task_pb2 as pb
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+_PAGE = 1000
+
+
+class _Queries(_Base):
+    @_keywords.checked
+    async def get(self, id: str) -> TaskInfo:
+        """Return the state of an enqueued task, or raise `NoVerdict` (TASK_NOT_FOUND)."""
+        call, request = self._transport().call, pb.GetTaskRequest(task_id=id, blobs=True)
+        return info_of((await call("TaskService/GetTask", request, pb.GetTaskResponse)).task)
+
+    @_keywords.checked
+    async def cancel(self, id: str) -> TaskInfo:
+        """Cancel an enqueued task, unless it has finished, and return its state as `get` does."""
+        call, request = self._transport().call, pb.CancelTaskRequest(task_id=id)
+        return info_of((await call("TaskService/CancelTask", request, pb.CancelTaskResponse)).task)
+
+    @_keywords.checked
+    async def retry(self, id: str) -> TaskInfo:
+        """Queue a failed, cancelled or expired task again, and return its state as `get` does.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
+                also mean that the call succeeded, but its first answer was lost.
+        """
+        call, request = self._transport().call, pb.RetryTaskRequest(task_id=id)
+        return info_of((await call("TaskService/RetryTask", request, pb.RetryTaskResponse)).task)
+
+    @_keywords.checked
+    async def delete(self, id: str) -> None:
+        """Delete a finished task before its retention has passed. Its ID is then free.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_FINISHED if the task has no outcome. TASK_NOT_FOUND
+                may also mean that the call succeeded, but its first answer was lost.
+        """
+        call, request = self._transport().call, pb.DeleteTaskRequest(task_id=id)
+        await call("TaskService/DeleteTask", request, pb.DeleteTaskResponse)
+
+    @_keywords.checked
+    async def explain(self, id: str) -> Explanation:
+        """Say why an enqueued task is in its state: why it waits, for example."""
+        call, request = self._transport().call, pb.ExplainTaskRequest(task_id=id)
+        response = await call("TaskService/ExplainTask", request, pb.ExplainTaskResponse)
+        return _reports.explanation_of(response)
+
+    @_keywords.checked
+    async def output(
+        self,
+        id: str,
+        *,
+        after: str = "",
+        kinds: OutputKind | Iterable[OutputKind] = (),
+        follow: bool = True,
+    ) -> AsyncGenerator[OutputItem, None]:
+        """Yield the data, log lines and progress of an enqueued task, from its first item on.
+
+        The loop ends when the task has its outcome, also if it has failed: `wait` then returns the
+        result or raises the error. After a broken connection it continues without a repeat.
+
+        Args:
+            after: The `position` of the last item that you have.
+            kinds: Only items of these kinds. Default: all.
+            follow: False ends the loop after the items that exist.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_FOUND, for example.
+        """
+        request = _output_items.request_for(id, after, kinds, follow)
+        async with contextlib.aclosing(_output_items.read(self._transport(), request)) as items:
+            async for item in items:
+                yield item
+
+    @_keywords.checked
+    async def watch(
+        self, ids: str | Iterable[str] | None = None, *, after: int = 0
+    ) -> AsyncGenerator[Change, None]:
+        """Yield the changes of enqueued tasks as they happen.
+
+        After a broken connection or a restart of the balancer it misses no outcome, but may yield
+        a state twice. A task that changes faster than the loop runs comes in its latest state.
+
+        Args:
+            ids: Up to 1,000 tasks. Their current states come first, and the loop ends when all
+                have their outcomes. Default: all tasks, from the first step of the loop on.
+            after: Without `ids`: the `seq` of the last change that you have handled.
+        """
+        open_ids = dict.fromkeys([ids] if isinstance(ids, str) else ids or ())
+        if ids is not None and not open_ids:
+            return
+        request = pb.WatchTasksRequest(task_ids=open_ids, all=ids is None, after_seq=after)
+        stream = self._transport().stream("TaskService/WatchTasks", request, pb.WatchTasksResponse)
+        async with contextlib.aclosing(stream):
+            async for response in stream:
+                request.after_seq = response.seq
+                if not response.HasField("task"):
+                    continue
+                task = info_of(response.task)
+                if ids is not None and task.id not in open_ids:
+                    continue  # a new stream repeats the outcomes
+                yield Change(response.seq, task)
+                if ids is not None and (task.done or not response.task.state):
+                    del open_ids[task.id]
+                    if not open_ids:
+                        return
+
+    async def list(
+        self, *, order: Order = "id", limit: int | None = None, **filter: Unpack[TaskFilter]
+    ) -> AsyncGenerator[TaskInfo, None]:
+        """Yield enqueued tasks, without their metadata and attempts.
+
+        Args:
+            order: By "id", by the time at which they were "enqueued", or by that at which they
+                "finished", which leaves out the others. The highest comes first.
+            limit: At most so many. Default: all.
+            **filter: state, function, key, owner, worker_id, reason, id_prefix, enqueued_from,
+                enqueued_before, metadata, waiting; see `TaskFilter`.
+        """
+        if limit is not None and (not isinstance(limit, int) or limit < 0):
+            raise ValueError(f"invalid limit {quote(limit)}: give a whole number from 0, or None")
+        request, count = _filters.list_request(filter, order, min(limit or _PAGE, _PAGE)), 0
+        if limit == 0:
+            return
+        method = "TaskService/ListTasks"
+        async for page in pages(self._transport, method, request, pb.ListTasksResponse):
+            for task in page.tasks:
+                yield info_of(task)
+                if (count := count + 1) == limit:
+                    return
+
+    async def cancel_tasks(
+        self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
+    ) -> BulkResult:
+        """Cancel all tasks that match and have no outcome. After an error, repeat the call.
+
+        Args:
+            dry_run: Only count them.
+            **filter: As in `list`; at least one condition.
+        """
+        request = pb.CancelTasksRequest(filter=_filters.message(filter, "dry_run"), dry_run=dry_run)
+        return await self._bulk("CancelTasks", request, pb.CancelTasksResponse)
+
+    async def retry_tasks(
+        self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
+    ) -> BulkResult:
+        """Queue all failed, cancelled and expired tasks that match again; see `cancel_tasks`."""
+        request = pb.RetryTasksRequest(filter=_filters.message(filter, "dry_run"), dry_run=dry_run)
+        return await self._bulk("RetryTasks", request, pb.RetryTasksResponse)
+
+    async def delete_tasks(
+        self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
+    ) -> BulkResult:
+        """Delete all tasks that match and have their outcome; see `cancel_tasks`."""
+        request = pb.DeleteTasksRequest(filter=_filters.message(filter, "dry_run"), dry_run=dry_run)
+        return await self._bulk("DeleteTasks", request, pb.DeleteTasksResponse)
+
+    async def failure_reasons(self, **filter: Unpack[TaskFilter]) -> FailureReasons:
+        """Count the FAILED tasks that match by function and reason. The filter is as in `list`."""
+        request = pb.ListFailureReasonsRequest(filter=_filters.message(filter))
+        method, response = "TaskService/ListFailureReasons", pb.ListFailureReasonsResponse
+        found = [page async for page in pages(self._transport, method, request, response)]
+        return _reports.failure_reasons_of(found)
+
+    async def _bulk(self, call: str, request: Any, response: type[Any]) -> BulkResult:
+        matched = changed = ordered = 0
+        async for page in pages(self._transport, f"TaskService/{call}", request, response):
+            matched, changed = matched + page.matched, changed + page.changed
+            ordered += getattr(page, "ordered", 0)
+        return BulkResult(matched, changed, ordered)

@@ -1,0 +1,95 @@
+"""The blocking calls that inspect and change enqueued tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Generator, Iterable
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from . import _keywords
+from ._background import Background
+from ._calls import _Calls
+from ._filters import Order, TaskFilter
+from ._info import TaskInfo
+from ._output_items import OutputItem, OutputKind
+from ._reports import BulkResult, Change, Explanation, FailureReasons
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+T = TypeVar("T")
+
+
+class _SyncQueries:
+    def __init__(self, client: _Calls) -> None:
+        self._client = client
+        self._background = Background(client)
+
+    @_keywords.checked
+    def get(self, id: str) -> TaskInfo:
+        """Return the state of an enqueued task; see `Client.get`."""
+        return self._block(lambda: self._client.get(id))
+
+    @_keywords.checked
+    def cancel(self, id: str) -> TaskInfo:
+        """Cancel an enqueued task; see `Client.cancel`."""
+        return self._block(lambda: self._client.cancel(id))
+
+    @_keywords.checked
+    def retry(self, id: str) -> TaskInfo:
+        """Queue a failed, cancelled or expired task again; see `Client.retry`."""
+        return self._block(lambda: self._client.retry(id))
+
+    @_keywords.checked
+    def delete(self, id: str) -> None:
+        """Delete a finished task; see `Client.delete`."""
+        self._block(lambda: self._client.delete(id))
+
+    @_keywords.checked
+    def explain(self, id: str) -> Explanation:
+        """Say why an enqueued task is in its state; see `Client.explain`."""
+        return self._block(lambda: self._client.explain(id))
+
+    @_keywords.checked
+    def output(
+        self,
+        id: str,
+        *,
+        after: str = "",
+        kinds: OutputKind | Iterable[OutputKind] = (),
+        follow: bool = True,
+    ) -> Generator[OutputItem, None, None]:
+        """Yield the data, log lines and progress of an enqueued task; see `Client.output`."""
+        items = self._client.output(id, after=after, kinds=kinds, follow=follow)
+        return self._background.iterate(items)
+
+    @_keywords.checked
+    def watch(
+        self, ids: str | Iterable[str] | None = None, *, after: int = 0
+    ) -> Generator[Change, None, None]:
+        """Yield the changes of enqueued tasks as they happen; see `Client.watch`."""
+        return self._background.iterate(self._client.watch(ids, after=after))
+
+    def list(
+        self, *, order: Order = "id", limit: int | None = None, **filter: Unpack[TaskFilter]
+    ) -> Generator[TaskInfo, None, None]:
+        """Yield enqueued tasks; see `Client.list`."""
+        return self._background.iterate(self._client.list(order=order, limit=limit, **filter))
+
+    def cancel_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:
+        """Cancel all tasks that match; see `Client.cancel_tasks`."""
+        return self._block(lambda: self._client.cancel_tasks(dry_run=dry_run, **filter))
+
+    def retry_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:
+        """Retry all tasks that match; see `Client.retry_tasks`."""
+        return self._block(lambda: self._client.retry_tasks(dry_run=dry_run, **filter))
+
+    def delete_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:
+        """Delete all tasks that match; see `Client.delete_tasks`."""
+        return self._block(lambda: self._client.delete_tasks(dry_run=dry_run, **filter))
+
+    def failure_reasons(self, **filter: Unpack[TaskFilter]) -> FailureReasons:
+        """Count the FAILED tasks by function and reason; see `Client.failure_reasons`."""
+        return self._block(lambda: self._client.failure_reasons(**filter))
+
+    def _block(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        return self._background.block(call)

@@ -117,7 +117,20 @@ def run_worker(start: Op) -> None:
         emit("exit", error=str(error))
 
 
+async def read_output(client: reparto.Client, op: Op) -> Op:
+    given = options(op, "after", "kinds")
+    async for item in client.output(op["id"], follow=bool(op.get("follow")), **given):
+        if item.kind != "marker":
+            fields = {name: getattr(item, name) for name in ("position", "kind", "text")}
+            fields |= {"restarted": item.restarted, "skipped": item.skipped}
+            percent = round(item.progress.percent) if item.progress else 0
+            emit("item", call=op["call"], n=percent, **fields)
+    return {}
+
+
 async def perform(client: reparto.Client, op: Op) -> Op:
+    if op["op"] == "output":
+        return await read_output(client, op)
     if op["op"] == "wait":
         return {"result": await client.wait(op["id"], returns=str)}
     function, payload = op["function"], op.get("payload", "")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from . import _environment, _keywords, _status
 from ._connection import Connection
-from ._endpoint import Endpoint, refuse_fork
+from ._endpoint import refuse_fork
 from ._environment import DEFAULT_ADDRESS
 from ._options import ClientOptions, TaskOptions
 from ._time import ConnectTimeout, seconds
@@ -27,14 +27,7 @@ class _Base:
 
     def __init__(self, address: str = DEFAULT_ADDRESS, **options: Unpack[ClientOptions]) -> None:
         _keywords.check(options, ClientOptions.__annotations__, ("address",))
-        address, options = _environment.complete(address, options)
-        self._endpoint = Endpoint(
-            address,
-            tls=options.get("tls", False),
-            token=options.get("token"),
-            token_file=options.get("token_file"),
-            insecure=options.get("insecure", False),
-        )
+        self._endpoint = _environment.endpoint(*_environment.complete(address, options))
         self._connect_timeout = seconds("connect_timeout", options.get("connect_timeout") or 0)
         provider = options.get("tracer_provider")
         self._tracing = Tracing(provider, "reparto/client") if provider else None

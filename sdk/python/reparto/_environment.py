@@ -2,7 +2,7 @@
 
 import os
 
-from ._endpoint import TLS
+from ._endpoint import TLS, Endpoint
 from ._options import ClientOptions
 from ._text import quote
 
@@ -36,6 +36,16 @@ def complete(address: str, given: ClientOptions) -> tuple[str, ClientOptions]:
     if len(address.splitlines()) > 1:
         raise ValueError("REPARTO_BALANCER names several balancers: give one, or pass an address")
     return address, options
+
+
+def endpoint(address: str, options: ClientOptions) -> Endpoint:
+    return Endpoint(
+        address,
+        tls=options.get("tls", False),
+        token=options.get("token"),
+        token_file=options.get("token_file"),
+        insecure=options.get("insecure", False),
+    )
 
 
 def _text(name: str) -> str | None:

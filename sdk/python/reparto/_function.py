@@ -4,9 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar, Union, cast, get_args
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Generic,
+    Protocol,
+    TypeAlias,
+    TypeVar,
+    Union,
+    cast,
+    get_args,
+    overload,
+)
 
 from . import _codecs, _keywords
 from ._codecs import Codec
@@ -70,6 +81,50 @@ PlainWithoutPayload: TypeAlias = Union[Callable[[], R], Callable[["Context"], R]
 AnyFunction: TypeAlias = Union[str, Function[Any, Any], Callable[..., Any]]
 #: The values of `returns=`.
 Returns: TypeAlias = Union[type[R], Codec[R], Function[Any, R]]
+
+
+class Implements(Protocol[P, R]):
+    """The decorator for a handler of a `Function[P, R]`. The first form that fits counts."""
+
+    @overload
+    def __call__(  # type: ignore[misc]
+        self, handler: Callable[[Context, P], Awaitable[R]], /
+    ) -> Callable[[Context, P], Coroutine[None, None, R]]:
+        ...
+
+    @overload
+    def __call__(  # type: ignore[misc]
+        self, handler: Callable[[P], Awaitable[R]], /
+    ) -> Callable[[P], Coroutine[None, None, R]]:
+        ...
+
+    @overload
+    def __call__(  # type: ignore[misc]
+        self, handler: Callable[[Context], Awaitable[R]], /
+    ) -> Callable[[Context], Coroutine[None, None, R]]:
+        ...
+
+    @overload
+    def __call__(  # type: ignore[misc]
+        self, handler: Callable[[], Awaitable[R]], /
+    ) -> Callable[[], Coroutine[None, None, R]]:
+        ...
+
+    @overload
+    def __call__(self, handler: Callable[[Context, P], R], /) -> Callable[[Context, P], R]:
+        ...
+
+    @overload
+    def __call__(self, handler: Callable[[P], R], /) -> Callable[[P], R]:  # type: ignore[misc]
+        ...
+
+    @overload
+    def __call__(self, handler: Callable[[Context], R], /) -> Callable[[Context], R]:
+        ...
+
+    @overload
+    def __call__(self, handler: Callable[[], R], /) -> Callable[[], R]:
+        ...
 
 
 class _Declared:

@@ -33,33 +33,33 @@ class Step(Generic[R_co]):
 
     @overload
     def __init__(
-        self: Step[R], function: Async[P, R], payload: P, **options: Unpack[EnqueueOptions]
+        self, function: Async[P, R_co], payload: P, **options: Unpack[EnqueueOptions]
     ) -> None:
         ...
 
     @overload
     def __init__(
-        self: Step[R], function: Plain[P, R], payload: P, **options: Unpack[EnqueueOptions]
+        self, function: Plain[P, R_co], payload: P, **options: Unpack[EnqueueOptions]
     ) -> None:
         ...
 
     @overload
-    def __init__(self: Step[R], function: Async[Any, R], **options: Unpack[EnqueueOptions]) -> None:
+    def __init__(self, function: Async[Any, R_co], **options: Unpack[EnqueueOptions]) -> None:
         ...
 
     @overload
     def __init__(
-        self: Step[R], function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]
+        self, function: AsyncWithoutPayload[R_co], **options: Unpack[EnqueueOptions]
     ) -> None:
         ...
 
     @overload
-    def __init__(self: Step[R], function: Plain[Any, R], **options: Unpack[EnqueueOptions]) -> None:
+    def __init__(self, function: Plain[Any, R_co], **options: Unpack[EnqueueOptions]) -> None:
         ...
 
     @overload
     def __init__(
-        self: Step[R], function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]
+        self, function: PlainWithoutPayload[R_co], **options: Unpack[EnqueueOptions]
     ) -> None:
         ...
 

@@ -35,7 +35,10 @@ class Handler:
         codec: _codecs.Codec[Any] | None = None,
         threads: int | None = None,
         policy: RetryPolicy | None = None,
+        declared: tuple[Any, ...] = (),
     ) -> None:
+        """`declared` has the types of payload and result, if they replace the annotations."""
+        takes_declared, returns_declared = declared or (codec, codec)
         self.name: str = getattr(function, "__qualname__", repr(function))
         self.threads = threads
         self.policy = policy or RetryPolicy()
@@ -61,28 +64,30 @@ class Handler:
 
         takes: Any = bytes
         if payload:
-            takes = codec or self._resolve(payload.annotation, body)
+            takes = takes_declared or self._resolve(payload.annotation, body)
+        #: The codec for payloads that a client sends to this handler.
+        self.payload_codec = codec if payload or convention.hidden else None
         self.takes_file = _codecs.is_file(takes)
         #: Whether `decode` returns its argument.
         self.takes_bytes = takes is bytes and not convention.hidden
         returns = inspect.signature(function).return_annotation
-        self.returns: Any = codec or self._resolve(returns, body)
+        self.returns: Any = returns_declared or self._resolve(returns, body)
         self._decode = _codecs.decoder(takes)
         self.encode: Callable[[Any], _codecs.Content] = _codecs.encode
         if codec:
             dumps = codec.dumps
             self.encode = lambda value: _codecs.encode(dumps(value))
         if convention.hidden:
-            self._adapt_to_hidden(function, convention, codec)
+            self._adapt_to_hidden(function, convention, takes_declared)
 
-    def _adapt_to_hidden(self, function: Any, convention: Convention, codec: object) -> None:
+    def _adapt_to_hidden(self, function: Any, convention: Convention, declared: object) -> None:
         """Pass a payload only if there is one, and fail its task if its type is unknown."""
         decode: Callable[[bytes], Any] = _refuse_hidden
         without_payload, inner = self.call, convention.inner or convention
         payload = inner.payload
         try:
             if payload:
-                takes = codec or self._resolve(payload.annotation, body_of(convention.wrapped))
+                takes = declared or self._resolve(payload.annotation, body_of(convention.wrapped))
                 decode = _codecs.decoder(takes)
         except TypeError:
             if payload and payload.default is payload.empty:  # the decorator supplies it

@@ -123,7 +123,7 @@ class SyncClient(_SyncQueries):
 
     def enqueue(
         self, function: Any, payload: object = b"", **options: Unpack[EnqueueOptions]
-    ) -> str:
+    ) -> Any:
         """Store a task and return its ID; see `Client.enqueue`."""
         return self._block(lambda: self._client.enqueue(function, payload, **options))
 
@@ -234,7 +234,7 @@ class SyncClient(_SyncQueries):
     @_keywords.checked
     def map_join(
         self, each: Any, items: Iterable[object], join: Any, *, id: str | None = None
-    ) -> str:
+    ) -> Any:
         """Store a task for each item, and one that waits for them; see `Client.map_join`."""
         return self._block(lambda: self._client.map_join(each, items, join, id=id))
 

@@ -10,15 +10,17 @@ import re
 import signal
 import threading
 import time
-from typing import Any, Callable, Iterator, Mapping, TypeVar
+from typing import Any, Callable, Iterator, Mapping, TypeVar, overload
 
-from . import _green, _keywords, _lookup
+from . import _environment, _green, _keywords, _lookup
 from ._codecs import Codec
 from ._endpoint import TLS, Endpoint, refuse_fork
+from ._environment import DEFAULT_ADDRESS
 from ._errors import WorkerError
+from ._function import Function, Implements, Target, register
 from ._handler import Handler
 from ._hooks import ErrorHook, Hooks, Middleware
-from ._options import Backoff
+from ._options import Backoff, ClientOptions
 from ._retry_policy import RetryOn, RetryPolicy
 from ._runner import Runner
 from ._runners import Runners
@@ -29,6 +31,8 @@ from ._time import Duration, seconds
 from ._tracing import Tracing
 
 F = TypeVar("F", bound=Callable[..., Any])
+P = TypeVar("P")
+R = TypeVar("R")
 M = TypeVar("M", bound=Middleware)
 H = TypeVar("H", bound=ErrorHook)
 
@@ -71,7 +75,7 @@ class Worker:
     @_keywords.checked
     def __init__(
         self,
-        address: str = "localhost:9090",
+        address: str = DEFAULT_ADDRESS,
         *,
         all_addresses: bool = False,
         id: str | None = None,
@@ -90,8 +94,12 @@ class Worker:
         tracer_provider: object = None,
     ) -> None:
         drain = None if drain_timeout is None else seconds("drain_timeout", drain_timeout)
+        given = ClientOptions(tls=tls, token=token, token_file=token_file, insecure=insecure)
+        address, access = _environment.complete(address, given)
+        endpoint = _environment.endpoint(address, access)
+        access["tracer_provider"] = tracer_provider
         self._settings = Settings(
-            Endpoint(address, tls=tls, token=token, token_file=token_file, insecure=insecure),
+            endpoint,
             id=id or "",
             slots=slots,
             prefetch=prefetch,
@@ -102,13 +110,7 @@ class Worker:
             stall_timeout=seconds("stall_timeout", stall_timeout),
             tracing=Tracing(tracer_provider, "reparto/worker") if tracer_provider else None,
             client_address=address,
-            client_options={
-                "tls": tls,
-                "token": token,
-                "token_file": token_file,
-                "insecure": insecure,
-                "tracer_provider": tracer_provider,
-            },
+            client_options=access,
             capture_logs=capture_logs,
             hooks=Hooks(),
         )
@@ -119,7 +121,7 @@ class Worker:
         self._runner: Runner | Runners | None = None
         self._stop_early = False
 
-    @_keywords.checked
+    @overload
     def task(
         self,
         function: str,
@@ -129,6 +131,29 @@ class Worker:
         retry_on: RetryOn | None = None,
         backoff: Backoff | None = None,
     ) -> Callable[[F], F]:
+        ...
+
+    @overload
+    def task(
+        self,
+        function: Function[P, R],
+        *,
+        threads: int | None = None,
+        retry_on: RetryOn | None = None,
+        backoff: Backoff | None = None,
+    ) -> Implements[P, R]:
+        ...
+
+    @_keywords.checked
+    def task(
+        self,
+        function: str | Function[Any, Any],
+        *,
+        threads: int | None = None,
+        codec: Codec[Any] | None = None,
+        retry_on: RetryOn | None = None,
+        backoff: Backoff | None = None,
+    ) -> Any:
         """Return a decorator that adds the handler for `function` and leaves it unchanged.
 
         A handler takes `(payload)` or `(ctx: Context, payload)`; it may omit the payload. An
@@ -142,7 +167,8 @@ class Worker:
         and fails the task with reason PANIC, unless `retry_on` names it.
 
         Args:
-            function: 1 to 128 letters, digits and ._/- that don't begin with _.
+            function: 1 to 128 letters, digits and ._/- that don't begin with _; or a `Function`,
+                whose types replace the annotations. Clients take the handler in place of either.
             threads: How many calls of a plain `def` run at once; by default `slots`. A task that
                 waits for a thread occupies a slot.
             codec: The format of payload and result, instead of the annotations.
@@ -157,15 +183,22 @@ class Worker:
             ValueError: The name is invalid or has a handler already.
             RuntimeError: The worker is running.
         """
-        if not isinstance(function, str):
+        if isinstance(function, Function):
+            if codec:
+                raise TypeError(f"{function} sets the format: pass codec= there")
+            name, codec, declared = function.name, function.codec, function._types()
+        elif isinstance(function, str):
+            name, declared = function, ()
+        else:
             raise TypeError('task needs the name of the function: write @worker.task("name")')
-        check_function(function)
+        check_function(name)
         if threads is not None:
             check_range("threads", threads, 1, MAX_SLOTS)
         policy = RetryPolicy(retry_on, backoff)
 
         def add(handler: F) -> F:
-            self._add(function, Handler(handler, codec, threads, policy))
+            self._add(name, added := Handler(handler, codec, threads, policy, declared))
+            register(handler, Target(name, added.returns, added.payload_codec))
             return handler
 
         return add

@@ -124,7 +124,7 @@ async def test_large_results_reach_a_join(client, worker):
 async def test_invalid_graphs_are_refused_before_anything_is_stored(client):
     for error, text, call in [
         (ValueError, "no step", client.chain()),
-        (TypeError, "invalid step", client.chain(["a", "b"])),
+        (TypeError, "give its name", client.chain(["a", "b"])),
         (ValueError, "step 2 has an after", client.chain("a", Step("b", after="x"), id="g")),
         (ValueError, "more than 10000", client.map_join("a", range(10_001), "b", id="g")),
         (TypeError, "invalid items", client.map_join("a", "text", "b", id="g")),

@@ -1,22 +1,116 @@
 """What users' type checkers see. mypy checks this file, and reports an `ignore` that is unused."""
 
+from dataclasses import dataclass
 from typing import BinaryIO
 
 from typing_extensions import assert_type
 
-from reparto import Client, Worker
+from reparto import Client, Context, Function, Step, SyncClient, TaskId, Worker
+
+worker = Worker()
 
 
-@Worker().task("length")
+@dataclass
+class Job:
+    width: int
+
+
+resize = Function[Job, str]("resize")
+tidy = Function[None, int]("tidy")
+
+
+@worker.task("length")
 def length(text: str) -> int:
     return len(text)
 
 
-async def calls(client: Client) -> None:
+@worker.task("half")
+async def half(ctx: Context, number: int) -> float:
+    return number / 2
+
+
+@worker.task("total")
+async def total(ctx: Context) -> int:
+    return sum(ctx.results(int))
+
+
+@worker.task("now")
+def now() -> float:
+    return 0
+
+
+@worker.task(resize)
+async def good(ctx: Context, job: Job) -> str:
+    return str(job.width)
+
+
+@worker.task(tidy)
+def also_good() -> int:
+    return 0
+
+
+@worker.task(resize)  # type: ignore[arg-type]
+async def wrong_payload(job: int) -> str:
+    return ""
+
+
+@worker.task(resize)  # type: ignore[arg-type]
+def wrong_result(job: Job) -> int:
+    return 0
+
+
+async def by_name(client: Client) -> None:
     assert_type(length("a"), int)
     assert_type(await client.submit("f", "x", timeout="1s"), bytes)
     assert_type(await client.submit("f", returns=list[int]), list[int])
     assert_type(await client.wait("id", returns=BinaryIO), BinaryIO)
+    assert_type(await client.wait(await client.enqueue("f")), bytes)
     assert_type(Client.sync().run("f", returns=str, delay=5), str)
     await client.submit("f", delay=5)  # type: ignore[call-overload]
-    await client.enqueue("f", priority="high")  # type: ignore[arg-type]
+    await client.enqueue("f", priority="high")  # type: ignore[call-overload]
+
+
+async def typed(client: Client) -> None:
+    assert_type(await client.submit(resize, Job(1), timeout=1), str)
+    assert_type(await client.run(length, "a"), int)
+    assert_type(await client.run(half, 1), float)
+    assert_type(await client.run(good, Job(1)), str)
+    assert_type(await client.run(tidy), int)
+    assert_type(await client.run(total), int)
+    assert_type(await client.run(now), float)
+    assert_type(await client.enqueue(half, 1), TaskId[float])
+    assert_type(await client.wait(await client.enqueue(resize, Job(1))), str)
+    assert_type(await client.wait("id", returns=resize), str)
+    ids = await client.enqueue_many(Step(half, n) for n in range(3))
+    assert_type(await client.wait_many(ids), list[float])
+    async for outcome in client.as_completed(ids):
+        assert_type(outcome.result(), float)
+    await client.enqueue(resize, "job")  # type: ignore[arg-type]
+    await client.enqueue(resize)  # type: ignore[arg-type]
+    await client.submit(length, 1)  # type: ignore[arg-type]
+    await client.run(half, "1")  # type: ignore[arg-type]
+    await client.run(half)  # type: ignore[arg-type]
+
+
+async def graphs_and_schedules(client: Client) -> None:
+    assert_type(await client.chain(Step(resize, Job(1)).then(length).then(half)), TaskId[float])
+    assert_type(await client.map_join(length, ["a"], total), TaskId[int])
+    assert_type(await client.map_join(half, [1], Step(resize, Job(1))), TaskId[str])
+    await client.chain(Step(resize, Job(1)), length, "other")
+    await client.map_join(Step(length, key="k"), ["a"], "other")
+    await client.map_join("other", [1], tidy)
+    await client.schedules.put("a", tidy, every="1h")
+    await client.schedules.put("a", Step(resize, Job(1)), cron="@daily")
+    Step(resize, 1)  # type: ignore[arg-type]
+    Step(resize, Job(1)).then(half)  # type: ignore[arg-type]
+    await client.map_join(length, [1], total)  # type: ignore[arg-type]
+    await client.map_join(resize, ["a"], total)  # type: ignore[arg-type]
+    await client.schedules.put("a", resize, every="1h")  # type: ignore[arg-type]
+
+
+def blocking(client: SyncClient) -> None:
+    assert_type(client.submit(half, 1), float)
+    assert_type(client.wait(client.enqueue(resize, Job(1))), str)
+    assert_type(client.wait_many(client.enqueue_many([Step(length, "a")])), list[int])
+    client.enqueue(resize, "job")  # type: ignore[arg-type]
+    client.run(length, 1)  # type: ignore[arg-type]

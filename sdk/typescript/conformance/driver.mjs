@@ -97,7 +97,7 @@ async function call(op, action) {
     delay,
     signal,
   }).then(
-    (value) => (typeof value === "string" ? { task: value } : { result: value.text() }),
+    (value) => (typeof value === "string" ? { task: value } : { result: value?.text() }),
     (error) => (error === signal.reason ? { kind: "cancelled" } : describe(error)),
   );
   emit("done", { call: op.call, ...fields });
@@ -142,6 +142,15 @@ const operations = {
   outbox_row: (op) =>
     call(op, async (options) => ({ text: () => outboxRow(op.function, op.payload, options).args[2] })),
   wait: (op) => call(op, (options) => client.wait(op.id, options)),
+  output: (op) =>
+    call(op, async ({ signal }) => {
+      const options = { after: op.after, kinds: op.kinds, follow: !!op.follow, signal };
+      for await (const item of client.output(op.id, options)) {
+        const { position, kind, percent: n, restarted, skipped } = item;
+        if (kind !== "notice")
+          emit("item", { call: op.call, position, kind, text: item.text(), n, restarted, skipped });
+      }
+    }),
   cancel: (op) => calls.get(op.call).abort(),
 };
 

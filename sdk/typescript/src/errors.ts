@@ -61,6 +61,23 @@ export class TaskFateUnknown extends NoVerdict {
   override name = "TaskFateUnknown";
 }
 
+/** `enqueueAll` has not stored all tasks. The code, the reason and `taskId` are those of the first error. */
+export class NotAllEnqueued extends NoVerdict {
+  override name = "NotAllEnqueued";
+
+  constructor(
+    /** The IDs of all tasks, in their order. */
+    readonly ids: readonly string[],
+    /** For each task, what `enqueue` would have thrown; `undefined` if it is stored. */
+    readonly errors: readonly (NoVerdict | undefined)[],
+  ) {
+    const refused = errors.filter((error) => !!error);
+    const cause = refused[0]!;
+    const message = `${refused.length} of ${ids.length} tasks were not enqueued; the first: ${cause.message}`;
+    super(cause.code, cause.reason, message, { ...cause, cause });
+  }
+}
+
 export function fateUnknown(cause: Error, taskId: string): TaskFateUnknown {
   const message = `no answer after the task was sent (${cause.message}): it may or may not run`;
   return new TaskFateUnknown(Code.Unavailable, "FATE_UNKNOWN", message, { taskId, cause });

@@ -1,23 +1,49 @@
 // What both entry points export.
 
 export { Code } from "@connectrpc/connect";
+export type { BulkResult, FailureGroup, FailureReasons } from "./client/bulk.js";
 export type { Client } from "./client/client.js";
+export type { Explanation } from "./client/explanation.js";
 export type { Step, StepOptions } from "./client/graphs.js";
-export type { Result, TaskInfo, TaskState } from "./client/info.js";
+export type { Attempt, Result, TaskChange, TaskDetails, TaskInfo, TaskState } from "./client/info.js";
 export type {
   After,
+  BulkOptions,
   CallOptions,
   EnqueueOptions,
+  Filter,
+  GetOptions,
   GraphOptions,
   ListOptions,
+  OutputOptions,
   RunOptions,
   SubmitOptions,
   WaitOptions,
+  WatchAllOptions,
 } from "./client/options.js";
 export { outboxRow, outboxSql, type OutboxRow } from "./client/outbox.js";
+export type { Outcome } from "./client/outcomes.js";
+export type { OutputItem, OutputKind } from "./client/output-item.js";
 export { defineFunction, text, type Content, type Data, type TypedFunction } from "./content.js";
-export { NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
+export { NotAllEnqueued, NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
 export { json } from "./json.js";
 export type { Logger } from "./log.js";
+export type {
+  CatchUp,
+  Overlap,
+  Schedule,
+  ScheduledTask,
+  ScheduleInfo,
+  ScheduleRun,
+  Timing,
+} from "./schedules/schedule.js";
+export {
+  Schedules,
+  type BackfillOptions,
+  type PauseOptions,
+  type PreviewOptions,
+  type PutScheduleOptions,
+  type TriggerOptions,
+} from "./schedules/schedules.js";
 export type { Duration } from "./time.js";
 export type { Token } from "./token.js";

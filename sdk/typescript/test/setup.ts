@@ -121,3 +121,9 @@ export async function proxy(target: string, port = 0, host = "127.0.0.1") {
   onTestFinished(() => (server.close(), control.cut()));
   return control;
 }
+
+export async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const collected: T[] = [];
+  for await (const item of items) collected.push(item);
+  return collected;
+}

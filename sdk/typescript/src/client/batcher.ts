@@ -1,6 +1,6 @@
 import { Code } from "@connectrpc/connect";
 import { abortable, onAbort } from "../abort.js";
-import { fromCall, fromFrame, noConnection } from "../errors.js";
+import { fromCall, fromFrame, noConnection, type NoVerdict } from "../errors.js";
 import type { EnqueueResponse, EnqueueTask } from "../gen/reparto/v1/task_pb.js";
 import { hedge, transferMs } from "../liveness.js";
 import { Queue } from "../queue.js";
@@ -16,7 +16,7 @@ interface Entry {
   task: EnqueueTask;
   policy: Policy;
   resolve(): void;
-  reject(error: unknown): void;
+  reject(error: NoVerdict): void;
 }
 
 function roomFor(task: EnqueueTask): number {
@@ -65,18 +65,17 @@ export class Batcher {
     return abortable(stored, policy.signal);
   }
 
-  /** Makes one attempt to enqueue a part of `split`, in a request of its own. Rejects with the first refusal. */
-  async addTogether(tasks: EnqueueTask[], policy: Policy): Promise<void> {
-    const errors: unknown[] = [];
+  /** Makes one attempt to enqueue a part of `split`, in a request of its own. Returns the error of each task. */
+  async addTogether(tasks: EnqueueTask[], policy: Policy): Promise<(NoVerdict | undefined)[]> {
+    const errors: (NoVerdict | undefined)[] = [];
     const entries = tasks.map((task, i) => ({
       task,
       policy,
       resolve() {},
-      reject: (error: unknown) => void (errors[i] ??= error),
+      reject: (error: NoVerdict) => void (errors[i] ??= error),
     }));
     await abortable(this.#send(entries), policy.signal);
-    if (errors.length === 0) return;
-    throw errors.find((error) => error);
+    return errors;
   }
 
   #take(): Entry[] {

@@ -5,7 +5,7 @@ import { TaskService, type EnqueueTask, type SubmitRequest } from "../gen/repart
 import { AdminService } from "../gen/server_info_pb.js";
 import { hedge, transferMs, type Check } from "../liveness.js";
 import { backoff } from "../time.js";
-import { Features, missingFeature, needsFeatures } from "./features.js";
+import { Features, missingFeature, needsFeatures, tooOld } from "./features.js";
 import type { Settings } from "./options.js";
 
 /** How long the balancer may take to answer, beyond the time that it was asked to wait. */
@@ -49,7 +49,7 @@ export class Caller {
   /** `fetch` has no say in its connections, so its client has no `check`. */
   constructor(
     readonly settings: Settings,
-    transport: Transport,
+    readonly transport: Transport,
     readonly check: Check = async () => true,
   ) {
     const admin = createClient(AdminService, transport);
@@ -106,6 +106,11 @@ export class Caller {
   async requireFeatures(task: SubmitRequest | EnqueueTask): Promise<void> {
     const missing = missingFeature(task, await this.features.get(), this.settings.url);
     if (missing) throw missing;
+  }
+
+  /** Throws unless the balancer has the feature. `option` says what needs it. */
+  async require(feature: string, option: string): Promise<void> {
+    if (!(await this.features.get()).includes(feature)) throw tooOld(this.settings.url, feature, option);
   }
 
   async repeat<T>(policy: Policy, attempt: () => Promise<T>): Promise<T> {

@@ -1,38 +1,40 @@
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import type { Blobs } from "../blobs.js";
-import { string } from "../check.js";
-import type { Data, Source, TypedFunction } from "../content.js";
-import { fromCall, NoVerdict, TaskFailed } from "../errors.js";
-import type { EnqueueTask, StreamTask, SubmitRequest, Task } from "../gen/reparto/v1/task_pb.js";
-import { Patience } from "../liveness.js";
+import { quote, string } from "../check.js";
+import type { Data, TypedFunction } from "../content.js";
+import { TaskView, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
 import { milliseconds } from "../time.js";
-import { Batcher, split } from "./batcher.js";
-import { ANSWER_MS, isStoreFailure, isTemporary, type Caller, type Policy } from "./caller.js";
+import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
+import type { Caller } from "./caller.js";
+import { changesOf, seqOf } from "./changes.js";
+import { Contents, type Parser } from "./contents.js";
 import { enqueueTask, parserOf, payloadOf, streamTask, submitRequest } from "./convert.js";
-import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
-import { infoOf, requireResult, Result, type TaskInfo } from "./info.js";
-import { listRequest, requireListFeatures } from "./list.js";
+import { Enqueuer } from "./enqueuer.js";
+import { explanationOf, type Explanation } from "./explanation.js";
+import { chain, independent, mapJoin, type Step } from "./graphs.js";
+import { detailsOf, infoOf, type Result, type TaskChange, type TaskDetails, type TaskInfo } from "./info.js";
+import { listOf } from "./list.js";
 import { checkNames } from "./names.js";
 import type {
+  BulkOptions,
   CallOptions,
   EnqueueOptions,
+  Filter,
+  GetOptions,
   GraphOptions,
   ListOptions,
+  OutputOptions,
   RunOptions,
   SubmitOptions,
   WaitOptions,
+  WatchAllOptions,
 } from "./options.js";
-import { Storing } from "./storing.js";
+import { outcomesOf, type Outcome } from "./outcomes.js";
+import type { OutputItem } from "./output-item.js";
+import { outputOf } from "./output.js";
+import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
-import { watchOnce } from "./watches.js";
 
-const MIN_UPLOAD_BYTES = 256 << 10;
-/** No balancer accepts more in a message. */
-const MAX_MESSAGE_BYTES = 64 << 20;
-/** Connect writes milliseconds into gRPC's header, which allows eight digits. */
-const LONGEST_CALL_MS = 99_999_999;
-
-type Parser<T> = (value: unknown) => T;
+type TypedWait<Out> = WaitOptions & { function?: TypedFunction<unknown, Out> };
 
 /** What differs between the clients for the HTTP port and the gRPC port. */
 export interface Backend {
@@ -48,21 +50,26 @@ export interface Backend {
  * with `TypeError` or `RangeError` for an invalid argument, and otherwise with `NoVerdict`.
  */
 export class Client {
-  readonly #tasks: Caller["tasks"];
   readonly #caller: Caller;
-  readonly #blobs: Blobs;
+  readonly #contents: Contents;
   readonly #stream: Backend["stream"];
-  readonly #batcher: Batcher;
+  readonly #submitCall: SubmitCall;
+  readonly #enqueuer: Enqueuer;
   readonly #waiter: Waiter;
-  readonly #storing = new Storing();
 
   constructor({ caller, blobs, stream }: Backend) {
-    this.#tasks = caller.tasks;
     this.#caller = caller;
-    this.#blobs = blobs;
+    this.#contents = new Contents(caller, blobs);
     this.#stream = stream;
-    this.#batcher = new Batcher(caller);
+    this.#submitCall = new SubmitCall(caller, this.#contents);
+    this.#enqueuer = new Enqueuer(caller, this.#contents);
     this.#waiter = new Waiter(caller);
+  }
+
+  /** @internal For the calls that are not methods, so that a page without them does not load them. */
+  static callerOf(client: Client): Caller {
+    if (client instanceof Client) return client.#caller;
+    throw new TypeError("invalid client: pass the result of createClient");
   }
 
   /**
@@ -82,7 +89,7 @@ export class Client {
       const payload = payloadOf(fn, input);
       return this.#stream && payload instanceof Uint8Array
         ? this.#stream.submit(streamTask(fn, payload, options), options, parserOf(fn))
-        : this.#submitAlone(submitRequest(fn, options), payload, options, parserOf(fn));
+        : this.#submitCall.submit(submitRequest(fn, options), payload, options, parserOf(fn));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -100,15 +107,17 @@ export class Client {
   ): Promise<string> {
     checkNames.enqueue(options);
     const task = enqueueTask(fn, options);
-    const { signal } = options;
-    const payload = payloadOf(fn, input);
-    const store = async () => {
-      await this.#attach(task, payload, signal);
-      const policy: Policy = { taskId: task.taskId, signal, creates: "repeatable", durable: true };
-      await this.#caller.repeat(policy, () => this.#batcher.add(task, policy));
-    };
-    await (task.freshId && !task.after ? store() : this.#storing.inOrder(task, signal, store));
+    await this.#enqueuer.one(task, payloadOf(fn, input), options.signal);
     return task.taskId;
+  }
+
+  /**
+   * Stores any number of tasks, in their order and with up to 1,000 in a request. Returns their IDs. A task that
+   * is refused does not affect the others: the call then rejects with `NotAllEnqueued`, which has each error.
+   */
+  async enqueueAll<In = Data>(tasks: Iterable<Step<In>>, options: CallOptions = {}): Promise<string[]> {
+    checkNames.all(options);
+    return this.#enqueuer.all(independent(tasks), options.signal);
   }
 
   /**
@@ -123,7 +132,7 @@ export class Client {
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
-    return this.#enqueueGraph(chain(steps, options.id), options.signal);
+    return this.#enqueuer.graph(chain(steps, options.id), options.signal);
   }
 
   /**
@@ -138,23 +147,46 @@ export class Client {
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
-    return this.#enqueueGraph(mapJoin(each, items, join, options.id), options.signal);
+    return this.#enqueuer.graph(mapJoin(each, items, join, options.id), options.signal);
   }
 
   /**
    * Returns the result of an enqueued task once it has one. It goes on over lost networks and restarts
    * of the balancer until the signal aborts, which does not affect the task. `function` types the result.
    */
-  async wait<Out = unknown>(
-    id: string,
-    options: WaitOptions & { function?: TypedFunction<unknown, Out> } = {},
-  ): Promise<Result<Out>> {
+  async wait<Out = unknown>(id: string, options: TypedWait<Out> = {}): Promise<Result<Out>> {
     checkNames.wait(options);
     const task = await this.#waiter.wait(
       { taskId: string("id", id), waitMs: waitOf(options) },
       options.signal,
     );
-    return this.#resultOf(task, options, parserOf(options.function));
+    return this.#contents.resultOf(task, options.signal, parserOf(options.function));
+  }
+
+  /** Like `wait` for any number of tasks. Returns the results in the order of the IDs, or the first error. */
+  async waitAll<Out = unknown>(ids: readonly string[], options: TypedWait<Out> = {}): Promise<Result<Out>[]> {
+    const results = new Map<string, Result<Out>>();
+    for await (const { id, result, error } of this.waitEach(ids, options)) {
+      if (error) throw error;
+      results.set(id, result);
+    }
+    return ids.map((id) => results.get(id)!);
+  }
+
+  /** Like `waitAll`, but yields each outcome as it arrives, with its `result` or its `error`. */
+  async *waitEach<Out = unknown>(
+    ids: readonly string[],
+    options: TypedWait<Out> = {},
+  ): AsyncIterable<Outcome<Out>> {
+    checkNames.wait(options);
+    const { signal } = options;
+    const waitMs = waitOf(options);
+    const waits = {
+      finished: (taskId: string, signal: AbortSignal) => this.#waiter.wait({ taskId, waitMs }, signal),
+      resultOf: (task: Task) => this.#contents.resultOf(task, signal, parserOf(options.function)),
+      check: () => this.#caller.throwIfEnded(signal),
+    };
+    yield* outcomesOf(idsOf(ids), waits, signal);
   }
 
   /**
@@ -169,25 +201,60 @@ export class Client {
     checkNames.run(options);
     const waitMs = waitOf(options);
     const task = enqueueTask(fn, options);
-    await this.#storing.before(task, options.signal);
-    await this.#attach(task, payloadOf(fn, input), options.signal);
+    await this.#enqueuer.storing.before(task, options.signal);
+    await this.#contents.attach(task, payloadOf(fn, input), options.signal);
     const finished = await this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
-    return this.#resultOf(finished, options, parserOf(fn));
+    return this.#contents.resultOf(finished, options.signal, parserOf(fn));
   }
 
-  /** Returns the state of an enqueued task, or rejects with TASK_NOT_FOUND. */
-  get(id: string, options: CallOptions = {}): Promise<TaskInfo> {
-    return this.#info("getTask", id, options);
+  /**
+   * Yields what the handlers of an enqueued task send while they run: data, log lines and progress. It begins
+   * with the items that are kept, and ends when the task has finished in any way: `wait` then returns or throws
+   * the outcome. It goes on over lost networks, and no item comes twice. Leaving the loop does not affect the task.
+   *
+   * ```ts
+   * for await (const item of client.output(id)) {
+   *   if (item.restarted) text = "";
+   *   if (item.kind === "data") text += item.text();
+   * }
+   * ```
+   */
+  async *output(id: string, options: OutputOptions = {}): AsyncIterable<OutputItem> {
+    checkNames.output(options);
+    yield* outputOf(this.#caller, id, options);
+  }
+
+  /** Returns an enqueued task with its attempts and its progress, or rejects with TASK_NOT_FOUND. */
+  async get(id: string, options: GetOptions = {}): Promise<TaskDetails> {
+    checkNames.get(options);
+    const { signal, payload } = options;
+    const request = { taskId: string("id", id), blobs: true, view: payload ? TaskView.FULL : undefined };
+    const { task } = await this.#caller.call({ taskId: id, signal }, (call) =>
+      this.#caller.tasks.getTask(request, call),
+    );
+    const details = detailsOf(task!);
+    if (payload) details.payload = await this.#contents.payloadOf(task!, signal);
+    return details;
+  }
+
+  /** Says why an enqueued task is in its state: for example, why it waits. */
+  async explain(id: string, options: CallOptions = {}): Promise<Explanation> {
+    checkNames.read(options);
+    const request = { taskId: string("id", id) };
+    const policy = { taskId: id, signal: options.signal };
+    return explanationOf(
+      await this.#caller.call(policy, (call) => this.#caller.tasks.explainTask(request, call)),
+    );
   }
 
   /** Cancels an enqueued task. A finished task is returned unchanged. */
   cancel(id: string, options: CallOptions = {}): Promise<TaskInfo> {
-    return this.#info("cancelTask", id, options);
+    return this.#change("cancelTask", id, options);
   }
 
   /** Queues a failed, cancelled or expired task again. For any other it rejects with TASK_NOT_FINISHED. */
   retry(id: string, options: CallOptions = {}): Promise<TaskInfo> {
-    return this.#info("retryTask", id, options);
+    return this.#change("retryTask", id, options);
   }
 
   /**
@@ -198,23 +265,37 @@ export class Client {
     checkNames.call(options);
     const request = { taskId: string("id", id) };
     await this.#caller.call({ taskId: id, signal: options.signal, single: true }, (call) =>
-      this.#tasks.deleteTask(request, call),
+      this.#caller.tasks.deleteTask(request, call),
     );
+  }
+
+  /**
+   * Cancels all unfinished tasks that the filter selects, which must not be empty. Like `retryTasks` and
+   * `deleteTasks`, it handles 10,000 at a time: after an error, call it again for the rest.
+   */
+  cancelTasks(filter: Filter, options: BulkOptions = {}): Promise<BulkResult> {
+    return changeAll(this.#caller, "cancelTasks", filter, options);
+  }
+
+  /** Queues all failed, cancelled and expired tasks again that the filter selects. */
+  retryTasks(filter: Filter, options: BulkOptions = {}): Promise<BulkResult> {
+    return changeAll(this.#caller, "retryTasks", filter, options);
+  }
+
+  /** Deletes all finished tasks that the filter selects. */
+  deleteTasks(filter: Filter, options: BulkOptions = {}): Promise<BulkResult> {
+    return changeAll(this.#caller, "deleteTasks", filter, options);
+  }
+
+  /** Counts the failed tasks that the filter selects, by function and reason. */
+  failureReasons(filter: Filter = {}, options: CallOptions = {}): Promise<FailureReasons> {
+    return failureReasons(this.#caller, filter, options);
   }
 
   /** Yields enqueued tasks, by default by descending ID. It fetches pages as needed. */
   async *list(options: ListOptions = {}): AsyncIterable<TaskInfo> {
     checkNames.list(options);
-    const { signal } = options;
-    const request = listRequest(options);
-    do {
-      const page = await this.#caller.call({ signal }, async (call) => {
-        await requireListFeatures(request, this.#caller);
-        return this.#tasks.listTasks(request, call);
-      });
-      yield* page.tasks.map(infoOf);
-      request.pageToken = page.nextPageToken;
-    } while (request.pageToken);
+    yield* listOf(this.#caller, options);
   }
 
   /**
@@ -223,25 +304,16 @@ export class Client {
    */
   async *watch(ids: readonly string[], options: CallOptions = {}): AsyncIterable<TaskInfo> {
     checkNames.read(options);
-    const { signal } = options;
-    const taskIds = ids.map((id) => string("id", id));
-    const patience = new Patience(this.#caller.check);
-    for (let failures = 0; ; failures++) {
-      let opened = false;
-      try {
-        for await (const task of watchOnce(this.#caller, patience, taskIds, signal)) {
-          [opened, failures] = [true, 0];
-          if (task) yield infoOf(task);
-        }
-        return;
-      } catch (thrown) {
-        this.#caller.throwIfEnded(signal);
-        const error = fromCall(thrown);
-        if (error.reason === "TASK_NOT_FOUND") throw thrown instanceof NoVerdict ? thrown : error;
-        if (!opened && !isTemporary(error) && !isStoreFailure(error)) throw error;
-        await this.#caller.pauseAfter(error, failures, signal);
-      }
-    }
+    for await (const { task } of changesOf(this.#caller, { taskIds: idsOf(ids) }, options.signal))
+      yield infoOf(task);
+  }
+
+  /** Like `watch` for all tasks that `list` has, also later ones. It goes on until you leave the loop. */
+  async *watchAll(options: WatchAllOptions = {}): AsyncIterable<TaskChange> {
+    checkNames.watchAll(options);
+    const watched = { all: true, afterSeq: seqOf(options.after) } as const;
+    for await (const { task, seq } of changesOf(this.#caller, watched, options.signal))
+      yield { ...infoOf(task), position: `${seq}` };
   }
 
   /**
@@ -252,97 +324,20 @@ export class Client {
     this.#caller.close();
   }
 
-  async #enqueueGraph(graph: Graph, signal?: AbortSignal): Promise<string> {
-    const caller = this.#caller;
-    const last = graph.at(-1)!.task;
-    const { taskId } = last;
-    // A balancer that is too old stores no part of it.
-    if (last.after) await caller.repeat({ taskId, signal }, () => caller.requireFeatures(last));
-    for (const { task, payload } of graph) await this.#attach(task, payload, signal);
-    for (const part of split(graph.map(({ task }) => task))) {
-      const policy: Policy = { taskId, signal, creates: "repeatable", durable: true };
-      await caller.repeat(policy, () => this.#batcher.addTogether(part, policy));
-    }
-    return taskId;
-  }
-
-  async #submitAlone<T>(
-    request: SubmitRequest,
-    payload: Uint8Array | Blob,
-    options: SubmitOptions,
-    parse?: Parser<T>,
-  ) {
-    const { taskId } = request;
-    const { signal } = options;
-    request.downloadResult = payload instanceof Blob;
-    await this.#attach(request, payload, signal);
-    const timeout = milliseconds("timeout", options.timeout);
-    const deadline = performance.now() + timeout;
-    const creates = options.idempotent ? "repeatable" : "once";
-    const policy: Policy = {
-      taskId,
-      task: request,
-      signal,
-      creates,
-      capMs: timeout || Infinity,
-      single: true,
-    };
-    const response = await this.#caller.call(policy, ({ signal }) => {
-      if (!timeout) return this.#tasks.submit(request, { signal });
-      const left = Math.max(Math.ceil(deadline - performance.now()), 1);
-      return this.#tasks.submit(
-        { ...request, timeout: durationFromMs(left) },
-        { signal, timeoutMs: left + ANSWER_MS > LONGEST_CALL_MS ? undefined : left + ANSWER_MS },
-      );
-    });
-    if (response.failure) throw new TaskFailed(response.failure, taskId);
-    const download =
-      response.resultDownload &&
-      (await this.#blobs.open(response.resultDownload, signal, this.#caller.closed));
-    return new Result(response, download ?? response.result, parse);
-  }
-
-  /** Puts the payload into the task: as bytes, or as the reference to an upload. */
-  async #attach(task: SubmitRequest | EnqueueTask, payload: Uint8Array | Blob, signal?: AbortSignal) {
-    if (payload instanceof Blob && payload.size >= MIN_UPLOAD_BYTES) {
-      const target = { function: task.function, taskId: task.taskId };
-      try {
-        task.payloadRef = await this.#caller.scoped(signal, (signal) =>
-          this.#blobs.upload(payload, target, signal),
-        );
-        return;
-      } catch (error) {
-        const noStore = error instanceof NoVerdict && ["NO_BLOBS", "FEATURE_MISSING"].includes(error.reason);
-        if (!noStore || payload.size > MAX_MESSAGE_BYTES) throw error;
-      }
-    }
-    task.payload = payload instanceof Blob ? new Uint8Array(await payload.arrayBuffer()) : payload;
-  }
-
-  async #resultOf<T>(task: Task, { signal }: CallOptions, parse?: Parser<T>): Promise<Result<T>> {
-    requireResult(task);
-    const { taskId } = task;
-    let source: Source = task.result;
-    if (task.resultBlob && task.resultBlob.sizeBytes > task.result.length) {
-      const { download } = await this.#caller.call({ taskId, signal, limitMs: Infinity }, (call) =>
-        this.#blobs.service.prepareDownload({ taskId }, call),
-      );
-      source = await this.#blobs.open(download!, signal, this.#caller.closed);
-    }
-    const { attempt = 0, workerId = "" } = task.attempts.at(-1) ?? {};
-    return new Result({ taskId, attempt, workerId }, source, parse);
-  }
-
-  async #info(method: "getTask" | "cancelTask" | "retryTask", id: string, options: CallOptions) {
-    checkNames[method === "getTask" ? "read" : "call"](options);
-    const { signal } = options;
-    const request = { taskId: string("id", id), blobs: true };
+  async #change(method: "cancelTask" | "retryTask", id: string, options: CallOptions) {
+    checkNames.call(options);
+    const request = { taskId: string("id", id) };
     const { task } = await this.#caller.call<{ task?: Task }>(
-      { taskId: id, signal, single: method === "retryTask" },
-      (call) => this.#tasks[method](request, call),
+      { taskId: id, signal: options.signal, single: method === "retryTask" },
+      (call) => this.#caller.tasks[method](request, call),
     );
     return infoOf(task!);
   }
+}
+
+function idsOf(ids: readonly string[]): string[] {
+  if (Array.isArray(ids)) return ids.map((id: string) => string("id", id));
+  throw new TypeError(`invalid ids ${quote(ids)}: pass an array`);
 }
 
 function waitOf(options: WaitOptions): number {

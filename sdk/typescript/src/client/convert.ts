@@ -64,19 +64,17 @@ export function submitRequest(fn: AnyFunction, options: SubmitOptions): SubmitRe
 
 /** Returns the task without its payload. */
 export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTask {
-  const { runAt, backoff, onFinish } = options;
-  if (runAt !== undefined && !(runAt instanceof Date && Number.isFinite(runAt.getTime()))) {
-    throw new TypeError(`invalid runAt ${quote(runAt)}: pass a valid Date`);
-  }
+  const { backoff, onFinish } = options;
   checkNames.backoff(backoff || undefined);
   checkNames.onFinish(onFinish || undefined);
   const { ids, ...after } = afterOf(options.after);
   const task = create(EnqueueTaskSchema, {
     taskId: options.id || newId(),
     freshId: !options.id,
-    runAt: runAt && timestampFromDate(runAt),
+    runAt: timestamp("runAt", options.runAt),
     delay: duration("delay", options.delay),
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),
+    expireTime: timestamp("expiresAt", options.expiresAt),
     timeToLive: duration("timeToLive", options.timeToLive),
     retention: duration("retention", options.retention),
     failedRetention: duration("failedRetention", options.failedRetention),
@@ -135,6 +133,12 @@ function withCommonFields<T extends StreamTask | SubmitRequest | EnqueueTask>(
   return task;
 }
 
-function duration(name: string, value: Duration | undefined) {
+export function timestamp(name: string, value: Date | undefined) {
+  if (value === undefined) return undefined;
+  if (value instanceof Date && Number.isFinite(value.getTime())) return timestampFromDate(value);
+  throw new TypeError(`invalid ${name} ${quote(value)}: pass a valid Date`);
+}
+
+export function duration(name: string, value: Duration | undefined) {
   return value === undefined ? undefined : durationFromMs(milliseconds(name, value));
 }

@@ -7,7 +7,7 @@ import type { GetServerInfoResponse } from "../gen/server_info_pb.js";
 
 const CACHE_MS = 5000;
 /** What a balancer has that announces `contractVersions` and no features. */
-const UNANNOUNCED = ["blobs", "callbacks", "keys"];
+const UNANNOUNCED = ["blobs", "callbacks", "keys", "task-filters"];
 
 /** The fields of a task that need a feature. */
 export interface Demands {

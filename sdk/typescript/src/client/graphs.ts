@@ -10,7 +10,7 @@ import type { After, EnqueueOptions } from "./options.js";
 
 type Fn<In> = string | TypedFunction<In, unknown>;
 
-/** A task of `chain` or `mapJoin`, with the options of `enqueue`. */
+/** A task of `enqueueAll`, `chain` or `mapJoin`, with the options of `enqueue`. */
 export interface StepOptions<In = Data> extends Omit<EnqueueOptions, "signal"> {
   function: Fn<In>;
   input?: NoInfer<In>;
@@ -62,6 +62,13 @@ export function mapJoin(
   }
   const ids = [...graph.map(({ task }) => task.taskId), ...further.ids];
   return [...graph, node({ ...second, id: last, after: { ...further, ids } })];
+}
+
+/** Returns the tasks of `enqueueAll`. */
+export function independent(steps: Iterable<Step<unknown>>): Graph {
+  if (typeof steps !== "object" || !steps?.[Symbol.iterator])
+    throw new TypeError(`invalid tasks ${quote(steps)}: pass an array such as [{ function, input }]`);
+  return Array.from(steps, (step) => node(optionsOf(step)));
 }
 
 function optionsOf(step: Step<unknown>): StepOptions<unknown> {

@@ -1,9 +1,9 @@
-import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { timestampDate, type Timestamp } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { quote } from "../check.js";
 import { Content, type Source } from "../content.js";
 import { NoVerdict, TaskFailed, type Reason } from "../errors.js";
-import { TaskState as State, type Task } from "../gen/reparto/v1/task_pb.js";
+import { NoRetry, TaskState as State, type Task } from "../gen/reparto/v1/task_pb.js";
 
 /** The result of a task that has succeeded. Read it with `text`, `json`, `bytes` or `stream`. */
 export class Result<T = unknown> extends Content<T> {
@@ -53,6 +53,47 @@ export interface TaskInfo {
   waiting?: number;
   /** If it was cancelled with DEPENDENCY_FAILED, the task at which that began. */
   causeId?: string;
+  /**
+   * Why no attempt followed the last one that failed: the handler did not ask for one, `maxAttempts` are used up,
+   * the time to live ended, or too many workers were lost.
+   */
+  noRetry?: "not-requested" | "attempts-used" | "time-to-live" | "workers-lost";
+  /** The principal that enqueued it, if callers are identified. */
+  owner?: string;
+  expiresAt?: Date;
+  /** When the balancer deletes the finished task. */
+  keptUntil?: Date;
+}
+
+/** One assignment of a task to a worker. */
+export interface Attempt {
+  /** From 1. */
+  attempt: number;
+  workerId: string;
+  startedAt?: Date;
+  /** Absent while it runs. */
+  endedAt?: Date;
+  /** Why it has no result. `stack` says where the handler failed; end users of an app don't get it. */
+  failure?: { reason: Reason; message: string; stack?: string };
+}
+
+/** What `Client.get` knows about a task. */
+export interface TaskDetails extends TaskInfo {
+  /** The last 100, oldest first. */
+  attempts: Attempt[];
+  maxAttempts: number;
+  /** Attempts whose worker was lost. They don't count against `maxAttempts`. */
+  lostAttempts: number;
+  /** The latest report of the last attempt. */
+  progress?: { percent: number; message: string };
+  /** Only with the option `payload`. */
+  payload?: Content;
+}
+
+/** A change of `Client.watchAll`. */
+export interface TaskChange extends TaskInfo {
+  /** Pass it as `after` to continue, also after a restart of the balancer. */
+  position: string;
 }
 
 export function infoOf(task: Task): TaskInfo {
@@ -62,30 +103,71 @@ export function infoOf(task: Task): TaskInfo {
   return {
     id: taskId,
     function: task.function,
-    state: String(State[task.state] ?? task.state).toLowerCase() as TaskState,
+    state: nameOfState(task.state),
     key: task.key,
     priority: task.priority,
     failedAttempts: task.failedAttempts,
     metadata: task.metadata,
-    enqueuedAt: task.enqueueTime && timestampDate(task.enqueueTime),
-    runAt: task.runAt && timestampDate(task.runAt),
-    finishedAt: task.finishTime && timestampDate(task.finishTime),
+    enqueuedAt: dateOf(task.enqueueTime),
+    runAt: dateOf(task.runAt),
+    finishedAt: dateOf(task.finishTime),
     failure: task.failure && { reason: task.failure.reason, message: task.failure.message },
     callbackId: task.callbackTaskId || undefined,
     after: task.after?.taskIds,
     waiting: task.waiting?.open,
     causeId: task.cause?.taskId,
+    noRetry: task.noRetry ? (nameOf(NoRetry, task.noRetry) as TaskInfo["noRetry"]) : undefined,
+    owner: task.owner || undefined,
+    expiresAt: dateOf(task.expireTime),
+    keptUntil: dateOf(task.forgetTime),
   };
 }
 
+export function detailsOf(task: Task): TaskDetails {
+  const { maxAttempts, lostAttempts, progress } = task;
+  return {
+    ...infoOf(task),
+    attempts: task.attempts.map(({ attempt, workerId, startTime, endTime, failure }) => ({
+      attempt,
+      workerId,
+      startedAt: dateOf(startTime),
+      endedAt: dateOf(endTime),
+      failure: failure && {
+        reason: failure.reason,
+        message: failure.message,
+        stack: failure.stack || undefined,
+      },
+    })),
+    maxAttempts,
+    lostAttempts,
+    progress: progress && { percent: progress.percent, message: progress.message },
+  };
+}
+
+export function dateOf(time: Timestamp | undefined): Date | undefined {
+  return time && timestampDate(time);
+}
+
+/** Returns the name of an enum's value as the SDK spells it, such as "not-requested". */
+export function nameOf(names: Record<number, string>, value: number): string {
+  return String(names[value] ?? value)
+    .toLowerCase()
+    .replaceAll("_", "-");
+}
+
+export function nameOfState(state: State): TaskState {
+  return nameOf(State, state) as TaskState;
+}
+
 export function stateOf(name: TaskState): State {
-  const state = State[name.toUpperCase() as Uppercase<TaskState>];
+  const state = State[String(name).toUpperCase() as Uppercase<TaskState>];
   if (state) return state;
   throw new RangeError(`invalid state ${quote(name)}: pass one such as "queued" or "failed"`);
 }
 
 /** Throws unless a finished task has a result that the caller may see. */
-export function requireResult({ state, taskId, failure, contentWithheld }: Task): void {
+export function requireResult(task: Task): void {
+  const { state, taskId, failure } = task;
   const error = (code: Code, reason: Reason, message: string) =>
     new NoVerdict(code, reason, message, { taskId });
   if (state === State.CANCELLED)
@@ -97,5 +179,10 @@ export function requireResult({ state, taskId, failure, contentWithheld }: Task)
   if (state === State.EXPIRED) throw error(Code.DeadlineExceeded, "TASK_EXPIRED", "the task has expired");
   if (state !== State.SUCCEEDED)
     throw new TaskFailed(failure ?? { reason: "", message: "the task has failed" }, taskId);
-  if (contentWithheld) throw error(Code.PermissionDenied, "CONTENT_WITHHELD", "you may not see the result");
+  requireContent(task, "result");
+}
+
+export function requireContent({ taskId, contentWithheld }: Task, what: "payload" | "result"): void {
+  if (contentWithheld)
+    throw new NoVerdict(Code.PermissionDenied, "CONTENT_WITHHELD", `you may not see the ${what}`, { taskId });
 }

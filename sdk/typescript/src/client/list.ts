@@ -1,10 +1,10 @@
-// The request for a listing, and the features that it needs.
+// Listings of enqueued tasks.
 
-import { quote, string } from "../check.js";
-import { TaskOrder, type TaskState } from "../gen/reparto/v1/task_pb.js";
+import { integer, quote } from "../check.js";
+import { TaskOrder } from "../gen/reparto/v1/task_pb.js";
 import type { Caller } from "./caller.js";
-import { tooOld } from "./features.js";
-import { stateOf } from "./info.js";
+import { filterOf, requireFilterFeatures } from "./filter.js";
+import { infoOf, type TaskInfo } from "./info.js";
 import type { ListOptions } from "./options.js";
 
 const ORDERS = new Map([
@@ -13,28 +13,22 @@ const ORDERS = new Map([
   ["finished", TaskOrder.FINISHED],
 ]);
 
-export interface ListRequest {
-  state?: TaskState;
-  function: string;
-  filter: { key: string };
-  order: TaskOrder;
-  pageToken: string;
-}
-
-export function listRequest(options: ListOptions): ListRequest {
-  const { state, function: name = "", key = "", order: by = "id" } = options;
+export async function* listOf(caller: Caller, options: ListOptions): AsyncIterable<TaskInfo> {
+  const { signal, order: by = "id" } = options;
   const order = ORDERS.get(by);
   if (order === undefined)
     throw new RangeError(`invalid order ${quote(by)}: pass "id", "enqueued" or "finished"`);
-  const filter = { key: string("key", key) };
-  return { state: state && stateOf(state), function: string("function", name), filter, order, pageToken: "" };
-}
-
-/** Rejects if the balancer would ignore a part of the request. */
-export async function requireListFeatures({ filter, order }: ListRequest, caller: Caller): Promise<void> {
-  if (!filter.key && !order) return;
-  const features = await caller.features.get();
-  const { url } = caller.settings;
-  if (filter.key && !features.includes("key-filter")) throw tooOld(url, "key-filter", "the option key");
-  if (order && !features.includes("task-order")) throw tooOld(url, "task-order", "the option order");
+  const pageSize = integer("pageSize", options.pageSize ?? 100, 1, 1000);
+  const filter = filterOf(options);
+  // Every balancer reads these two beside the filter.
+  const request = { state: filter.state, function: filter.function, filter, order, pageSize, pageToken: "" };
+  do {
+    const page = await caller.call({ signal }, async (call) => {
+      await requireFilterFeatures(filter, caller);
+      if (order) await caller.require("task-order", "the option order");
+      return caller.tasks.listTasks(request, call);
+    });
+    yield* page.tasks.map(infoOf);
+    request.pageToken = page.nextPageToken;
+  } while (request.pageToken);
 }

@@ -3,14 +3,19 @@
 import { onlyNames, type Names } from "../names.js";
 import type {
   After,
+  BulkOptions,
   CallOptions,
   CommonClientOptions,
   EnqueueOptions,
+  Filter,
+  GetOptions,
   GraphOptions,
   ListOptions,
+  OutputOptions,
   RunOptions,
   SubmitOptions,
   TaskOptions,
+  WatchAllOptions,
 } from "./options.js";
 
 export const CLIENT_NAMES: Names<CommonClientOptions> = {
@@ -38,6 +43,7 @@ const DURABLE: Names<DurableOptions> = {
   delay: true,
   runAt: true,
   timeToLive: true,
+  expiresAt: true,
   retention: true,
   failedRetention: true,
   backoff: true,
@@ -63,6 +69,22 @@ const STEP = Object.fromEntries(
 
 const GRAPH_ADVICE = Object.fromEntries(Object.keys(STEP).map((name) => [name, "pass it to each step"]));
 
+const FILTER: Names<Filter> = {
+  state: true,
+  function: true,
+  key: true,
+  owner: true,
+  workerId: true,
+  reason: true,
+  idPrefix: true,
+  enqueuedFrom: true,
+  enqueuedBefore: true,
+  metadata: true,
+  waiting: true,
+};
+
+const SECOND = "pass it in the second argument";
+
 export const checkNames = {
   submit: onlyNames<SubmitOptions>(
     "submit",
@@ -76,11 +98,17 @@ export const checkNames = {
     { ...DURABLE, function: true },
     CALL_ADVICE,
   ),
-  list: onlyNames<ListOptions>(
-    "list",
-    { signal: true, state: true, function: true, key: true, order: true },
+  list: onlyNames<ListOptions>("list", { ...FILTER, signal: true, order: true, pageSize: true }, CALL_ADVICE),
+  filter: onlyNames<Filter>("a filter", FILTER, { dryRun: SECOND, signal: SECOND }),
+  bulk: onlyNames<BulkOptions>("this call", { signal: true, dryRun: true }, CALL_ADVICE),
+  get: onlyNames<GetOptions>("this call", { signal: true, payload: true }, CALL_ADVICE, DURABLE),
+  watchAll: onlyNames<WatchAllOptions>("watchAll", { signal: true, after: true }, CALL_ADVICE),
+  output: onlyNames<OutputOptions>(
+    "output",
+    { signal: true, after: true, kinds: true, follow: true },
     CALL_ADVICE,
   ),
+  all: onlyNames<CallOptions>("enqueueAll", { signal: true }, GRAPH_ADVICE),
   call: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE),
   read: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE, DURABLE),
   graph: onlyNames<GraphOptions>("this call", { signal: true, id: true }, GRAPH_ADVICE),

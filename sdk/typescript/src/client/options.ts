@@ -1,7 +1,9 @@
 import type { BlobOptions } from "../blobs.js";
+import type { Reason } from "../errors.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { milliseconds, type Duration } from "../time.js";
 import type { TaskState } from "./info.js";
+import type { OutputKind } from "./output-item.js";
 
 export interface CommonClientOptions extends BlobOptions {
   /**
@@ -72,6 +74,8 @@ export interface EnqueueOptions extends TaskOptions {
   runAt?: Date;
   /** The task expires this long after it may first run. Default: the balancer's (7 days). */
   timeToLive?: Duration;
+  /** Set this or `timeToLive`. */
+  expiresAt?: Date;
   /** How long the balancer keeps the outcome. Default: the balancer's (24 hours). */
   retention?: Duration;
   /** Replaces `retention` if the task fails or expires. Default: that, or the balancer's longer setting. */
@@ -122,10 +126,57 @@ export interface WaitOptions extends CallOptions {
 
 export interface RunOptions extends EnqueueOptions, WaitOptions {}
 
-export interface ListOptions extends CallOptions {
+export interface GetOptions extends CallOptions {
+  /** Also fetch the payload. Default: false. */
+  payload?: boolean;
+}
+
+/** Selects the enqueued tasks that meet all its conditions. */
+export interface Filter {
   state?: TaskState;
   function?: string;
   key?: string;
+  /** The principal that enqueued the task. */
+  owner?: string;
+  /** The worker of the last attempt. */
+  workerId?: string;
+  /** Why the task has no result. */
+  reason?: Reason;
+  idPrefix?: string;
+  /** Enqueued at this time or later. */
+  enqueuedFrom?: Date;
+  enqueuedBefore?: Date;
+  /** Pairs that the task has, among others. This is the slowest condition. */
+  metadata?: Record<string, string>;
+  /** Only tasks that wait for dependencies. */
+  waiting?: true;
+}
+
+export interface ListOptions extends CallOptions, Filter {
   /** The highest or latest comes first. "finished" lists only finished tasks. Default: "id". */
   order?: "id" | "enqueued" | "finished";
+  /** How many tasks a request fetches, 1 to 1,000. Default: 100. */
+  pageSize?: number;
+}
+
+export interface BulkOptions extends CallOptions {
+  /** Only count the tasks. Default: false. */
+  dryRun?: boolean;
+}
+
+export interface WatchAllOptions extends CallOptions {
+  /**
+   * The `position` of the last change that you have processed. Then the tasks that have finished since come
+   * first, and those that have not finished. Default: only changes from now on.
+   */
+  after?: string;
+}
+
+export interface OutputOptions extends CallOptions {
+  /** The `position` of an item: begin behind it. Default: with the oldest item that is kept. */
+  after?: string;
+  /** Default: all that you may see. End users of an app don't see "log". */
+  kinds?: readonly OutputKind[];
+  /** Wait for further items until the task has finished. Default: true. */
+  follow?: boolean;
 }

@@ -1,10 +1,11 @@
 // The watches that waits share, so that they don't use up the streams of a connection.
 
-import { onAbort, Scope } from "../abort.js";
+import { onAbort } from "../abort.js";
 import { fromCall } from "../errors.js";
 import { TaskState, type Task } from "../gen/reparto/v1/task_pb.js";
 import { Patience } from "../liveness.js";
 import { isStoreFailure, isTemporary, type Caller } from "./caller.js";
+import { responsesOf } from "./streams.js";
 
 const MAX_IDS = 1000;
 /** A browser has six connections for HTTP/1.1. */
@@ -12,8 +13,6 @@ const MAX_WATCHES = "location" in globalThis ? 3 : 16;
 const GATHER_MS = 20;
 /** If there are more IDs than the watches hold, each watch has a turn of this length. */
 const TURN_MS = 1000;
-/** Three of the balancer's heartbeats. */
-const SILENCE_MS = 45_000;
 const FINAL = [TaskState.SUCCEEDED, TaskState.FAILED, TaskState.CANCELLED, TaskState.EXPIRED];
 
 /** The finished task; or the waiter must ask by a call, once or from now on. */
@@ -28,31 +27,6 @@ interface Entry {
 interface Watch {
   readonly closer: AbortController;
   readonly startedAt: number;
-}
-
-/** Yields the responses of one WatchTasks call. It throws if the balancer is silent for too long. */
-export async function* watchOnce(
-  caller: Caller,
-  patience: Patience,
-  taskIds: string[],
-  signal?: AbortSignal,
-): AsyncIterable<Task | undefined> {
-  const scope = new Scope(signal, caller.closed);
-  const stopWaiting = patience.wait(0, () => scope.abort(new Error("it does not answer")));
-  try {
-    const changes = caller.tasks.watchTasks({ taskIds }, { signal: scope.signal })[Symbol.asyncIterator]();
-    for (let change; !(change = await scope.within(SILENCE_MS, changes.next())).done;) {
-      stopWaiting();
-      patience.reset();
-      yield change.value.task;
-    }
-  } catch (error) {
-    throw scope.signal.reason ?? error;
-  } finally {
-    stopWaiting();
-    scope.abort();
-    scope.release();
-  }
 }
 
 /** Waits for any number of tasks on a few streams. */
@@ -144,12 +118,13 @@ export class Watches {
 
   async #serve(ids: Set<string>, closed: AbortSignal): Promise<void> {
     const patience = new Patience(this.caller.check);
+    const open = (call: { signal: AbortSignal }) => this.caller.tasks.watchTasks({ taskIds: [...ids] }, call);
     let verdict: Verdict = "ask";
     // If it can't be opened, calls take over: a proxy, or a `fetch`, may not pass streams.
     for (let failures = 0; failures < 3 && !closed.aborted; failures++) {
       let opened = false;
       try {
-        for await (const task of watchOnce(this.caller, patience, [...ids], closed)) {
+        for await (const { task } of responsesOf(this.caller, patience, open, closed)) {
           [opened, failures] = [true, 0];
           if (task && ids.has(task.taskId)) this.#receive(task);
         }

@@ -12,6 +12,7 @@ import { after } from "../time.js";
 import { authorize, requireEncryption, type Token } from "../token.js";
 import type { Addresses } from "./addresses.js";
 import { tlsOf, tokenIn, type TlsOptions } from "./credentials.js";
+import { withVariables } from "./variables.js";
 
 const WINDOW_BYTES = 1 << 20;
 const HANDSHAKE_MS = 10_000;
@@ -20,7 +21,9 @@ const HANDSHAKE_MS = 10_000;
 export interface GrpcOptions {
   /**
    * `http://host:port`, or `https://host:port` for TLS. `host:port` and `:port` use TLS if `tls` is set.
-   * Default: `http://localhost:9090`.
+   * Default: `$REPARTO_BALANCER`, or else `localhost:9090`. Only without this option, the other variables of the
+   * command line apply too, where no option is set: `REPARTO_TOKEN`, `REPARTO_TOKEN_FILE`, `REPARTO_TLS`,
+   * `REPARTO_TLS_CA`, `REPARTO_TLS_CERT`, `REPARTO_TLS_KEY`, `REPARTO_TLS_SERVER_NAME` and `REPARTO_INSECURE`.
    */
   balancer?: string;
   token?: Token;
@@ -50,14 +53,15 @@ export interface Endpoint extends Pick<GrpcOptions, "token" | "tls"> {
   address?: string;
 }
 
-export function endpointOf(options: GrpcOptions & { logger?: Logger }): Endpoint {
-  if (typeof options !== "object")
+export function endpointOf(given: GrpcOptions & { logger?: Logger }): Endpoint {
+  if (typeof given !== "object")
     throw new TypeError('invalid options: pass an object such as { balancer: "http://localhost:9090" }');
+  const options = withVariables(given);
   const { balancer = "localhost:9090", tokenFile, tls } = options;
   const url = urlOf(balancer, tls ? "https" : "http");
   if (!url)
     throw new TypeError(
-      `invalid balancer ${quote(balancer)}: pass an address such as "http://localhost:9090"`,
+      `invalid ${given.balancer === undefined ? "REPARTO_BALANCER" : "balancer"} ${quote(balancer)}: pass an address such as "http://localhost:9090"`,
     );
   if ("baseUrl" in options)
     throw new TypeError("baseUrl is for the HTTP port: pass the gRPC port as balancer");

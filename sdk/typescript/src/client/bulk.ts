@@ -1,0 +1,93 @@
+// Calls about all tasks that a filter selects. Each takes as many requests as the balancer needs.
+
+import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { quote } from "../check.js";
+import type { Reason } from "../errors.js";
+import type { Caller } from "./caller.js";
+import { filterOf, requireFilterFeatures } from "./filter.js";
+import { checkNames } from "./names.js";
+import type { BulkOptions, CallOptions, Filter } from "./options.js";
+
+/** What `cancelTasks`, `retryTasks` or `deleteTasks` has done. */
+export interface BulkResult {
+  /** The tasks that the filter selected, and that the call applies to. */
+  matched: number;
+  /** Those of them that it changed. Others have changed by themselves meanwhile. */
+  changed: number;
+  /** The tasks that `retryTasks` left out, because their functions keep an order by key. Retry them one by one. */
+  ordered: number;
+}
+
+/** The failed tasks of one function and reason. */
+export interface FailureGroup {
+  function: string;
+  reason: Reason;
+  tasks: number;
+  /** The task that failed last. */
+  last: { id: string; message: string; finishedAt: Date };
+}
+
+export interface FailureReasons {
+  /** The largest comes first. */
+  groups: FailureGroup[];
+  /** The tasks in groups beyond the largest 1,000. */
+  otherTasks: number;
+}
+
+export async function changeAll(
+  caller: Caller,
+  method: "cancelTasks" | "retryTasks" | "deleteTasks",
+  given: Filter,
+  options: BulkOptions,
+): Promise<BulkResult> {
+  checkNames.filter(given ?? null);
+  checkNames.bulk(options);
+  // On the wire an empty value is no condition, so it would change the tasks of all keys, for example.
+  for (const [name, value] of Object.entries(given))
+    if (value === "" || value === null)
+      throw new TypeError(`invalid ${name} ${quote(value)}: it would select all tasks: leave it out`);
+  const filter = filterOf(given);
+  const request = { filter, dryRun: !!options.dryRun, pageToken: "" };
+  const total = { matched: 0, changed: 0, ordered: 0 };
+  do {
+    const page = await caller.call({ signal: options.signal, single: true }, async (call) => {
+      await requireFilterFeatures(filter, caller);
+      return caller.tasks[method](request, call);
+    });
+    total.matched += Number(page.matched);
+    total.changed += Number(page.changed);
+    if ("ordered" in page) total.ordered += Number(page.ordered);
+    request.pageToken = page.nextPageToken;
+  } while (request.pageToken);
+  return total;
+}
+
+export async function failureReasons(
+  caller: Caller,
+  given: Filter,
+  options: CallOptions,
+): Promise<FailureReasons> {
+  checkNames.filter(given);
+  checkNames.call(options);
+  const filter = filterOf(given);
+  const request = { filter, pageToken: "" };
+  const groups = new Map<string, FailureGroup>();
+  let otherTasks = 0;
+  do {
+    const page = await caller.call({ signal: options.signal }, async (call) => {
+      await requireFilterFeatures(filter, caller);
+      return caller.tasks.listFailureReasons(request, call);
+    });
+    for (const { function: fn, reason, tasks, lastTaskId, lastMessage, lastTime } of page.reasons) {
+      const last = { id: lastTaskId, message: lastMessage, finishedAt: timestampDate(lastTime!) };
+      const name = `${fn} ${reason}`;
+      const group = groups.get(name) ?? { function: fn, reason, tasks: 0, last };
+      group.tasks += Number(tasks);
+      if (last.finishedAt > group.last.finishedAt) group.last = last;
+      groups.set(name, group);
+    }
+    otherTasks += Number(page.otherTasks);
+    request.pageToken = page.nextPageToken;
+  } while (request.pageToken);
+  return { groups: [...groups.values()].sort((a, b) => b.tasks - a.tasks), otherTasks };
+}

@@ -1,0 +1,40 @@
+// The conditions of a listing or a bulk call, and the features that they need.
+
+import { create } from "@bufbuild/protobuf";
+import { quote, string, strings } from "../check.js";
+import { TaskFilterSchema, type TaskFilter } from "../gen/reparto/v1/task_pb.js";
+import type { Caller } from "./caller.js";
+import { timestamp } from "./convert.js";
+import { stateOf } from "./info.js";
+import type { Filter } from "./options.js";
+
+export function filterOf(filter: Filter): TaskFilter {
+  const { state, waiting, metadata } = filter;
+  const text = (name: "function" | "key" | "owner" | "workerId" | "reason" | "idPrefix") =>
+    string(name, filter[name] === undefined ? "" : filter[name], 1024);
+  if (waiting !== undefined && waiting !== true)
+    throw new TypeError(`invalid waiting ${quote(waiting)}: pass true, or leave it out`);
+  return create(TaskFilterSchema, {
+    state: state ? stateOf(state) : undefined,
+    function: text("function"),
+    key: text("key"),
+    owner: text("owner"),
+    workerId: text("workerId"),
+    reason: text("reason"),
+    idPrefix: text("idPrefix"),
+    enqueuedFrom: timestamp("enqueuedFrom", filter.enqueuedFrom),
+    enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),
+    metadata: strings("metadata", metadata),
+    waiting,
+  });
+}
+
+/** Rejects if the balancer would ignore a condition, and so select too many tasks. */
+export async function requireFilterFeatures(filter: TaskFilter, caller: Caller): Promise<void> {
+  const { key, waiting, owner, workerId, reason, idPrefix, enqueuedFrom, enqueuedBefore, metadata } = filter;
+  if (key) await caller.require("key-filter", "the option key");
+  if (waiting) await caller.require("after", "the option waiting");
+  const hasMetadata = Object.keys(metadata).length > 0;
+  if (owner || workerId || reason || idPrefix || enqueuedFrom || enqueuedBefore || hasMetadata)
+    await caller.require("task-filters", "a filter other than state and function");
+}

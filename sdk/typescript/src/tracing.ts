@@ -2,12 +2,12 @@
 
 /** Makes the spans of tasks. Get one from `openTelemetry` of `@reparto/sdk/otel`. */
 export interface Tracing {
-  /** @internal Starts the span of a task that is sent, and puts it into the task's metadata. */
+  /** @internal Starts the span of a task that is sent. Its parent is the active span, or else the metadata's. */
   send(verb: "submit" | "enqueue", task: TracedTask): TaskSpan;
   /** @internal Starts the span of an attempt, as a child of the span in the task's metadata. */
   process(task: TracedTask & { attempt: number }, workerId: string): TaskSpan;
   /** @internal Stands for a span of another process, which also ends it. */
-  remote(carrier: Record<string, string>): TaskSpan;
+  remote(metadata: Record<string, string>): TaskSpan;
   /** @internal Returns the metadata with the active span. */
   inject(metadata: Record<string, string>): Record<string, string>;
   /** @internal Exports the spans that have ended, before the process exits. */
@@ -18,14 +18,14 @@ export interface TracedTask {
   readonly function: string;
   /** Empty if the balancer chooses it. */
   readonly taskId: string;
-  metadata: Record<string, string>;
+  readonly metadata: Record<string, string>;
 }
 
 export interface TaskSpan {
   /** Calls `action` with this span as the active one. */
   run<T>(action: () => T): T;
-  /** Returns its W3C context. */
-  carrier(): Record<string, string>;
+  /** Returns the metadata with this span. */
+  inject(metadata: Record<string, string>): Record<string, string>;
   end(outcome: SpanOutcome): void;
 }
 

@@ -31,16 +31,19 @@ test("npm pack holds the built code and nothing else, and that works with its de
   const packed = stdout.replaceAll("package/", "").trim().split("\n");
   expect(packed.sort()).toEqual(["CHANGELOG.md", "README.md", "package.json", ...built].sort());
 
-  for (const name of [...Object.keys(manifest.dependencies), "@types/node"]) {
+  function link(name: string) {
     mkdirSync(dirname(`${cwd}/node_modules/${name}`), { recursive: true });
     symlinkSync(resolve("node_modules", name), `${cwd}/node_modules/${name}`);
   }
+  for (const name of [...Object.keys(manifest.dependencies), "@types/node"]) link(name);
+  const imports = (paths: string[]) => paths.map((path) => `import "@reparto/sdk${path.slice(1)}";`).join("");
   writeFileSync(
     `${cwd}/main.mjs`,
-    Object.keys(manifest.exports)
-      .map((path) => `import "@reparto/sdk${path.slice(1)}";`)
-      .join(""),
+    imports(Object.keys(manifest.exports).filter((path) => path !== "./otel")),
   );
+  await run(process.execPath, ["main.mjs"], { cwd });
+  Object.keys(manifest.peerDependencies).forEach(link);
+  writeFileSync(`${cwd}/main.mjs`, imports(["./otel"]));
   await run(process.execPath, ["main.mjs"], { cwd });
 
   // Each TypeScript block of the README compiles against the packed types.

@@ -131,7 +131,7 @@ export class Processes {
       turn.child = child;
       const { assigned, deadline, span } = turn.job;
       const remainingMs = deadline - performance.now();
-      child.send({ kind: "run", assigned, remainingMs, limits: turn.host.limits, trace: span?.carrier() });
+      child.send({ kind: "run", assigned, remainingMs, limits: turn.host.limits, trace: span?.inject({}) });
     }
   }
 

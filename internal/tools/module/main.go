@@ -104,7 +104,7 @@ func newRenamer(old, path string) *renamer {
 	quoted := regexp.QuoteMeta(old)
 	return &renamer{
 		// A package path is preceded by nothing that could make it part of a longer path.
-		packages: regexp.MustCompile(`(^|[^\w./-])` + quoted + `/(client|cmd|gen|internal|repartotest|worker)\b`),
+		packages: regexp.MustCompile(`(^|[^\w./-])` + quoted + `/(client|cmd|gen|internal|repartotest|typed|worker)\b`),
 		// The lines of a go.mod: module, require, and replace of modules within the tree.
 		mod:  regexp.MustCompile(`(?m)^(module |\t|require |replace )` + quoted + `( |/|$)`),
 		path: strings.ReplaceAll(path, "$", "$$"),

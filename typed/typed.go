@@ -1,0 +1,105 @@
+// Package typed defines a function once, with the types of its payload and result, for its clients
+// and its workers. Both are encoded as JSON, so the other side may be in any language.
+//
+//	var Resize = typed.Define[Image, Thumb]("resize") // in a package that both import
+//
+//	worker.Run(ctx, conn, Resize.Handlers(resize), worker.Options{})
+//	thumb, err := Resize.Run(ctx, c, Image{URL: url}, client.DurableTask{})
+package typed
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"reparto/client"
+	"reparto/worker"
+)
+
+// Function is a function that takes an In and returns an Out.
+//
+// Its methods for clients take a task with further options, and set its Function and Payload. They
+// block and fail as those of client.Client do. They also fail if the task names another function
+// or has a payload, if the payload can't be encoded, or if the result can't be decoded.
+type Function[In, Out any] struct{ name string }
+
+// Define returns the function with this name.
+func Define[In, Out any](name string) Function[In, Out] { return Function[In, Out]{name} }
+
+// Name returns the function's name.
+func (f Function[In, Out]) Name() string { return f.name }
+
+// Handlers returns h as the handler of the function, as worker.JSON does. worker.Merge combines
+// those of several functions.
+func (f Function[In, Out]) Handlers(h func(ctx context.Context, t worker.Task, in In) (Out, error)) worker.Handlers {
+	return worker.Handlers{f.name: worker.JSON(h)}
+}
+
+// Submit submits a task and returns its result.
+func (f Function[In, Out]) Submit(ctx context.Context, c *client.Client, in In, t client.Task) (out Out, err error) {
+	if t.Payload, err = f.encode(in, t.Function, t.Payload); err != nil {
+		return out, err
+	}
+	t.Function = f.name
+	return f.Result(c.Submit(ctx, t))
+}
+
+// Enqueue stores a task and returns its ID, for Wait.
+func (f Function[In, Out]) Enqueue(ctx context.Context, c *client.Client, in In, t client.DurableTask) (id string, err error) {
+	if t, err = f.Task(in, t); err != nil {
+		return "", err
+	}
+	return c.Enqueue(ctx, t)
+}
+
+// Run stores a task and returns its result.
+func (f Function[In, Out]) Run(ctx context.Context, c *client.Client, in In, t client.DurableTask) (out Out, err error) {
+	if t, err = f.Task(in, t); err != nil {
+		return out, err
+	}
+	return f.Result(c.Run(ctx, t))
+}
+
+// Wait returns the result of an enqueued task, which must be one of this function.
+func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string) (Out, error) {
+	return f.Result(c.Wait(ctx, id))
+}
+
+// Task returns t with the function and the payload, for calls such as EnqueueAll and Chain.
+func (f Function[In, Out]) Task(in In, t client.DurableTask) (client.DurableTask, error) {
+	payload, err := f.encode(in, t.Function, t.Payload)
+	t.Function, t.Payload = f.name, payload
+	return t, err
+}
+
+// Result decodes what any call has returned for a task of this function. If err is not nil, it
+// returns that.
+func (f Function[In, Out]) Result(o client.Outcome, err error) (Out, error) {
+	var out, none Out
+	if err != nil {
+		return none, err
+	}
+	if len(o.Result) == 0 && isEmpty(out) { // a handler in another language has returned nothing
+		return none, nil
+	}
+	if err := json.Unmarshal(o.Result, &out); err != nil {
+		return none, fmt.Errorf("decode the result of task %s as that of %s: %w", o.TaskID, f.name, err)
+	}
+	return out, nil
+}
+
+func isEmpty(v any) bool {
+	_, empty := v.(struct{})
+	return empty
+}
+
+func (f Function[In, Out]) encode(in In, function string, payload []byte) ([]byte, error) {
+	if function != "" && function != f.name || len(payload) > 0 {
+		return nil, fmt.Errorf("the task for %s has a function or a payload of its own: leave both empty", f.name)
+	}
+	encoded, err := json.Marshal(in)
+	if err != nil {
+		return nil, fmt.Errorf("encode the payload of %s: %w", f.name, err)
+	}
+	return encoded, nil
+}

@@ -62,6 +62,8 @@ type TaskInfo struct {
 	// was lost.
 	FailedAttempts int `json:"failed_attempts"`
 	LostAttempts   int `json:"lost_attempts"`
+	// Progress is the latest report of the last attempt, if there is one. Only Get returns it.
+	Progress *Progress `json:"progress,omitempty"`
 	// NoRetry is why no attempt followed the last one, if the task has failed or expired.
 	NoRetry NoRetry `json:"no_retry,omitempty"`
 	// Attempts has the last 100 attempts, oldest first. List leaves out Attempts,
@@ -212,6 +214,7 @@ func infoOf(t *pb.Task) TaskInfo {
 		PayloadBlob: blobOf(t.GetPayloadBlob()), ResultBlob: blobOf(t.GetResultBlob()),
 		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(), NoRetry: noRetryOf(t.GetNoRetry()),
 		After: afterOf(t.GetAfter()), AfterCount: int(t.GetAfterCount()), Waiting: waitingOf(t.GetWaiting()), Cause: causeOf(t.GetCause()),
+		Progress: progressOf(t.GetProgress()),
 	}
 	for _, a := range t.GetAttempts() {
 		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}

@@ -25,7 +25,7 @@ func newCommand() *cobra.Command {
   client wait $(client enqueue sum 1,2,3,4,5)
   client submit --help`,
 	}
-	c.AddCommand(newSubmit(), newRun(), newEnqueue(), newWait(), newWatch(), newGet(), newList(), newCancel(), newRetry(), newDelete(), newExplain(), newSchedule(),
+	c.AddCommand(newSubmit(), newRun(), newEnqueue(), newWait(), newOutput(), newWatch(), newGet(), newList(), newCancel(), newRetry(), newDelete(), newExplain(), newSchedule(),
 		newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain(), newLegacy(), newCompare(), newDoctor(), newToken(), newStore(), newBlobs())
 	return c
 }

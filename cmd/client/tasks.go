@@ -129,6 +129,7 @@ func (c *caller) show(t client.TaskInfo) error {
 		}
 	}
 	add("key", clean(t.Key), t.Key != "")
+	add("progress", progressText(t.Progress), t.Progress != nil)
 	add("may run", at(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())
 	add("expires", at(t.ExpireAt), t.Finished.IsZero())
 	add("finished", at(t.Finished), !t.Finished.IsZero())

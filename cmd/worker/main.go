@@ -34,6 +34,8 @@ type flags struct {
 	slots        int
 	prefetch     int
 	execs        []string
+	execLog      bool
+	execEmit     bool
 	builtin      bool
 	functions    []string
 	drainTimeout time.Duration
@@ -64,6 +66,10 @@ attempt, and any other is a failure, whose message is the last line of standard
 error. If the shell can't find or run the command (127, 126), there is another
 attempt, perhaps at another worker. Payload and result may have any size, if the
 balancer has a blob store (see docs/guides/payloads.md).
+
+The end of standard error is a failure's stack, which 'client get' shows. With
+--exec-log and --exec-emit, 'client run --follow' and 'client output' show a
+command's standard error and output while it runs.
 
 The command's environment has REPARTO_TASK_ID, REPARTO_TASK_FUNCTION,
 REPARTO_TASK_ATTEMPT, and the metadata as JSON in REPARTO_TASK_METADATA. For a
@@ -113,6 +119,8 @@ func newFlags() (*cobra.Command, *flags) {
 	s.IntVar(&f.slots, "slots", 0, "how many tasks at once, 1 to 65536, for each balancer (default 512, but as many as CPUs with --exec)")
 	s.IntVar(&f.prefetch, "prefetch", 0, "how many more tasks to hold ready; for very short tasks")
 	s.StringArrayVar(&f.execs, "exec", nil, "offer `NAME=COMMAND`; may be repeated")
+	s.BoolVar(&f.execLog, "exec-log", false, "also send a command's standard error to its task, as log lines")
+	s.BoolVar(&f.execEmit, "exec-emit", false, "also send a command's standard output to its task while it runs, as data")
 	s.BoolVar(&f.builtin, "builtin", false, "with --exec, offer the built-in functions too")
 	s.StringSliceVar(&f.functions, "functions", nil, "offer only these built-in functions, separated by commas")
 	s.DurationVar(&f.drainTimeout, "drain-timeout", 30*time.Second, "how long running tasks may take after SIGTERM; 0: no limit")

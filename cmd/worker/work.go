@@ -152,7 +152,7 @@ func newID() string {
 // --log classic, which logs their payloads. The flags complete the options o.
 func (f *flags) handlers(o functions.ExecOptions, streams map[string]worker.StreamHandler) (worker.Handlers, error) {
 	h, log := worker.Handlers{}, o.Log
-	o.KillAfter, o.MaxOutput = f.killAfter, f.maxOutput
+	o.KillAfter, o.MaxOutput, o.TaskLog, o.Emit = f.killAfter, f.maxOutput, f.execLog, f.execEmit
 	if len(f.execs) == 0 || f.builtin {
 		h = functions.BuiltIn()
 		if f.log.Classic() {

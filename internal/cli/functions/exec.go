@@ -58,6 +58,10 @@ type ExecOptions struct {
 	// Log receives standard error, one line at a time, at level INFO. Nil: it is
 	// dropped.
 	Log *slog.Logger
+	// TaskLog also sends each line of standard error to the task's output, whatever MaxLog is.
+	TaskLog bool
+	// Emit also sends standard output to the task's output, as data.
+	Emit bool
 }
 
 func (o ExecOptions) complete() ExecOptions {
@@ -106,9 +110,11 @@ func ParseExec(spec string) (name, command string, err error) {
 //
 // Exit status 0 means success, 75 a failure with a request for another attempt, and any
 // other a final failure. The failure's message is the last line of standard error, its
-// reason EXIT_STATUS. If the command can't be started (the shell exits with 126, not
-// executable, or 127, not found), another attempt is requested too, because another
-// worker may have the command: reason EXEC_FAILED.
+// stack the end of that, and its reason EXIT_STATUS.
+//
+// If the command can't be started (the shell exits with 126, not executable, or 127, not
+// found), another attempt is requested too, because another worker may have the command:
+// reason EXEC_FAILED.
 //
 // When ctx ends, the command and all processes it has started get SIGTERM, and after
 // KillAfter SIGKILL. Processes that still run after the command has ended are killed,
@@ -145,7 +151,7 @@ func (o ExecOptions) run(ctx context.Context, command string, t worker.Task, pay
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stdout := &resultWriter{to: result, limit: o.MaxOutput, stop: cancel}
-	stderr := &lineLogger{ctx: ctx, room: o.MaxLog, log: o.Log.With("task_id", t.ID, "function", t.Function, "attempt", t.Attempt)}
+	stderr := &lineLogger{ctx: ctx, toTask: o.TaskLog, room: o.MaxLog, log: o.Log.With("task_id", t.ID, "function", t.Function, "attempt", t.Attempt)}
 
 	inputs, err := writeInputs(ctx, t.Inputs)
 	switch {
@@ -157,14 +163,22 @@ func (o ExecOptions) run(ctx context.Context, command string, t worker.Task, pay
 		return err
 	}
 
+	endData := func() error { return nil }
+	if o.Emit {
+		data := startEmitter(ctx)
+		stdout.to, endData = io.MultiWriter(result, data), data.close
+	}
 	started := time.Now()
 	status, err := o.execute(ctx, command, append(o.environment(t), inputsVariable+"="+inputs), payload, stdout, stderr)
-	if e, ok := errors.AsType[*startError](err); ok {
-		return notStarted(ctx, e.err)
-	}
 	stderr.close()
+	if unsent := endData(); stdout.failed == nil && ctx.Err() == nil {
+		stdout.failed = unsent
+	}
+	if e, ok := errors.AsType[*startError](err); ok {
+		return worker.WithStack(notStarted(ctx, e.err), "")
+	}
 	o.Log.Debug("command ended", "task_id", t.ID, "function", t.Function, "status", status, "took", time.Since(started))
-	return o.result(ctx, status, err, stdout, stderr)
+	return worker.WithStack(o.result(ctx, status, err, stdout, stderr), stderr.end())
 }
 
 // environment returns the command's environment.

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+
+	"reparto/worker"
 )
 
 var errOutput = errors.New("the command wrote too much")
@@ -60,13 +62,34 @@ const maxLine = 4 << 10
 type lineLogger struct {
 	ctx     context.Context // of the task that the output belongs to
 	log     *slog.Logger
+	toTask  bool   // lines also go to the task's output
+	tail    []byte // the end of all that was written; at most 2 × maxTail bytes
 	room    int
 	line    []byte // an incomplete line
 	last    string
 	dropped int // bytes
 }
 
+// maxTail is how much of standard error a failure has as its stack, in bytes.
+const maxTail = 8 << 10
+
+// end returns the end of what was written, from the start of a line if it has one.
+func (l *lineLogger) end() string {
+	text := strings.TrimRight(strings.ToValidUTF8(string(l.tail), "\uFFFD"), " \r\n")
+	if len(text) <= maxTail {
+		return text
+	}
+	text = text[len(text)-maxTail:]
+	if _, lines, ok := strings.Cut(text, "\n"); ok {
+		return lines
+	}
+	return strings.ToValidUTF8(text, "")
+}
+
 func (l *lineLogger) Write(p []byte) (int, error) {
+	if l.tail = append(l.tail, p...); len(l.tail) > 2*maxTail {
+		l.tail = append(l.tail[:0], l.tail[len(l.tail)-3*maxTail/2:]...)
+	}
 	for rest := p; len(rest) > 0; {
 		part, after, ended := bytes.Cut(rest, []byte{'\n'})
 		if keep := min(len(part), maxLine-len(l.line)); keep > 0 {
@@ -83,6 +106,9 @@ func (l *lineLogger) Write(p []byte) (int, error) {
 }
 
 func (l *lineLogger) endLine() {
+	if l.toTask {
+		worker.Log(l.ctx, string(l.line))
+	}
 	line := strings.TrimSpace(strings.ToValidUTF8(string(l.line), "\uFFFD"))
 	l.line = l.line[:0]
 	if line == "" {
@@ -101,7 +127,9 @@ func (l *lineLogger) endLine() {
 // close logs an incomplete last line and the number of dropped bytes. Do not write
 // after close.
 func (l *lineLogger) close() {
-	l.endLine()
+	if len(l.line) > 0 {
+		l.endLine()
+	}
 	if l.dropped > 0 {
 		l.log.WarnContext(l.ctx, "standard error was cut", "dropped_bytes", l.dropped)
 	}

@@ -23,6 +23,9 @@ func BuiltIn() worker.Handlers {
 	return worker.Handlers{"echo": Echo, "sleep": Sleep, "sum": Sum}
 }
 
+// badPayload marks err as the client's mistake, which needs no stack and no line in the worker's log.
+func badPayload(err error) error { return worker.WithStack(worker.Fatal(err), "") }
+
 // Echo returns the payload unchanged.
 func Echo(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil }
 
@@ -31,7 +34,7 @@ func Echo(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, 
 func Sleep(ctx context.Context, t worker.Task) ([]byte, error) {
 	d, err := time.ParseDuration(strings.TrimSpace(string(t.Payload)))
 	if err != nil || d < 0 {
-		return nil, fmt.Errorf("%s is not a time to sleep; give one such as 250ms, 2s or 1m30s", quote(string(t.Payload)))
+		return nil, badPayload(fmt.Errorf("%s is not a time to sleep; give one such as 250ms, 2s or 1m30s", quote(string(t.Payload))))
 	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()

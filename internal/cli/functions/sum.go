@@ -41,7 +41,7 @@ func Sum(ctx context.Context, t worker.Task) ([]byte, error) {
 		}
 		n, ok := parseInt(item)
 		if !ok {
-			return nil, invalidLiteral(item)
+			return nil, badPayload(invalidLiteral(item))
 		}
 		large = addTo(large, n)
 	}

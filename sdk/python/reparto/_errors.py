@@ -169,3 +169,19 @@ class Retry(Exception):
         super().__init__(message)
         self.after = seconds("after", after)
         self.reason = reason
+
+
+class ProcessDied(RepartoError):
+    """The process of a handler has crashed, or was ended because it used too much memory.
+
+    The attempt fails. Name this class in `retry_on` to ask for another; error hooks get it too.
+
+    Attributes:
+        reason: "PROCESS_DIED" or "MEMORY_EXCEEDED".
+        stack: Where a crashed handler was, if Python could still tell.
+    """
+
+    def __init__(self, message: str = "", *, reason: str = "PROCESS_DIED", stack: str = "") -> None:
+        super().__init__(message)
+        self.reason = reason
+        self.stack = stack

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import os
 import tempfile
 from pathlib import Path
 from typing import Any, Awaitable, Callable, Mapping
@@ -21,19 +22,26 @@ from .v1.payload_pb2 import PrepareUploadRequest
 
 
 class Executor:
-    """Owns the threads of plain handlers, and the connection for blobs."""
+    """Owns the threads of plain handlers, and the connection for blobs.
+
+    With `threads`, all plain handlers share these.
+    """
 
     def __init__(
-        self, settings: Settings, handlers: Mapping[str, Handler], limits: Answers
+        self,
+        settings: Settings,
+        handlers: Mapping[str, Handler],
+        limits: Answers,
+        threads: Threads | None = None,
     ) -> None:
         self._settings = settings
         self._limits = limits
         #: Whether the pool may call an async handler itself, instead of `run`.
-        self.direct = not settings.tracing and not settings.hooks.middleware
+        self.direct = not (settings.tracing or settings.hooks.middleware or settings.limits)
         self._unary = Unary(settings.endpoint, ConnectTimeout(60))
         self._blobs = Blobs(self._unary)
         self._pools = {
-            handler.pool_owner: Threads(name, handler.threads or settings.slots)
+            handler.pool_owner: threads or Threads(name, handler.threads or settings.slots)
             for name, handler in handlers.items()
             if not handler.is_async
         }
@@ -57,7 +65,7 @@ class Executor:
             if handler.takes_file:
                 cleanup.enter_context(payload)
             if any(input.HasField("result_download") for input in ctx._assignment.inputs):
-                directory = tempfile.TemporaryDirectory(prefix="reparto-inputs-")
+                directory = tempfile.TemporaryDirectory(prefix=inputs_prefix(os.getpid()))
                 await self._download_inputs(ctx, Path(cleanup.enter_context(directory)))
             if self._settings.hooks.middleware:
                 call = self._settings.hooks.wrap(functools.partial(self._call, handler))
@@ -138,6 +146,11 @@ class Executor:
                     await self._blobs.download_to(input.result_download, files[position])
                 except NoVerdict as error:
                     raise _transfer_failed(f"input {input.task_id}", error) from None
+
+
+def inputs_prefix(pid: int) -> str:
+    """Return how the temporary directories of a process begin."""
+    return f"reparto-inputs-{pid}-"
 
 
 def _call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:

@@ -6,7 +6,7 @@ import traceback
 from collections.abc import Iterator
 
 from ._context import Context
-from ._errors import Fail, Retry
+from ._errors import Fail, ProcessDied, Retry
 from ._exits import from_signal
 from ._handler import Handler
 from ._stack import stack_of
@@ -37,6 +37,8 @@ def failure_of(error: BaseException, ctx: Context, handler: Handler | None = Non
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
     if reason := ctx.cancel_reason or (not ctx.time_remaining and ctx._timeout_reason()):
         return cancellation(reason)
+    if isinstance(error, ProcessDied):
+        return _death(error, ctx, handler)
     errors = list(_leaves(error))
     unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
     if unexpected:
@@ -84,6 +86,15 @@ def log_error(error: BaseException, message: str, *args: object) -> None:
         log.error(f"{message}\n%s", *args, shorten(lines, 4 * _MESSAGE_BYTES).rstrip())
     except Exception:  # the exception's own code has failed
         log.error(f"{message}: %s", *args, type(error).__name__)
+
+
+def _death(error: ProcessDied, ctx: Context, handler: Handler | None) -> Failure:
+    text = f"{error}\n{error.stack}".rstrip()
+    log.error("task %s of %s failed: %s", ctx.task_id, ctx.function, text)
+    failure = Failure(reason=error.reason, message=str(error), stack=error.stack)
+    if handler and handler.policy.matches(error):
+        failure.retry, failure.retry_after_ms = True, milliseconds(handler.policy.wait(ctx.attempt))
+    return failure
 
 
 def _intended(errors: list[BaseException]) -> Failure:
@@ -143,7 +154,7 @@ def _parts(
 
 def _name(error: BaseException) -> str:
     kind = type(error)
-    own = kind.__module__ in ("builtins", "__main__")
+    own = kind.__module__ in ("builtins", "__main__", "__mp_main__")
     return kind.__qualname__ if own else f"{kind.__module__}.{kind.__qualname__}"
 
 

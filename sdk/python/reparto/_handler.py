@@ -40,6 +40,7 @@ class Handler:
         """`declared` has the types of payload and result, if they replace the annotations."""
         takes_declared, returns_declared = declared or (codec, codec)
         self.name: str = getattr(function, "__qualname__", repr(function))
+        self.function = function
         self.threads = threads
         self.policy = policy or RetryPolicy()
         self.pool_owner: object = self  # handlers with the same owner share their threads

@@ -36,6 +36,7 @@ class Method(Handler):
     def __init__(self, target: Any, interceptors: Sequence[Any], threads: int | None) -> None:
         super().__init__(lambda payload: payload, threads=threads)
         self.name = getattr(target.unary_unary, "__qualname__", repr(target.unary_unary))
+        self.function = target.unary_unary
         self._blocking = any(not is_async(each.intercept_service) for each in interceptors)
         if self._blocking and is_async(target.unary_unary):
             raise TypeError(f"the method {self.name} is async: use grpc.aio.ServerInterceptor")

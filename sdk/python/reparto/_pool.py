@@ -19,8 +19,9 @@ from ._handler import Handler
 from ._handler_clients import HandlerClients
 from ._isolation import reuse_check
 from ._output import Outputs
+from ._processes.pool import Processes
 from ._settings import Settings
-from ._threads import resolve
+from ._threads import Threads, resolve
 from ._wire import result_frame
 from .v1 import worker_pb2 as pb
 
@@ -37,11 +38,19 @@ class Pool:
     Once a handler suspends or changes that task, the rest of the batch get one each.
     """
 
-    def __init__(self, settings: Settings, handlers: Mapping[str, Handler]) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        handlers: Mapping[str, Handler],
+        outputs: Outputs | None = None,
+        threads: Threads | None = None,
+    ) -> None:
+        """A child process brings its own `outputs`, and the `threads` for plain handlers."""
         self.handlers = handlers
         self.answers = _answers.Answers()
         self._settings = settings
-        self._executor = Executor(settings, handlers, self.answers)
+        self._executor = Executor(settings, handlers, self.answers, threads)
+        self.processes = Processes(settings, handlers, self.answers) if settings.limits else None
         self._clients = HandlerClients(settings.client_address, settings.client_options)
         self._loop = asyncio.get_running_loop()
         # Each handler begins with a copy of these, not with those of the handler before it.
@@ -50,7 +59,7 @@ class Pool:
         self._running: dict[int, Context] = {}  # those with a slot
         self._batch: list[Context] = []  # those of them that begin in the next turn of the loop
         self._idle: asyncio.Future[None] | None = None  # for `close`
-        self.outputs = Outputs(self._running, self.answers)
+        self.outputs = outputs or Outputs(self._running, self.answers)
         self._cancelled: dict[Context, float] = {}  # when; only those that may still run
         self._outliving: set[Context] = set()  # those of them that have been logged
         self._giving_back = False
@@ -73,12 +82,12 @@ class Pool:
                 stack.enter_context(_capture.captured(self.outputs))
             yield
 
-    def add(self, tasks: Sequence[pb.AssignTask]) -> None:
+    def add(self, tasks: Sequence[pb.AssignTask], received: float | None = None) -> None:
         """Accept the tasks of a frame. Raise ValueError if they violate the protocol."""
         # After a break, the balancer may not know all the tasks that are here.
         if self.unfinished + len(tasks) > 2 * self._settings.capacity:
             raise ValueError("it assigned far more tasks than this worker accepts")
-        self._admit(tasks)
+        self._admit(tasks, received or time.monotonic())
         if self._giving_back:
             self.give_back()
 
@@ -144,6 +153,8 @@ class Pool:
                 await asyncio.wait([self._idle], timeout=timeout)
         finally:
             self._executor.close()
+            if self.processes:
+                await self.processes.close()
             await self._clients.close()
 
     def claims(self) -> Iterator[pb.RunningTask]:
@@ -160,8 +171,8 @@ class Pool:
                 return f"the handler {handler.name} of {ctx.function} (task {ctx.task_id})"
         return "the code below"
 
-    def _admit(self, tasks: Sequence[pb.AssignTask]) -> None:
-        now, slots = time.monotonic(), self._settings.slots
+    def _admit(self, tasks: Sequence[pb.AssignTask], now: float) -> None:
+        slots = self._settings.slots
         clients, outputs, report = self._clients, self.outputs, self.outputs.progress
         running, waiting, batch = self._running, self._waiting, self._batch
         for task in tasks[:]:
@@ -230,6 +241,8 @@ class Pool:
                         frame = result_frame(task.task_id, task.attempt, token, result)
                     else:
                         frame = _answers.frame_for(ctx, await self._executor.store(result, ctx))
+                elif self.processes:
+                    frame = await self.processes.run(handler, ctx)
                 else:
                     frame = _answers.frame_for(ctx, await self._executor.run(handler, ctx))
                 answers.add(token, self.outputs.finish(token, frame) if with_output else frame)

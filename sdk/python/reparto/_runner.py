@@ -118,7 +118,7 @@ class Runner:
         self._timer = self.loop.call_later(_TICK, self._tick)
         try:
             with self._pool.installed():
-                await self._serve()
+                await (self._serve_with_processes() if self._pool.processes else self._serve())
         except WorkerError as error:
             log.error("%s", error)  # within `async with`, it may be raised only much later
             raise
@@ -126,6 +126,20 @@ class Runner:
             self._timer.cancel()
             self._watchdog.close()
             await self._pool.close(0 if self._given_up.done() else _GRACE)
+
+    async def _serve_with_processes(self) -> None:
+        """Register once all processes are ready, and give the tasks back if none is left."""
+        processes = self._pool.processes
+        assert processes
+        processes.broken.add_done_callback(lambda _: self._abandon())
+        await asyncio.wait([processes.started, self._stopping], return_when=asyncio.FIRST_COMPLETED)
+        await self._serve()
+        if processes.broken.done():
+            raise WorkerError(processes.broken.result())
+
+    def _abandon(self) -> None:
+        self.stop()
+        self._cancel_at = 0
 
     async def _serve(self) -> None:
         redial, refusals, name = Redial(), Refusals(self._proven), f"worker {self._settings.id}"

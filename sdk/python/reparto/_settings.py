@@ -9,6 +9,8 @@ from ._blobs import IN_MEMORY
 from ._endpoint import Endpoint
 from ._hooks import Hooks
 from ._options import ClientOptions
+from ._processes.limits import Limits
+from ._source import Source
 from ._text import quote
 from ._tracing import Tracing
 
@@ -31,6 +33,8 @@ class Settings:
     client_options: ClientOptions
     capture_logs: bool
     hooks: Hooks
+    limits: Limits | None  # None: handlers run in this process
+    source: Source | None = None  # for the processes
 
     def __post_init__(self) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._:@-]{0,128}", self.id):

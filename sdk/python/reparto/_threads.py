@@ -83,3 +83,15 @@ class Threads:
         while call := self._calls.get():
             call()
             del call  # an idle thread keeps no payload in memory
+
+
+class OwnThread(Threads):
+    """A pool of the one thread that calls `work`."""
+
+    def __init__(self) -> None:
+        super().__init__("", 1)
+        self._started = 1
+
+    def work(self) -> None:
+        """Run the calls until `close`."""
+        self._work()

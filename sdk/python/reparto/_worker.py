@@ -12,7 +12,7 @@ import threading
 import time
 from typing import Any, Callable, Iterator, Mapping, TypeVar, overload
 
-from . import _environment, _green, _keywords, _lookup
+from . import _environment, _green, _keywords, _lookup, _reload, _source
 from ._codecs import Codec
 from ._endpoint import TLS, Endpoint, refuse_fork
 from ._environment import DEFAULT_ADDRESS
@@ -21,6 +21,7 @@ from ._function import Function, Implements, Target, register
 from ._handler import Handler
 from ._hooks import ErrorHook, Hooks, Middleware
 from ._options import Backoff, ClientOptions
+from ._processes import limits
 from ._retry_policy import RetryOn, RetryPolicy
 from ._runner import Runner
 from ._runners import Runners
@@ -36,6 +37,7 @@ R = TypeVar("R")
 M = TypeVar("M", bound=Middleware)
 H = TypeVar("H", bound=ErrorHook)
 
+_SLOTS = 64
 _SAME_SIGNAL = 0.5  # seconds; a terminal and a launcher may both pass on one Ctrl-C
 
 
@@ -55,6 +57,13 @@ class Worker:
         slots: How many handlers run at once, 1 to 65,536.
         prefetch: How many further tasks wait in this worker. No other worker can run them, so use
             it only for very short tasks. Together with `slots` at most 65,536.
+        processes: Run handlers in this many child processes, 1 to 1,024, with one task in each; the
+            slots are then as many. A crash, a cancellation or a timeout ends only that process,
+            and a new one replaces it. Each imports the program again, so the worker and its
+            handlers must be at the top level of modules.
+        max_tasks: Replace a process after this many tasks.
+        max_memory: End a process, and fail its attempt with MEMORY_EXCEEDED, when it has more
+            resident memory than this: bytes, or a text such as "500MiB". Only on Linux.
         drain_timeout: How long a stopping worker continues with its tasks. Then it cancels them,
             gives them back to the balancer, and ends about a second later. None: no limit.
         stall_timeout: How long the worker keeps its tasks while the event loop is blocked. Then
@@ -79,8 +88,11 @@ class Worker:
         *,
         all_addresses: bool = False,
         id: str | None = None,
-        slots: int = 64,
+        slots: int = _SLOTS,
         prefetch: int = 0,
+        processes: int | None = None,
+        max_tasks: int | None = None,
+        max_memory: int | str | None = None,
         drain_timeout: Duration | None = 25,
         stall_timeout: Duration = 60,
         max_payload: int | None = None,
@@ -98,10 +110,13 @@ class Worker:
         address, access = _environment.complete(address, given)
         endpoint = _environment.endpoint(address, access)
         access["tracer_provider"] = tracer_provider
+        process_limits = limits.checked(processes, max_tasks, max_memory)
+        if processes and slots not in (_SLOTS, processes):
+            raise ValueError(f"slots is {quote(slots)}, but each process is one slot: leave it out")
         self._settings = Settings(
             endpoint,
             id=id or "",
-            slots=slots,
+            slots=processes or slots,
             prefetch=prefetch,
             labels=dict(labels or {}),
             build=build,
@@ -113,6 +128,7 @@ class Worker:
             client_options=access,
             capture_logs=capture_logs,
             hooks=Hooks(),
+            limits=process_limits,
         )
         self._handlers: dict[str, Handler] = {}
         if all_addresses:
@@ -236,12 +252,24 @@ class Worker:
         self._settings.hooks.add_error_hook(hook)
         return hook
 
-    def run(self) -> None:
+    def run(self, *, reload: bool = False) -> None:
         """Work on a new event loop, and block until the worker has stopped.
 
         In the main thread, SIGINT or SIGTERM drains the worker, and a further signal ends the
         process at once, unless it comes within 0.5 s of the first. Errors are those of `serve`.
+
+        Args:
+            reload: For development, in the main thread. Run this program's command in a second
+                process, and drain and restart that whenever a Python file changes: in the current
+                directory, or in a package that has handlers.
         """
+        if _source.intercept_run:
+            _source.intercept_run(self)
+        if reload and not _reload.is_supervised():
+            modules = ["__main__", *map(_source.module_of, self._functions())]
+            if status := _reload.supervise(_reload.directories(modules)):
+                raise SystemExit(status)
+            return
         refuse_fork()
         _green.prepare()
         if asyncio._get_running_loop():
@@ -264,8 +292,9 @@ class Worker:
 
         Raises:
             WorkerError: The balancer refused the worker, for its credentials for example; or
-                tasks were left unanswered after the drain timeout.
-            RuntimeError: The worker has no handlers or is running, or the process was forked.
+                tasks were left unanswered after the drain timeout; or its processes don't start.
+            RuntimeError: The worker has no handlers or is running, or the process was forked; or
+                the worker has processes, and they could not import it.
         """
         async with self:
             await asyncio.wait([self._started().task])
@@ -277,7 +306,11 @@ class Worker:
             raise RuntimeError("the worker is running already: make one for each event loop")
         if not self._handlers:
             raise RuntimeError('the worker has no handlers: add one with @worker.task("name")')
+        if _source.intercept_run:
+            raise RuntimeError('the import starts a worker: use `if __name__ == "__main__":`')
         settings = dataclasses.replace(self._settings, id=self._settings.id or random_id())
+        if settings.limits and not settings.source:
+            settings = dataclasses.replace(settings, source=_source.find(self, self._functions()))
         if self._all_addresses:
             self._runner = Runners(settings, self._handlers)
         else:
@@ -327,6 +360,10 @@ class Worker:
         if function in self._handlers:
             raise ValueError(f"the function {function!r} has a handler already")
         self._handlers[function] = handler
+
+    def _functions(self) -> list[object]:
+        hooks, handlers = self._settings.hooks, self._handlers.values()
+        return [*(handler.function for handler in handlers), *hooks.middleware, *hooks.on_error]
 
     def _refuse_running(self) -> None:
         if self._running():

@@ -1,0 +1,209 @@
+"""One child process, as its parent sees it."""
+
+import asyncio
+import contextlib
+import glob
+import logging
+import os
+import re
+import shutil
+import signal
+import socket
+import sys
+import tempfile
+import threading
+from typing import Any
+
+from .._answers import Answers
+from .._context import Context
+from .._errors import ProcessDied
+from .._executor import inputs_prefix
+from .._stack import bounded
+from .._threads import post, resolve
+from ..v1 import worker_pb2 as pb
+from .pipe import ParentEnd
+from .spawn import describe_exit, interpreter, spawn
+
+_CANCEL_GRACE = 0.5  # seconds for a cancelled handler to clean up; a stopping worker waits for 1
+_EXIT_GRACE = 5.0  # seconds for atexit, where a tracer sends its last spans
+_MEMORY_PERIOD = 0.025
+
+_BOOT = f"import sys; sys.path[:] = sys.argv[1:]; from {__package__}.child import main; main()"
+
+
+class Process:
+    """Starts when it is created, or raises OSError. Await `serve` then, and don't cancel it."""
+
+    def __init__(self, max_memory: int) -> None:
+        self._loop = asyncio.get_running_loop()
+        #: Gets "" once the process can take tasks, or else why it can't.
+        self.started: asyncio.Future[str] = self._loop.create_future()
+        self.tasks = 0
+        self.usable = True  # it has not ended, and is not about to
+        self._max_memory = max_memory
+        self._memory_at_start = 0
+        self._overrun = ""
+        self._ctx: Context | None = None
+        self._answer: asyncio.Future[bytes | ProcessDied] | None = None
+        self._exit: asyncio.Future[str] = self._loop.create_future()
+        self._closed: asyncio.Future[None] = self._loop.create_future()
+        self._pipe = ParentEnd(self._receive, lambda: resolve(self._closed, None))
+        with contextlib.ExitStack() as resources:
+            self._crash = resources.enter_context(tempfile.TemporaryFile())
+            self._socket, theirs = socket.socketpair()
+            resources.enter_context(self._socket)
+            with theirs:
+                command = [*interpreter(), "-c", _BOOT, *map(str, sys.path)]
+                fds = theirs.fileno(), self._crash.fileno()
+                self.pid, lifeline = spawn(command, os.environ, fds, apart=True)
+            resources.callback(os.close, lifeline)
+            threading.Thread(target=self._reap, name="reparto-process", daemon=True).start()
+            self._resources = resources.pop_all()
+
+    async def serve(self, setup: dict[str, Any]) -> str:
+        """Pass messages until the process has ended, and return how it did."""
+        with self._resources:
+            try:
+                await self._loop.create_unix_connection(lambda: self._pipe, sock=self._socket)
+                self._pipe.send(setup)
+                ends: list[asyncio.Future[Any]] = [self._exit, self._closed]
+                await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+                self.retire()
+                how = await asyncio.shield(self._exit)
+            finally:
+                self.kill()
+            with contextlib.suppress(OSError):  # a process that it forked may have the other end
+                self._socket.shutdown(socket.SHUT_RD)
+            await self._closed
+            self._crash.seek(0)
+            stack = bounded(self._crash.read(1 << 20).decode(errors="replace"))
+        resolve(self.started, f"it {how}\n{stack}".rstrip())
+        if self._answer:
+            self._remove_inputs()
+            reason = "MEMORY_EXCEEDED" if self._overrun else "PROCESS_DIED"
+            message = f"the handler's process {self._overrun or how}"
+            resolve(self._answer, ProcessDied(message, reason=reason, stack=stack))
+        return how
+
+    async def run(self, ctx: Context, limits: Answers) -> bytes:
+        """Return the encoded answer to an assignment, or raise ProcessDied."""
+        self.tasks += 1
+        self._ctx, self._answer = ctx, self._loop.create_future()
+        ctx._interruptible, ctx._on_cancel = False, self._cancel
+        sizes = limits.max_result, limits.max_message, limits.min_blob
+        self._pipe.send(("task", ctx._assignment.SerializeToString(), ctx._received, sizes))
+        if self._max_memory:
+            self._loop.call_later(_MEMORY_PERIOD, self._watch_memory, self.tasks)
+        try:
+            answer = await self._answer
+        except BaseException:
+            self.kill()
+            raise
+        finally:
+            self._ctx = self._answer = ctx._on_cancel = None
+            ctx._interruptible = True
+        if isinstance(answer, ProcessDied):
+            raise answer
+        if ctx.cancelled or self._is_nearly_full():
+            self.retire()
+        return answer
+
+    def retire(self) -> None:
+        """Ask the process to exit, and kill it if it does not, or is still starting."""
+        if not self.started.done() and not self._closed.done():
+            self.kill()
+        elif self.usable:
+            self.usable = False
+            self._pipe.send(("exit",))
+            self._kill_after(_EXIT_GRACE)
+
+    def kill(self) -> None:
+        self.usable = False
+        if not self._exit.done():
+            self._kill_group()
+
+    def _kill_after(self, seconds: float) -> None:
+        timer = self._loop.call_later(seconds, self.kill)
+        self._exit.add_done_callback(lambda _: timer.cancel())
+
+    def _kill_group(self) -> None:
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self.pid, signal.SIGKILL)
+
+    def _reap(self) -> None:
+        try:
+            how = describe_exit(os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1]))
+        except ChildProcessError:  # the program ignores SIGCHLD, or has waited for all children
+            how = "has ended"
+        self._kill_group()  # the programs that its handlers have started
+        post(self._loop, resolve, self._exit, how)
+
+    def _cancel(self) -> None:
+        assert self._ctx
+        self._pipe.send(("cancel", self._ctx._assignment.token, self._ctx.cancel_reason))
+        self._loop.call_later(_CANCEL_GRACE, self._kill_if_busy)
+
+    def _kill_if_busy(self) -> None:
+        if self._ctx:
+            self.kill()
+
+    def _receive(self, kind: str, *fields: Any) -> None:
+        if kind == "record":
+            logging.getLogger(fields[0]["name"]).handle(logging.makeLogRecord(fields[0]))
+        elif kind == "unfit":
+            resolve(self.started, fields[0])
+        elif kind == "ready":
+            self._memory_at_start = self._memory("VmRSS")
+            over = self._check_memory()
+            resolve(self.started, f"it {self._overrun} before its first task" if over else "")
+        elif kind == "answer":
+            if self._answer and not self._check_memory():
+                resolve(self._answer, fields[0])
+        elif self._ctx and fields[0] == self._ctx._assignment.token:
+            self._pass_output(self._ctx, kind, fields[1])
+
+    def _pass_output(self, ctx: Context, kind: str, content: Any) -> None:
+        assert ctx._sink
+        if kind == "progress":
+            ctx._report(pb.Progress.FromString(content))
+        elif kind == "log":
+            ctx._sink.log(ctx, content)
+        elif not ctx.cancelled:
+            taken = "taken", ctx._assignment.token
+            if blocked := ctx._sink.emit(ctx, content):
+                blocked.add_done_callback(
+                    lambda done: None if done.exception() else self._pipe.send(taken)
+                )
+            else:
+                self._pipe.send(taken)
+
+    def _watch_memory(self, task: int) -> None:
+        if self._ctx and task == self.tasks and not self._check_memory():
+            self._loop.call_later(_MEMORY_PERIOD, self._watch_memory, task)
+
+    def _check_memory(self) -> bool:
+        """Kill the process if its peak is above the limit, and report whether it was."""
+        if not self._overrun and (peak := self._memory("VmHWM")) > self._max_memory:
+            used, most = peak / 2**20, self._max_memory / 2**20
+            self._overrun = f"used {used:.1f} MiB of memory, above its limit of {most:.1f} MiB"
+            self.kill()
+        return bool(self._overrun)
+
+    def _is_nearly_full(self) -> bool:
+        """Report whether tasks have left so much behind that an innocent one might overrun."""
+        start = self._memory_at_start
+        return self._memory("VmRSS") - start > 0.9 * (self._max_memory - start)
+
+    def _memory(self, field: str) -> int:
+        """Return bytes of resident memory; 0 without a limit, or if the process has ended."""
+        if self._max_memory:
+            with contextlib.suppress(OSError), open(f"/proc/{self.pid}/status", "rb") as status:
+                if found := re.search(rb"%s:\s*(\d+) kB" % field.encode(), status.read()):
+                    return int(found[1]) << 10
+        return 0
+
+    def _remove_inputs(self) -> None:
+        if self._ctx and self._ctx._assignment.inputs:
+            prefix = os.path.join(tempfile.gettempdir(), inputs_prefix(self.pid))
+            for directory in glob.glob(glob.escape(prefix) + "*"):
+                shutil.rmtree(directory, ignore_errors=True)

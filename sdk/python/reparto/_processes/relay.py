@@ -1,0 +1,108 @@
+"""Passes a child's output and log records to its parent."""
+
+import asyncio
+import logging
+import time
+from collections import deque
+from concurrent.futures import Future
+
+from .._context import Context
+from .._output import Outputs
+from ..v1 import worker_pb2 as pb
+from .pipe import ChildEnd
+
+_PROGRESS_INTERVAL = 0.05  # a loop that reports each step must not keep the parent busy
+
+_PLAIN = str, int, float, bool, type(None)
+
+
+class RelayedOutputs(Outputs):
+    """Leaves numbers, limits and repeats to the parent's `Outputs`. Call `begin` for each task."""
+
+    def __init__(self, pipe: ChildEnd, loop: asyncio.AbstractEventLoop) -> None:
+        super().__init__({}, ())
+        self._pipe, self._loop = pipe, loop
+        self._token: int | None = None
+        self._untaken: deque[Future[None]] = deque()
+        self._progress: pb.Progress | None = None  # not yet sent
+        self._progress_due = 0.0
+
+    def begin(self, token: int) -> None:
+        with self._lock:
+            self._token, self._progress_due = token, 0.0
+
+    def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
+        with self._lock:
+            ctx.raise_if_cancelled()
+            if not (self._takes(ctx) and self._pipe.send("emit", self._token, data)):
+                return None
+            self._untaken.append(Future())
+            return self._untaken[-1]
+
+    def log(self, ctx: Context, line: str) -> None:
+        if self._takes(ctx):
+            self._pipe.send("log", ctx._assignment.token, line)
+
+    def progress(self, progress: pb.Progress) -> None:
+        with self._lock:
+            if progress.token != self._token:
+                return
+            scheduled, self._progress = self._progress, progress
+            if (wait := self._progress_due - time.monotonic()) <= 0:
+                self.tick()
+            elif not scheduled:
+                self._loop.call_soon_threadsafe(self._loop.call_later, wait, self.tick)
+
+    def taken(self, token: int) -> None:
+        with self._lock:
+            if token == self._token and self._untaken:
+                self._release(None)
+
+    def cancel(self, token: int) -> None:
+        with self._lock:
+            self.tick()  # the process may be killed next
+            while self._untaken:
+                self._release(asyncio.CancelledError())
+
+    def end(self) -> None:
+        """Call it before the answer is sent."""
+        with self._lock:
+            self.tick()
+            self._token = None
+            while self._untaken:
+                self._release(None)
+
+    def tick(self) -> None:
+        with self._lock:
+            if report := self._progress:
+                self._progress, self._progress_due = None, time.monotonic() + _PROGRESS_INTERVAL
+                self._pipe.send("progress", report.token, report.SerializeToString())
+
+    def _takes(self, ctx: Context) -> bool:
+        return ctx._assignment.takes_output and ctx._assignment.token == self._token
+
+    def _release(self, error: BaseException | None) -> None:
+        if not (waiter := self._untaken.popleft()).set_running_or_notify_cancel():
+            return
+        if error:
+            waiter.set_exception(error)
+        else:
+            waiter.set_result(None)
+
+
+class RelayedRecords(logging.Handler):
+    """Has the parent's handlers write the records."""
+
+    def __init__(self, pipe: ChildEnd) -> None:
+        super().__init__()
+        self._pipe = pipe
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            self.format(record)  # sets message and exc_text
+            fields = {k: v if type(v) in _PLAIN else str(v) for k, v in vars(record).items()}
+            fields.update(msg=record.message, args=None, exc_info=None)
+            if not self._pipe.send("record", fields) and logging.lastResort:
+                logging.lastResort.handle(record)
+        except Exception:
+            self.handleError(record)

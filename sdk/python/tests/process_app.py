@@ -1,0 +1,115 @@
+"""The worker that test_processes.py runs. Its balancer is in the variable BALANCER."""
+
+import asyncio
+import ctypes
+import hashlib
+import logging
+import os
+import subprocess
+import threading
+import time
+from pathlib import Path
+from typing import BinaryIO
+
+from reparto import Context, ProcessDied, Worker
+
+if Path("broken").exists():
+    with Path("starts").open("a") as starts:
+        starts.write(".")
+    raise ImportError("a bad deploy")
+
+worker = Worker(os.environ["BALANCER"], capture_logs=True)
+
+
+def mark(name, pid=None):
+    Path("new").with_suffix(f".{name}").write_text(str(pid or os.getpid()))
+    Path("new").with_suffix(f".{name}").rename(name)
+
+
+@worker.middleware
+async def tag(ctx, payload, call_next):
+    result = await call_next(ctx, payload)
+    return f"[{result}]" if "tag" in ctx.metadata else result
+
+
+@worker.on_error
+def note(ctx, error):
+    print("hook", type(error).__name__, flush=True)
+
+
+@worker.task("pid")
+def pid() -> int:
+    assert threading.current_thread() is threading.main_thread()
+    return os.getpid()
+
+
+@worker.task("hold")
+def hold(name: str) -> int:
+    mark(name)
+    while not Path("release").exists():
+        time.sleep(0.01)
+    return os.getpid()
+
+
+@worker.task("tidy")
+async def tidy() -> None:
+    mark("tidy")
+    try:
+        await asyncio.Event().wait()
+    finally:
+        mark("tidied")
+
+
+@worker.task("stuck")
+def stuck() -> None:
+    mark("grandchild", subprocess.Popen(["sleep", "300"]).pid)
+    mark("stuck")
+    ctypes.PyDLL(None).sleep(300)  # holds the GIL
+
+
+@worker.task("crash")
+def crash(ctx: Context, how: str) -> None:
+    ctx.log("last words")
+    if how == "segfault":
+        ctypes.string_at(0)
+    elif how == "exit":
+        os._exit(3)
+    elif how == "memory":
+        hoard = b"x" * (200 << 20)
+        time.sleep(len(hoard))
+    raise ValueError(how)
+
+
+@worker.task("second-time", retry_on=ProcessDied)
+def second_time(ctx: Context) -> int:
+    return ctx.attempt if ctx.attempt > 1 else os._exit(1)
+
+
+@worker.task("talk")
+def talk(ctx: Context) -> str:
+    for i in range(40):
+        ctx.emit(bytes([i]) * 16384)
+    for percent in range(101):
+        ctx.progress(percent)
+    logging.getLogger("app").info("hello %s", "log")
+    return f"{ctx.key}/{ctx.priority}"
+
+
+@worker.task("copy")
+def copy(file: BinaryIO) -> BinaryIO:
+    return file
+
+
+@worker.task("parent")
+async def parent(ctx: Context, size: int) -> str:
+    return await ctx.client.map_join("copy", [b"a" * size, b"b"], "digest", id=ctx.child_id("join"))
+
+
+@worker.task("digest")
+async def digest(ctx: Context) -> str:
+    await ctx.emit("joining")
+    return hashlib.sha256(b"".join(ctx.results(bytes))).hexdigest()
+
+
+def make():
+    return worker

@@ -1,0 +1,273 @@
+"""Handlers in child processes, and `python -m reparto`."""
+
+import hashlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import grpc
+import pytest
+from conftest import PATIENCE, SDK, until
+
+from reparto import TaskFailed, Worker
+from reparto.v1 import task_pb2 as pb
+
+
+@pytest.fixture
+def start(balancer, tmp_path):
+    """Start Python in a directory with app.py. Its output goes to the file "log" there."""
+    shutil.copy(SDK / "tests/process_app.py", tmp_path / "app.py")
+    path = os.pathsep.join(filter(None, [str(SDK), os.environ.get("PYTHONPATH")]))
+    env, started = os.environ | {"PYTHONPATH": path, "BALANCER": balancer.address}, []
+
+    def start(*args):
+        with (tmp_path / "log").open("w") as log:
+            options = {"cwd": tmp_path, "env": env, "stdout": log, "stderr": log}
+            started.append(
+                subprocess.Popen([sys.executable, *args], start_new_session=True, **options)
+            )
+        return started[-1]
+
+    yield start
+    for process in started:
+        process.kill()
+        process.wait()
+        print((tmp_path / "log").read_text())
+
+
+@pytest.fixture
+def serve(start):
+    return lambda *flags, target="app:worker": start("-m", "reparto", target, *flags)
+
+
+async def marked(path):
+    await until(path.exists)
+    return int(path.read_text())
+
+
+def is_gone(pid):
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
+    except OSError:
+        return True
+
+
+async def status_of(process):
+    await until(lambda: process.poll() is not None)
+    return process.returncode
+
+
+def call(balancer, method, request, response, streams=False):
+    with grpc.insecure_channel(balancer.address) as channel:
+        kind = channel.unary_stream if streams else channel.unary_unary
+        stub = kind(f"/reparto.v1.TaskService/{method}", type(request).SerializeToString)
+        answer = stub(request, timeout=PATIENCE)
+        return [response.FromString(each) for each in (answer if streams else [answer])]
+
+
+async def test_death_fails_only_its_own_attempt(serve, balancer, client, tmp_path):
+    serve("--processes=2", "--max-memory=150MiB")
+    innocent = await client.enqueue("hold", "innocent")
+    neighbour = await marked(tmp_path / "innocent")
+    for how, message, stack in [
+        ("segfault", "PROCESS_DIED: .* by SIGSEGV", " in crash"),
+        ("exit", "PROCESS_DIED: .* status 3", ""),
+        ("memory", "MEMORY_EXCEEDED: .* limit of 150.0 MiB", ""),
+        ("bug", "PANIC: ValueError: bug", "raise ValueError(how)"),
+    ]:
+        with pytest.raises(TaskFailed, match=message):
+            await client.run("crash", how, id=how)
+        [got] = call(balancer, "GetTask", pb.GetTaskRequest(task_id=how), pb.GetTaskResponse)
+        [attempt] = got.task.attempts
+        assert stack in attempt.failure.stack
+    assert await client.run("second-time", returns=int) == 2
+    (tmp_path / "release").touch()
+    assert await client.wait(innocent, returns=int) == neighbour
+    assert len((await client.get(innocent)).attempts) == 1
+    log = (tmp_path / "log").read_text()
+    assert log.count("hook ProcessDied") == 4 and log.count("hook ValueError") == 1
+    assert "raise ValueError(how)" in log
+
+
+async def test_cancel_and_timeout_end_the_process(serve, client, tmp_path):
+    serve("--processes=1")
+    for function in "tidy", "stuck":
+        task = await client.enqueue(function)
+        pid = await marked(tmp_path / function)
+        await client.cancel(task)
+        assert await client.submit("pid", returns=int) != pid and is_gone(pid)
+    grandchild = await marked(tmp_path / "grandchild")
+    await until(lambda: is_gone(grandchild))
+    assert (tmp_path / "tidied").exists()
+    with pytest.raises(TaskFailed, match="ATTEMPT_TIMEOUT"):
+        await client.run("stuck", attempt_timeout="200ms", max_attempts=1)
+    await client.submit("pid")
+
+
+async def test_slots_match_the_processes_and_max_tasks_replaces_them(serve, client, tmp_path):
+    serve("--processes=2", "--max-tasks=2", target="app:make")
+    tasks = [await client.enqueue("hold", name) for name in "abcde"]
+    assert await marked(tmp_path / "a") != await marked(tmp_path / "b")
+    assert not (await client.get(tasks[2])).attempts
+    (tmp_path / "release").touch()
+    pids = [await client.wait(task, returns=int) for task in tasks]
+    assert max(map(pids.count, pids)) == 2
+
+
+async def test_output_and_logs_come_from_a_child(serve, balancer, client, tmp_path):
+    serve("--processes=1")
+    result = await client.run("talk", id="t", key="acme", priority=2, metadata={"tag": "1"})
+    assert result == b"[acme/2]"
+    with pytest.raises(TaskFailed):
+        await client.run("crash", "segfault", id="c")
+
+    def items(id):
+        request = pb.ReadOutputRequest(task_id=id)
+        responses = call(balancer, "ReadOutput", request, pb.ReadOutputResponse, streams=True)
+        return [item for response in responses for item in response.items]
+
+    assert [item.data[0] for item in items("t") if item.data] == list(range(40))
+    assert [item.log for item in items("t") if item.log] == ["INFO app: hello log"]
+    assert [i.progress.percent for i in items("t") if i.HasField("progress")][-1] == 100
+    assert [item.log for item in items("c")] == ["last words"]
+    assert (tmp_path / "log").read_text().count("INFO app: hello log") == 1
+
+
+class TestWithBlobs:
+    @pytest.fixture
+    def flags(self, tmp_path):
+        return [f"--blobs=file:{tmp_path}/blobs", "--http=127.0.0.1:0"]
+
+    async def test_child_has_large_payloads_inputs_and_a_client(self, serve, client):
+        serve("--processes=1")
+        join = await client.run("parent", 5 << 20, returns=str)
+        expected = hashlib.sha256(b"a" * (5 << 20) + b"b").hexdigest()
+        assert await client.wait(join, returns=str) == expected
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+async def test_signal_to_every_process_drains(serve, client, tmp_path, number):
+    worker = serve("--processes=1")
+    task = await client.enqueue("hold", "held")
+    child = await marked(tmp_path / "held")
+    os.killpg(worker.pid, number)
+    os.kill(child, number)  # as systemd does
+    await until(lambda: "is stopping" in (tmp_path / "log").read_text())
+    (tmp_path / "release").touch()
+    assert await client.wait(task, returns=int) == child
+    assert await status_of(worker) == 0 and is_gone(child)
+
+
+@pytest.mark.parametrize("more", [[], ["--reload"]])
+async def test_kill_leaves_no_orphan(serve, client, tmp_path, more):
+    worker = serve("--processes=1", *more)
+    await client.enqueue("stuck")
+    pids = await marked(tmp_path / "stuck"), await marked(tmp_path / "grandchild")
+    worker.kill()
+    await until(lambda: all(map(is_gone, pids)))
+
+
+async def test_processes_that_no_longer_start_end_the_worker(serve, client, tmp_path):
+    worker = serve("--processes=1", "--max-tasks=1")
+    first = await client.enqueue("hold", "held")
+    await marked(tmp_path / "held")
+    second = await client.enqueue("pid")
+    (tmp_path / "broken").touch()
+    (tmp_path / "release").touch()
+    await client.wait(first)
+    assert await status_of(worker) == 1
+    assert (tmp_path / "starts").read_text() == "....."
+    assert "ImportError: a bad deploy" in (tmp_path / "log").read_text()
+    assert not (await client.get(second)).done
+
+
+SCRIPT = """
+import os, reparto
+worker = reparto.Worker(os.environ["BALANCER"], processes=1)
+worker.task("ask")(lambda: f"one {os.getppid()}")
+"""
+
+
+@pytest.mark.parametrize(
+    "end", ["worker.run()", "if __name__ == '__main__': __import__('asyncio').run(worker.serve())"]
+)
+async def test_script_has_processes(start, client, tmp_path, end):
+    (tmp_path / "script.py").write_text(SCRIPT + end)
+    script = start("script.py")
+    assert await client.submit("ask", returns=str) == f"one {script.pid}"
+
+
+@pytest.mark.parametrize(
+    "end, message",
+    [
+        ("__import__('asyncio').run(worker.serve())", "the import starts a worker"),
+        ("if __name__ == '__main__': worker.task('b')(lambda: 1); worker.run()", "handler for b"),
+        ("if __name__ != '__main__': os.abort()\nworker.run()", "ended by SIGABRT"),
+        ("[worker, (worker := None)][0].run()", "in a variable at the top level"),
+    ],
+)
+async def test_script_that_children_cannot_import_is_refused(start, tmp_path, end, message):
+    (tmp_path / "script.py").write_text(SCRIPT + end)
+    assert await status_of(start("script.py")) == 1
+    assert message in (tmp_path / "log").read_text()
+
+
+@pytest.mark.parametrize("from_code", [False, True])
+async def test_reload_follows_edits_and_outlasts_a_syntax_error(start, client, tmp_path, from_code):
+    text = SCRIPT + "worker.run(reload=True)" if from_code else SCRIPT.replace(", processes=1", "")
+    (script := tmp_path / "script.py").write_text(text)
+    worker = start(*(["script.py"] if from_code else ["-m", "reparto", "script", "--reload"]))
+    assert (await client.submit("ask")).startswith(b"one")
+    script.write_text("def (")
+    await until(lambda: "waiting for a file to change" in (tmp_path / "log").read_text())
+    script.write_text(text.replace("one", "two"))
+    assert (await client.submit("ask")).startswith(b"two")
+    os.killpg(worker.pid, signal.SIGINT)
+    assert await status_of(worker) == 0
+
+
+async def test_span_of_a_child_continues_the_trace(start, client, tmp_path):
+    pytest.importorskip("opentelemetry.sdk.trace")
+    (tmp_path / "script.py").write_text(
+        "from opentelemetry.sdk.trace import TracerProvider, export\n"
+        "provider = TracerProvider()\n"
+        "provider.add_span_processor(export.BatchSpanProcessor(export.ConsoleSpanExporter()))"
+        + SCRIPT.replace("processes=1", "processes=1, tracer_provider=provider")
+        + "worker.run()"
+    )
+    script = start("script.py")
+    await client.submit("ask", metadata={"traceparent": f"00-{'ab' * 16}-{'cd' * 8}-01"})
+    script.terminate()
+    assert await status_of(script) == 0
+    log = (tmp_path / "log").read_text()
+    assert "process ask" in log and "ab" * 16 in log
+
+
+@pytest.mark.parametrize(
+    "args, message",
+    [
+        ("absent:worker --reload", "there is no module 'absent'"),
+        ("app.py", "give MODULE:ATTRIBUTE"),
+        ("app:wroker", "did you mean app:worker?"),
+        ("app:os", "is of type module"),
+        ("app --processes=0", "invalid --processes 0"),
+        ("app --processes=1 --max-memory=lots", "invalid --max-memory 'lots'"),
+        ("app --max-tasks=5", "set --processes too"),
+    ],
+)
+async def test_mistake_in_the_command_gets_a_clear_error(start, tmp_path, args, message):
+    assert await status_of(start("-m", "reparto", *args.split())) == 2
+    log = (tmp_path / "log").read_text()
+    assert message in log and "Traceback" not in log
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"max_tasks": 0}, {"max_memory": 500}, {"max_memory": "5 parsecs"}, {"slots": 3}],
+)
+def test_invalid_argument_is_refused(options):
+    with pytest.raises(ValueError, match=next(iter(options))):
+        Worker(processes=2, **options)

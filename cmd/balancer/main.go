@@ -308,6 +308,8 @@ func (o *settings) addFlags(cmd *cobra.Command) {
 	f.DurationVar(&b.KeepFor, "keep-outcomes", defaults.Dispatch.Balance.KeepFor, "how long the outcome of a submitted task is kept if the client chose its id")
 	f.IntVar(&b.MaxKeptBytes, "max-kept-bytes", 0, "bytes of the outcomes that --keep-outcomes keeps; beyond it, the oldest are dropped; 0: by --memory, up to 64 MiB")
 	f.IntVar(&o.RPC.MaxInFlight, "max-in-flight", defaults.RPC.MaxInFlight, "tasks without an outcome on one client stream")
+	f.IntVar(&d.Output.MaxTask, "max-task-output", defaults.Dispatch.Output.MaxTask, "bytes of its newest data, log lines and progress that an enqueued task keeps; 16 KiB to 64 MiB")
+	f.IntVar(&d.Output.MaxMemory, "max-output-bytes", 0, "bytes of all tasks' output that may wait for the store and for readers; further items are dropped; 0: by --memory, up to 128 MiB")
 	f.IntVar(&o.RPC.MaxOutbox, "max-outbox", 0, "bytes of outcomes that may wait for a client that reads slowly; 0: by --memory, up to 256 MiB")
 	f.DurationVar(&o.API.TextPeersFor, "text-peers-for", defaults.API.TextPeersFor, "how long addresses that used the text protocol are listed by 'client legacy' after they were last seen")
 	addLimits(f, &o.API)

@@ -50,6 +50,7 @@ func (o *settings) size() error {
 	set(&o.RPC.MaxOutbox, l.Outbox)
 	set(&o.Disk.Memory, l.Store)
 	set(&o.Dispatch.MaxReads, l.Reads)
+	set(&o.Dispatch.Output.MaxMemory, l.Output)
 	set(&o.RPC.MaxStreams, l.Streams)
 	set(&b.MaxDurableTasks, l.DurableTasks)
 	set(&b.MaxWarmTasks, l.DurableTasks)
@@ -77,5 +78,5 @@ func (o *settings) limitMemory() {
 		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
 		"max-enqueue-bytes", o.API.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,
 		"max-durable-tasks", b.MaxDurableTasks, "max-warm-tasks", b.MaxWarmTasks, "max-streams", o.RPC.MaxStreams,
-		"max-outbox", o.RPC.MaxOutbox, "store-memory", o.Disk.Memory, "store-reads", o.Dispatch.MaxReads)
+		"max-outbox", o.RPC.MaxOutbox, "max-output-bytes", o.Dispatch.Output.MaxMemory, "store-memory", o.Disk.Memory, "store-reads", o.Dispatch.MaxReads)
 }

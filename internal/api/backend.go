@@ -7,6 +7,7 @@ import (
 	"reparto/internal/core/crashloop"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 	"reparto/internal/engine/scheduler"
 )
 
@@ -94,6 +95,8 @@ type DurableTasks interface {
 	// before which every change has been passed on; see dispatch.Dispatcher.
 	Follow(f dispatch.Follower, which dispatch.Followed) (stop func())
 	Position() time.Time
+	// Outputs returns the output of the tasks.
+	Outputs() *output.Streams
 }
 
 // Limiter exposes the limits of functions and their use; see dispatch.Dispatcher.

@@ -75,6 +75,9 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 	if !hasPayload(view, t, 0) {
 		t.Payload = nil
 	}
+	if err := s.addProgress(ctx, t, r); err != nil {
+		return nil, err
+	}
 	if err = s.completeAfter(ctx, t, r, view); err == nil && !req.GetBlobs() {
 		err = s.copyBlobs(ctx, t, r, view)
 	}

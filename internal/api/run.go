@@ -48,11 +48,19 @@ func (s *Tasks) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.RunTas
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	resp := &pb.RunTaskResponse{Task: viewed(ctx, r, pb.TaskView_TASK_VIEW_BASIC), Done: r.State.Terminal(), Existed: b.Existed}
-	if b := r.Outcome.Blob; b != nil && !resp.Task.ContentWithheld && b.Size <= int64(s.limits.MaxPayload) { // a larger one is only in the blob store
-		resp.Task.Result, err = s.blobs.copied(ctx, b)
-	}
+	resp := &pb.RunTaskResponse{Done: r.State.Terminal(), Existed: b.Existed}
+	resp.Task, err = s.withResult(ctx, r)
 	return resp, err
+}
+
+// withResult converts a task without its payload. It copies a result from the blob store if that fits
+// into a message.
+func (s *Tasks) withResult(ctx context.Context, r *task.Record) (t *pb.Task, err error) {
+	t = viewed(ctx, r, pb.TaskView_TASK_VIEW_BASIC)
+	if b := r.Outcome.Blob; b != nil && !t.ContentWithheld && b.Size <= int64(s.limits.MaxPayload) { // a larger one is only in the blob store
+		t.Result, err = s.blobs.copied(ctx, b)
+	}
+	return t, err
 }
 
 // waitSpan reads how long a call may wait; an absent duration, or 0, gives usual.

@@ -35,7 +35,15 @@ func (s *Tasks) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(
 	if err := checkWatch(req); err != nil {
 		return err
 	}
-	w := &watch{s: s, who: admission.From(ctx), send: send, changes: changes{ready: make(chan struct{}, 1)}, silence: min(watchSilence, s.limits.Heartbeat*3/2)}
+	w := &watch{s: s, who: admission.From(ctx), send: send, changes: changes{ready: make(chan struct{}, 1)}, silence: s.silence()}
+	return s.stream(ctx, func(ctx context.Context) error { return w.run(ctx, req) })
+}
+
+// silence returns after how long without a response a stream sends an empty one.
+func (s *Tasks) silence() time.Duration { return min(watchSilence, s.limits.Heartbeat*3/2) }
+
+// stream runs a call that follows tasks. It ends the call if the balancer stops, or loses its store.
+func (s *Tasks) stream(ctx context.Context, run func(context.Context) error) error {
 	if c := s.opt.Cluster; c != nil {
 		var stop func()
 		ctx, stop = c.WhileLeased(ctx)
@@ -47,7 +55,7 @@ func (s *Tasks) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	ended := s.Polls.begin(end)
-	err := w.run(ctx, req)
+	err := run(ctx)
 	if ended() && err != nil {
 		return Refuse(dispatch.ErrDraining)
 	}

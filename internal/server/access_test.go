@@ -262,6 +262,15 @@ func (w *town) calls(theirs string) []row {
 			}
 			return err
 		}},
+		{"TaskService.ReadOutput", func(ctx context.Context) error {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			stream, err := tasks.ReadOutput(ctx, &pb.ReadOutputRequest{TaskId: theirs})
+			if err == nil {
+				_, err = stream.Recv()
+			}
+			return err
+		}},
 		{"TaskService.ListTasks", func(ctx context.Context) error {
 			_, err := tasks.ListTasks(ctx, &pb.ListTasksRequest{})
 			return err

@@ -14,6 +14,7 @@ import (
 	"reparto/internal/host/redact"
 	"reparto/internal/server/metrics"
 	"reparto/internal/store/postgres"
+	"reparto/internal/wire/feature"
 )
 
 // Cluster configures a balancer that shares its store with others.
@@ -59,7 +60,9 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
 	o.Cold, o.Contents = p, p
-	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, s.cluster.Features
+	features := func() feature.Set { return s.cluster.Features() &^ feature.Output.If(!p.HasNotes()) }
+	o.TakesOutput = func() bool { return features()&feature.Output != 0 }
+	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, features
 	s.o.API.Cluster = s.cluster
 	s.o.API.Scheduler.Delay, s.o.API.Scheduler.Rank = s.tickDelay, s.cluster.Rank
 	s.o.API.Scheduler.Serves = s.servesTicks

@@ -10,12 +10,17 @@ import (
 
 // WatchTasks sends changes until the client leaves or stops reading.
 func (s *taskService) WatchTasks(req *pb.WatchTasksRequest, stream grpc.ServerStreamingServer[pb.WatchTasksResponse]) error {
+	return s.sendAll(stream, func(sends *sendWatch) error {
+		return s.Watch(stream.Context(), req, func(m *pb.WatchTasksResponse) error { return sends.send(stream, m) })
+	})
+}
+
+// sendAll calls run, and returns with it or once one of its sends is blocked.
+func (s *taskService) sendAll(stream grpc.ServerStream, run func(*sendWatch) error) error {
 	sends := startSendWatch(s.limits.SendLimit)
 	defer sends.ticker.Stop()
 	ended := make(chan error, 1)
-	s.events.run(stream.Context(), ended, func() error {
-		return s.Watch(stream.Context(), req, func(m *pb.WatchTasksResponse) error { return sends.send(stream, m) })
-	})
+	s.events.run(stream.Context(), ended, func() error { return run(sends) })
 	for {
 		select {
 		case err := <-ended:

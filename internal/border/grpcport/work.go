@@ -111,7 +111,7 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 	if r == nil {
 		return nil, api.Invalid("register", "is missing from the first frame; register before anything else")
 	}
-	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress()) > 0 {
+	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress())+len(f.frame.GetOutput()) > 0 {
 		return nil, api.Invalid("register", "came with something else; the first frame holds the registration alone")
 	}
 	address := ""
@@ -154,14 +154,19 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 		if n := len(frame.GetTaskResults()); n > dispatch.MaxFrameTasks {
 			return api.Invalid("task_results", fmt.Sprintf("has %d results; a frame holds at most %d", n, dispatch.MaxFrameTasks))
 		}
+		if len(frame.GetOutput()) > 0 {
+			if err := receiveOutput(ses, frame); err != nil {
+				return err
+			}
+		}
 		for _, p := range frame.GetProgress() {
-			ses.Progress(p.GetToken(), progressFromWire(p))
+			ses.Progress(p.GetToken(), boundProgress(p.GetPercent(), p.GetMessage()))
 		}
 		results = results[:0]
 		for _, r := range frame.GetTaskResults() {
 			results = append(results, dispatch.Result{
 				TaskID: api.KnownID(r.GetTaskId()), Attempt: int(r.GetAttempt()), Token: r.GetToken(),
-				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(),
+				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(), OutputItems: r.GetOutputItems(),
 			})
 			if r.GetResultRef() != "" {
 				s.services.UseUpload(stream.Context(), &results[len(results)-1], r.GetResultRef())
@@ -187,12 +192,11 @@ func clearResults(frame *pb.WorkRequest) {
 // maxProgressMessage is the length to which progress messages are cut, in bytes.
 const maxProgressMessage = 1024
 
-func progressFromWire(p *pb.Progress) dispatch.Progress {
-	percent := p.GetPercent()
+func boundProgress(percent float64, message string) dispatch.Progress {
 	if !(percent >= 0) { // also true for NaN
 		percent = 0
 	}
-	return dispatch.Progress{Percent: min(percent, 100), Message: api.Cut(p.GetMessage(), maxProgressMessage)}
+	return dispatch.Progress{Percent: min(percent, 100), Message: api.Cut(message, maxProgressMessage)}
 }
 
 // write sends the frames of the session. Nothing else sends on the stream.
@@ -242,7 +246,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.TaskId, to.Attempt, to.Token = a.TaskID, int32(a.Attempt), a.Token
 		to.Function, to.Payload, to.Metadata = a.Function, a.Payload, a.Metadata
 		to.Key, to.Priority = a.Key, int32(a.Priority)
-		to.PayloadDownload, to.UploadResult = api.DownloadToWire(a.Download), a.TakesBlob
+		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
 		to.Inputs = api.InputsToWire(a.Inputs)
 		left := a.Deadline.Sub(now)
 		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0
@@ -260,6 +264,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 	}
 	w.frame.CancelTasks = w.cancels[:len(out.Cancel)]
 	w.frame.AckedTokens = out.Acked // Send encodes it before the outbox reuses it
+	w.frame.OutputAcks = outputAcksToWire(out.OutputAcks)
 	if out.Heartbeat {
 		w.frame.Heartbeat = &pb.Heartbeat{}
 	}

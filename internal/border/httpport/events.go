@@ -30,10 +30,15 @@ func (b *Border) sendEvents(w http.ResponseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusNoContent) // ends the browser's attempts
 		return nil
 	}
-	s := &events{w: w.(*response), seen: seen}
+	s := newEvents(w, seen)
 	err := b.Watch(r.Context(), CallerOf(r), &pb.WatchTasksRequest{TaskIds: []string{parse.FromSegment(r.PathValue("id"))}}, func(m *pb.WatchTasksResponse) error {
 		return s.task(m.GetTask())
 	})
+	return s.end(r, err)
+}
+
+// end ends a stream after its call. It returns the call's error if nothing was sent yet.
+func (s *events) end(r *http.Request, err error) error {
 	if !s.begun || err == nil {
 		return err
 	}
@@ -51,6 +56,24 @@ type events struct {
 	begun bool
 }
 
+func newEvents(w http.ResponseWriter, seen string) *events {
+	return &events{w: w.(*response), seen: seen}
+}
+
+// stillHere is a sign of life, which browsers ignore.
+const stillHere = ": still here\n\n"
+
+// begin sets the headers before the first write.
+func (s *events) begin() {
+	if !s.begun {
+		h := s.w.Header()
+		h.Set("Content-Type", "text/event-stream")
+		h.Set("Cache-Control", "no-store")
+		h.Set("X-Accel-Buffering", "no") // Nginx would hold events back
+		s.begun = true
+	}
+}
+
 // errUnread ends the stream of a client that has gone or does not read.
 var errUnread = errors.New("the client does not read its events")
 
@@ -63,15 +86,8 @@ func (s *events) task(t *pb.Task) error {
 	case t != nil && t.GetState() == 0:
 		return api.NewRefusal(codes.NotFound, reason.TaskNotFound, "no such task was enqueued, or its retention has passed")
 	}
-	if !s.begun {
-		h := s.w.Header()
-		h.Set("Content-Type", "text/event-stream")
-		h.Set("Cache-Control", "no-store")
-		h.Set("X-Accel-Buffering", "no") // Nginx would hold events back
-		s.begun = true
-	}
-	if t == nil {
-		return s.write(": still here\n\n")
+	if s.begin(); t == nil {
+		return s.write(stillHere)
 	}
 	id := fmt.Sprintf("%d.%d", len(t.GetAttempts()), t.GetState())
 	if finished(t) {
@@ -81,7 +97,7 @@ func (s *events) task(t *pb.Task) error {
 	}
 	s.seen = id
 	if len(t.GetResult()) > maxEventResult {
-		t.Result = nil // WatchTasks made this message for this call alone
+		t.Result = nil // the call made this message for this call alone
 	}
 	state, err := stateOf(t)
 	if err != nil {
@@ -96,10 +112,14 @@ func (s *events) send(id, name string, data any) error {
 	if err != nil {
 		return err
 	}
+	return s.write(event(id, name, text))
+}
+
+func event(id, name string, line []byte) string {
 	if id != "" {
 		id = "id: " + id + "\n"
 	}
-	return s.write(fmt.Sprintf("%sevent: %s\ndata: %s\n\n", id, name, text))
+	return id + "event: " + name + "\ndata: " + string(line) + "\n\n"
 }
 
 // write fails if the client has not read earlier events in time.

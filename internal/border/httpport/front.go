@@ -91,7 +91,8 @@ func peerOf(ctx context.Context, remote string) context.Context {
 // admit identifies the caller of a method, and checks its right and its limits. After success,
 // call Leave of the result when the call ends.
 func (f *Front) admit(ctx context.Context, c Caller, method string) (context.Context, *admission.Caller, error) {
-	ctx, caller, err := f.services.Admit(peerOf(ctx, c.Remote), method, c.Credentials(), method == pb.TaskService_WatchTasks_FullMethodName)
+	stream := method == pb.TaskService_WatchTasks_FullMethodName || method == pb.TaskService_ReadOutput_FullMethodName
+	ctx, caller, err := f.services.Admit(peerOf(ctx, c.Remote), method, c.Credentials(), stream)
 	return ctx, caller, f.services.Refusals.Call(ctx, err)
 }
 
@@ -144,6 +145,26 @@ func (f *Front) Watch(ctx context.Context, c Caller, req *pb.WatchTasksRequest, 
 
 // watch is Watch for a context from admit.
 func (f *Front) watch(ctx context.Context, req *pb.WatchTasksRequest, send func(*pb.WatchTasksResponse) error) error {
+	return f.stream(ctx, func(ctx context.Context) error { return f.services.Watch(ctx, req, send) })
+}
+
+// ReadOutput is like Watch, for the call ReadOutput.
+func (f *Front) ReadOutput(ctx context.Context, c Caller, req *pb.ReadOutputRequest, send func(*pb.ReadOutputResponse) error) error {
+	ctx, caller, err := f.admit(ctx, c, pb.TaskService_ReadOutput_FullMethodName)
+	if err != nil {
+		return err
+	}
+	defer caller.Leave()
+	return f.readOutput(ctx, req, send)
+}
+
+// readOutput is ReadOutput for a context from admit.
+func (f *Front) readOutput(ctx context.Context, req *pb.ReadOutputRequest, send func(*pb.ReadOutputResponse) error) error {
+	return f.stream(ctx, func(ctx context.Context) error { return f.services.StreamOutput(ctx, req, send) })
+}
+
+// stream runs an admitted call that streams.
+func (f *Front) stream(ctx context.Context, run func(context.Context) error) error {
 	caller := admission.From(ctx)
 	if caller.Ended() != nil { // ends the call when its caller loses the right to it
 		var following sync.WaitGroup
@@ -159,7 +180,7 @@ func (f *Front) watch(ctx context.Context, req *pb.WatchTasksRequest, send func(
 			}
 		})
 	}
-	err := f.services.Watch(ctx, req, send)
+	err := run(ctx)
 	if lost := caller.Err(); lost != nil {
 		err = api.Refuse(lost)
 	}

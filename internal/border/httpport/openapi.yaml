@@ -107,6 +107,25 @@ paths:
           content: {text/event-stream: {schema: {type: string}}}
         "204": {description: The client has seen the outcome.}
         default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/output:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    get:
+      summary: Read the data, log lines and progress of a durable task, by server-sent events.
+      parameters:
+        - {name: Last-Event-ID, in: header, schema: {type: string}, description: "Continues after this event, whatever the parameter after says."}
+        - {name: after, in: query, schema: {type: string}, description: "Only items after this position, such as 1:17."}
+        - {name: kind, in: query, schema: {type: array, items: {enum: [data, log, progress]}}, description: "Only these kinds; repeat it, or separate them by commas. Default: all that the caller may see."}
+        - {name: follow, in: query, schema: {type: boolean, default: true}, description: Wait for further items until the task has its outcome.}
+      responses:
+        "200":
+          description: |
+            The ID of an event is its position, and its data is one line of JSON. The types are:
+            data, with text, or with base64 if it is not UTF-8; log, with text; progress, with percent and message;
+            restarted, with the attempt that begins; skipped, with the number of missing items;
+            task, the last one, with a TaskState; end, which says why the stream ends early.
+          content: {text/event-stream: {schema: {type: string}}}
+        "204": {description: The client has seen the outcome.}
+        default: {$ref: "#/components/responses/Error"}
   /v1/tasks/{id}/cancel:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:

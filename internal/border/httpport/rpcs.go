@@ -28,7 +28,7 @@ func (b *Border) addRPCs() {
 		connect.WithReadMaxBytes(b.maxMessage), b.withGzip(), connect.WithCompressMinBytes(compressFrom),
 	)
 	b.errors = connect.NewErrorWriter(common)
-	b.addWatch(common)
+	b.addStreams(common)
 	for _, s := range services {
 		for _, m := range s.Methods {
 			b.addUnary(protoreflect.FullName(s.ServiceName), m.MethodName, common)
@@ -95,16 +95,24 @@ func addTrace(req proto.Message, parent string) {
 	}
 }
 
-// addWatch serves WatchTasks, the only stream that a browser can read.
-func (b *Border) addWatch(common connect.HandlerOption) {
-	const procedure = pb.TaskService_WatchTasks_FullMethodName
-	check := checkCall(new(pb.WatchTasksRequest).ProtoReflect().Descriptor())
-	b.addHandler(procedure, check, connect.NewServerStreamHandler(procedure, func(ctx context.Context, req *connect.Request[message], to *connect.ServerStream[pb.WatchTasksResponse]) error {
+// addStreams serves the streams that a browser can read: those with one request.
+func (b *Border) addStreams(common connect.HandlerOption) {
+	addStream(b, pb.TaskService_WatchTasks_FullMethodName, common, b.watch)
+	addStream(b, pb.TaskService_ReadOutput_FullMethodName, common, b.readOutput)
+}
+
+func addStream[Request proto.Message, Response any](
+	b *Border, procedure string, common connect.HandlerOption, run func(context.Context, Request, func(*Response) error) error,
+) {
+	var none Request
+	kind := none.ProtoReflect().Type()
+	check := checkCall(kind.Descriptor())
+	b.addHandler(procedure, check, connect.NewServerStreamHandler(procedure, func(ctx context.Context, req *connect.Request[message], to *connect.ServerStream[Response]) error {
 		if req.Msg.err != nil {
 			return toConnect(req.Msg.err)
 		}
 		current := requestOf(ctx)
-		err := b.watch(ctx, req.Msg.Message.(*pb.WatchTasksRequest), func(m *pb.WatchTasksResponse) error {
+		err := run(ctx, req.Msg.Message.(Request), func(m *Response) error {
 			current.w.extend()
 			return to.Send(m)
 		})
@@ -113,7 +121,7 @@ func (b *Border) addWatch(common connect.HandlerOption) {
 		}
 		return nil
 	}, common, connect.WithRequestInitializer(func(_ connect.Spec, m any) error {
-		m.(*message).Message = &pb.WatchTasksRequest{}
+		m.(*message).Message = kind.New().Interface()
 		return nil
 	})))
 }

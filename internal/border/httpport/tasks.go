@@ -35,6 +35,7 @@ func (b *Border) plain() map[string]route {
 		"GET /v1/tasks/{id}":               {b.getTask, waits},
 		"GET /v1/tasks/{id}/result":        {b.getResult, waits},
 		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
+		"GET /v1/tasks/{id}/output":        {b.sendOutput, names{query: outputParameters}},
 		"POST /v1/tasks/{id}/cancel":       {handle: b.cancelTask},
 		"POST /v1/tasks/{id}/retry":        {handle: b.retryTask},
 		"POST /v1/tasks/{id}/delete":       {handle: b.deleteTask},

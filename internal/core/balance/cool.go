@@ -56,7 +56,7 @@ func (e *entry) mayGoCold() bool {
 // needsMemory reports whether other tasks depend on e in a way that the index does not show.
 func (e *entry) needsMemory() bool {
 	mayBeReplaced := e.fn.retries != nil && e.state == task.Scheduled && e.attempt > 0
-	return e.member() != nil || e.task.HasNotes() || mayBeReplaced
+	return e.member() != nil || e.task.After() != nil || mayBeReplaced
 }
 
 // wake returns when a waiting task needs attention, whatever the workers do.

@@ -23,6 +23,8 @@ type Result struct {
 	Metadata map[string]string
 	// WorkerID is for remote sessions: the worker of the other balancer that answered.
 	WorkerID string
+	// OutputItems is the number of the last item of output that the attempt has sent; 0: none.
+	OutputItems uint64
 }
 
 // Result handles a worker's answer to an assignment and frees the slot. The output of

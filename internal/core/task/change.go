@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Change is one change for a store to write. Exactly one of Record, Forget and Setting is
-// set, or only Swap.
+// Change is one change for a store to write. Exactly one of Record, NotesOf, Forget and Setting
+// is set, or only Swap.
 type Change struct {
 	// Record is the task's new state. Its Payload and Metadata count only if New is set;
 	// later changes leave the stored ones as they are.
@@ -31,6 +31,10 @@ type Change struct {
 	// Notes of the task are set or deleted if and only if Record is stored. Its other notes stay. A
 	// later one replaces an earlier one of its name. Record.HasNotes must be true.
 	Notes []Note
+	// NotesOf is the ID of a task of which only Notes change. The store ignores the change unless the
+	// task is unfinished and this balancer holds it. In a Write, it must precede all other changes of
+	// the task. The stored record must have HasNotes, or get it by this Write.
+	NotesOf string
 	// Cold is the index entry of Record; nil: it has none from now on. WasCold must be set if the
 	// store may have one.
 	Cold    *Cold
@@ -60,6 +64,8 @@ func (c *Change) Key() string {
 	switch {
 	case c.Record != nil:
 		return c.Record.ID
+	case c.NotesOf != "":
+		return c.NotesOf
 	case c.Swap != nil && c.Forget == "":
 		return c.Swap.Kind.String() + " " + c.Swap.Name
 	case c.Setting == nil:
@@ -86,7 +92,7 @@ func (c *Change) Check() error {
 		}
 	}
 	set := 0
-	for _, is := range [...]bool{c.Record != nil, c.Forget != "", c.Setting != nil} {
+	for _, is := range [...]bool{c.Record != nil, c.NotesOf != "", c.Forget != "", c.Setting != nil} {
 		if is {
 			set++
 		}
@@ -98,7 +104,7 @@ func (c *Change) Check() error {
 	}
 	switch r := c.Record; {
 	case set != 1:
-		return errors.New("a change must set one of Record, Forget and Setting")
+		return errors.New("a change must set one of Record, NotesOf, Forget and Setting")
 	case c.Setting != nil && (c.Setting.Kind == 0 || c.Setting.Name == ""):
 		return errors.New("the setting has no kind or no name")
 	case r == nil:
@@ -131,8 +137,8 @@ const (
 	// Conflict: the task is New, but the store already has a task of that ID, which is
 	// unchanged.
 	Conflict
-	// NoRoom: the task is New, and the store is nearly full. A retry may succeed later.
-	// Changes of stored tasks are still written.
+	// NoRoom: the task is New or the change has NotesOf, and the store is nearly full. A retry may
+	// succeed later. Other changes of stored tasks are still written.
 	NoRoom
 	// Postponed: the change has the outcome or notes of a stored task, and the store has no room.
 	// The stored state of the task is unchanged. Repeat the change in later Writes.

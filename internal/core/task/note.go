@@ -6,6 +6,8 @@ import "errors"
 // interpret it. The first letter of a name says what the note is for:
 //
 //	a   a dependency; see DependencyNote
+//	o   items of the output; see package output
+//	p   the latest progress
 type Note struct {
 	Name string // ASCII, not empty
 	// Body is not empty, except in a Change that deletes the note. It must not be modified.
@@ -17,15 +19,25 @@ type NoteQuery struct {
 	TaskIDs []string // without duplicates
 	// From is the lowest name, and Before is above the highest. Empty: there is no such limit.
 	From, Before string
+	// FromEach is nil, or has a further lowest name for each of TaskIDs.
+	FromEach []string
+	// Bytes, unless 0, ends the notes of each task with the one at which NoteBytes reaches it.
+	Bytes int
 }
 
-// Matches reports whether a name is within the range.
-func (q *NoteQuery) Matches(name string) bool {
-	return name >= q.From && (q.Before == "" || name < q.Before)
+// FromOf returns the lowest name for the i-th task.
+func (q *NoteQuery) FromOf(i int) string {
+	if q.FromEach == nil {
+		return q.From
+	}
+	return max(q.From, q.FromEach[i])
 }
+
+// Full reports whether no note follows those of a task that have this many bytes.
+func (q *NoteQuery) Full(bytes int) bool { return q.Bytes > 0 && bytes >= q.Bytes }
 
 // HasNotes reports whether the task may have notes. Stores look for those of no other task.
-func (t *Task) HasNotes() bool { return t.After() != nil }
+func (t *Task) HasNotes() bool { return t.HasOutput || t.After() != nil }
 
 // NoteBytes returns the size of all names and bodies.
 func NoteBytes(notes []Note) (n int) {
@@ -37,8 +49,8 @@ func NoteBytes(notes []Note) (n int) {
 
 // checkNotes returns an error unless the change may have its Notes.
 func (c *Change) checkNotes() error {
-	if c.Record == nil || !c.Record.HasNotes() || c.Swap != nil {
-		return errors.New("notes must accompany the record of a task that has notes, and no swap")
+	if c.NotesOf == "" && (c.Record == nil || !c.Record.HasNotes()) || c.Swap != nil {
+		return errors.New("notes must name their task or accompany the record of one that has notes, and no swap")
 	}
 	for i := range c.Notes {
 		if c.Notes[i].Name == "" {

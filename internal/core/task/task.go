@@ -26,6 +26,9 @@ type Task struct {
 	// AtMostOnce fails the task with ReasonWorkerLost when an attempt ends without an answer,
 	// instead of assigning it again. It is not for durable tasks, and MaxAttempts must be 1.
 	AtMostOnce bool
+	// HasOutput means that a worker has sent output of this durable task, which is in its notes. Of a
+	// Foreign task it means that the owner takes output.
+	HasOutput bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and

@@ -117,7 +117,8 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	changes = append(changes, d.committer.extra...)
 	changes = d.state.Changes(changes)
 	d.addressCallbacks(changes)
-	checks = checks || d.health.err != nil
+	notes := d.takeOutput(changes)
+	checks = checks || d.health.err != nil || notes != nil
 	if g == nil && len(changes) == 0 && !checks {
 		d.mu.Unlock()
 		return changes, now, nil
@@ -132,7 +133,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	var verdicts []task.Verdict
 	var err error
 	if len(changes) > 0 || checks {
-		verdicts, err = d.committer.write(changes)
+		verdicts, err = d.committer.writeWithOutput(changes, notes)
 	}
 	d.committer.page.await()
 	defer d.committer.page.drop()

@@ -100,8 +100,9 @@ func (c *committer) write(changes []task.Change) (verdicts []task.Verdict, err e
 		to, bytes := from, 0
 		for ; to < len(changes) && (to == from || bytes < writeBytes); to++ {
 			if r := changes[to].Record; r != nil {
-				bytes += len(r.Payload) + len(r.Outcome.Result) + task.NoteBytes(changes[to].Notes)
+				bytes += len(r.Payload) + len(r.Outcome.Result)
 			}
+			bytes += task.NoteBytes(changes[to].Notes)
 			if r := changes[to].Callback; r != nil {
 				bytes += len(r.Payload)
 			}

@@ -39,6 +39,7 @@ func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 			foreign = append(foreign, r)
 			continue
 		}
+		d.endOutput(&r.Result)
 		worker := Registration{WorkerID: r.WorkerID, Principal: r.Principal, Functions: r.Functions}
 		if d.state.LateResult(now, &worker, &r.Result) {
 			durable = append(durable, r)

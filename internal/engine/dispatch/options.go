@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/output"
 )
 
 // Options configure a Dispatcher. The zero value of each field means its default.
@@ -46,6 +47,10 @@ type Options struct {
 	// Blobs gives access to payloads and results in the blob store. Default: tasks with such
 	// payloads, which an earlier run of the balancer may have accepted, are not assigned.
 	Blobs Blobs
+	// Output limits the output of tasks.
+	Output output.Options
+	// TakesOutput reports whether new attempts may send output. It must not block. Default: always.
+	TakesOutput func() bool
 	// StoreName describes the store in messages, e.g. "file:reparto-data".
 	StoreName string
 	// DefaultTTL is how long a durable task that sets no time to live may wait and run
@@ -155,6 +160,7 @@ func (o Options) withDefaults() Options {
 	o.StoreLimit = cmp.Or(o.StoreLimit, 5*time.Second)
 	o.StoreCheck = cmp.Or(o.StoreCheck, 2*time.Second)
 	o.ReadLimit = cmp.Or(o.ReadLimit, 10*time.Second)
+	o.Output = o.Output.WithDefaults()
 	o.MaxReads = cmp.Or(o.MaxReads, 32)
 	o.ReconnectWindow = cmp.Or(o.ReconnectWindow, time.Second)
 	o.ReconnectAfter = cmp.Or(o.ReconnectAfter, 500*time.Millisecond)
@@ -169,6 +175,9 @@ func (o Options) validate() (Options, error) {
 	}
 	if o.StoreFull == nil {
 		o.StoreFull = func() error { return nil }
+	}
+	if o.TakesOutput == nil {
+		o.TakesOutput = func() bool { return true }
 	}
 	if o.OnStore == nil {
 		o.OnStore = func(error) {}
@@ -203,5 +212,5 @@ func (o Options) validate() (Options, error) {
 	case o.Balance.MaxLost < 0 || o.Balance.MaxLostDurable < 0:
 		return o, fmt.Errorf("max lost %d, max lost durable %d: want at least 1", o.Balance.MaxLost, o.Balance.MaxLostDurable)
 	}
-	return o, nil
+	return o, o.Output.Check()
 }

@@ -30,6 +30,8 @@ type Frame struct {
 	Leave bool
 	// Acked are the tokens of results that the worker need not keep any more.
 	Acked []uint64
+	// OutputAcks name the output that it need not keep.
+	OutputAcks []OutputAck
 }
 
 // outbox holds what must be sent to one worker. Adding to it never blocks; the worker's
@@ -61,6 +63,7 @@ type outbox struct {
 	leave                    bool
 	leaving                  bool // a drain or leave notice was added: the worker leaves once it has its acks
 	acks                     ackQueue
+	outputAcks               outputAcks
 	sending                  bool      // a frame was taken and has not been sent yet
 	since                    time.Time // when that frame was taken, or the last one was sent
 }
@@ -251,7 +254,7 @@ func (o *outbox) done(now time.Time) {
 func (o *outbox) takeAssigned(f *Frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending {
+	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending || len(o.outputAcks) > 0 {
 		o.signal()
 		return false
 	}
@@ -267,7 +270,7 @@ func (o *outbox) take(f *Frame) bool {
 }
 
 func (o *outbox) takeLocked(f *Frame) bool {
-	*f = Frame{Assign: clearAll(f.Assign), Cancel: f.Cancel[:0], Acked: f.Acked[:0]}
+	*f = Frame{Assign: clearAll(f.Assign), Cancel: f.Cancel[:0], Acked: f.Acked[:0], OutputAcks: f.OutputAcks[:0]}
 	o.takeAssignments(f)
 	n := 0
 	for n < min(len(o.cancels), MaxFrameCancels) && o.cancels[n].after <= o.sent && o.cancels[n].afterLarge <= o.sentLarge {
@@ -281,10 +284,13 @@ func (o *outbox) takeLocked(f *Frame) bool {
 	if o.drain && o.sent == o.assigned && o.sentLarge == o.assignedLarge && o.reserved == 0 {
 		f.Drain, f.ReconnectAfter, f.Leave, o.drain = true, o.reconnectAfter, o.leave, false
 	}
-	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat {
+	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat && len(o.outputAcks) == 0 {
 		return false
 	}
-	if o.acks.take(f); o.acks.due {
+	if len(o.outputAcks) > 0 {
+		o.outputAcks.take(f)
+	}
+	if o.acks.take(f); o.acks.due || len(o.outputAcks) > 0 {
 		o.signal()
 	}
 	f.Heartbeat, o.heartbeat = o.heartbeat, false

@@ -45,9 +45,11 @@ type Assignment struct {
 	Inputs []Input
 	// TakesBlob means that the worker may upload the result to the blob store.
 	TakesBlob bool
-	Priority  uint8 // 1 to 5
-	Metadata  map[string]string
-	Deadline  time.Time
+	// TakesOutput means that the worker may send output.
+	TakesOutput bool
+	Priority    uint8 // 1 to 5
+	Metadata    map[string]string
+	Deadline    time.Time
 	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
 	AttemptMargin time.Duration
 	// Fetched means that payload and metadata were read from the store for this attempt.
@@ -84,6 +86,10 @@ type Session interface {
 	Results(results []Result)
 	// Progress records the worker's progress with an assignment.
 	Progress(token uint64, p Progress)
+	// Output accepts the output of assignments; call it before Results with their answers. A later frame
+	// acknowledges the items: at once if they are dropped, and otherwise once they are on disk. The
+	// caller keeps the slices, but not the bodies of the items.
+	Output(all []Output)
 	// Drain must be called when the worker announces that it will leave. The worker gets
 	// no more tasks, and receives a drain notice after its last assignment.
 	Drain()
@@ -256,6 +262,7 @@ func (s *session) Results(results []Result) {
 			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure})
 		}
 		foreign := s.d.opt.Forward != nil && s.d.state.Unknown(s.core, r)
+		s.d.endOutput(r)
 		if s.d.state.Result(now, s.core, r) {
 			g := s.d.committer.join()
 			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})
@@ -293,6 +300,7 @@ func (s *session) Progress(token uint64, p Progress) {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
 	s.d.state.Progress(s.core, token, p)
+	s.keepProgress(token, p)
 }
 
 func (s *session) Drain() {
@@ -393,7 +401,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token,
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
-		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob,
+		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs = d.delivery.foreign.inputs

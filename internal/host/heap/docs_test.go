@@ -30,6 +30,7 @@ func documented() string {
 		{"payloads read from disk at a time: `--store-reads`", func(l Limits) int { return l.Reads }, number},
 		{"the store's tables and cache: `--store-memory`", func(l Limits) int { return l.Store }, size},
 		{"outcomes kept under clients' own ids: `--max-kept-bytes`", func(l Limits) int { return l.Kept }, size},
+		{"output that waits for the store: `--max-output-bytes`", func(l Limits) int { return l.Output }, size},
 		{"unread outcomes of one client: `--max-outbox`", func(l Limits) int { return l.Outbox }, size},
 		{"calls open on one connection: `--max-streams`", func(l Limits) int { return l.Streams }, number},
 		{"received before it is read: `--stream-window`", func(l Limits) int { return l.Window }, size},

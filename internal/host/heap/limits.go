@@ -23,6 +23,8 @@ type Limits struct {
 	Kept int
 	// Outbox limits the outcomes that wait for one slow client.
 	Outbox int
+	// Output limits the output of tasks that waits for the store and for readers.
+	Output int
 	// Store is the memory for the tables and the cache of the store of durable tasks.
 	Store int
 	// DurableTasks is the maximum number of unfinished durable tasks, and of those in memory.
@@ -60,6 +62,7 @@ func Derive(memory int) Limits {
 		Resident:      part(16, mib, 32*mib),
 		Kept:          part(32, mib, 64*mib),
 		Outbox:        part(16, 4*mib, 256*mib),
+		Output:        part(32, 2*mib, 128*mib),
 		Store:         part(16, 8*mib, 128*mib),
 		DurableTasks:  part(3072, 10_000, 2_000_000),
 		Streams:       part(64<<10, 256, 16384),

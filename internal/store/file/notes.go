@@ -15,14 +15,14 @@ import (
 // Notes returns the selected notes of each task that has some, in ascending order of their names.
 // It blocks for the disk.
 func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
-	q.TaskIDs = slices.Clone(q.TaskIDs) // they may still be read after ctx has ended
+	q.TaskIDs, q.FromEach = slices.Clone(q.TaskIDs), slices.Clone(q.FromEach) // they may still be read after ctx has ended
 	return reading(ctx, s, func(in *instance) (map[string][]task.Note, error) {
 		found := map[string][]task.Note{}
-		for _, id := range q.TaskIDs {
+		for i, id := range q.TaskIDs {
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}
-			err := in.eachNote(id, &q, func(name, body []byte) {
+			err := in.eachNote(id, &task.NoteQuery{From: q.FromOf(i), Before: q.Before, Bytes: q.Bytes}, func(name, body []byte) {
 				found[id] = append(found[id], task.Note{Name: string(name), Body: bytes.Clone(body)})
 			})
 			if err != nil {
@@ -44,12 +44,15 @@ func (in *instance) eachNote(id string, q *task.NoteQuery, f func(name, body []b
 		return err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
-	for ok := it.First(); ok; ok = it.Next() {
+	size := 0
+	for ok := it.First(); ok && !q.Full(size); ok = it.Next() {
 		body, err := it.ValueAndErr()
 		if err != nil {
 			return err
 		}
-		f(it.Key()[len(prefix):], body)
+		name := it.Key()[len(prefix):]
+		f(name, body)
+		size += len(name) + len(body)
 	}
 	return it.Error()
 }
@@ -66,7 +69,7 @@ func noteRange(id string) (from, to []byte) {
 // notes adds the changed notes of a task.
 func (w *writer) notes(c *task.Change) (err error) {
 	for _, n := range c.Notes {
-		if w.s.key = appendNoteKey(w.s.key[:0], c.Record.ID, n.Name); len(n.Body) == 0 {
+		if w.s.key = appendNoteKey(w.s.key[:0], c.Key(), n.Name); len(n.Body) == 0 {
 			err = w.b.delete(w.s.key)
 		} else {
 			err = w.b.set(w.s.key, n.Body)
@@ -76,6 +79,28 @@ func (w *writer) notes(c *task.Change) (err error) {
 		}
 	}
 	return nil
+}
+
+// smallNotes is the size of bodies up to which a change with NotesOf counts like an outcome.
+const smallNotes = 64
+
+// notesAlone adds a change with NotesOf. Like a new task, it must leave room for outcomes.
+func (w *writer) notesAlone(c *task.Change) error {
+	var size int64
+	for _, n := range c.Notes {
+		size += int64(len(n.Body))
+	}
+	if err := w.checkSize("set of notes", int(size)); err != nil {
+		return err
+	}
+	if b := &w.room; size > b.endings || size > smallNotes && size > b.tasks {
+		return &refusal{fmt.Errorf("the disk of %s is nearly full: output must leave %d MiB free", w.s.dir, w.s.o.MinFree>>20), task.NoRoom}
+	}
+	if there, err := w.unfinished(c.NotesOf); err != nil || !there {
+		return err
+	}
+	w.room.tasks, w.room.results, w.room.endings = w.room.tasks-size, w.room.results-size, w.room.endings-size
+	return w.notes(c)
 }
 
 // dropNotes marks the stored notes of r for deletion. It names each, since many deleted ranges

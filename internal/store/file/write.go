@@ -195,6 +195,9 @@ func (w *writer) change(c *task.Change) error {
 	if err := c.Check(); err != nil {
 		return &refusal{error: err}
 	}
+	if c.NotesOf != "" {
+		return w.notesAlone(c)
+	}
 	if err := w.charge(c); err != nil {
 		return err
 	}

@@ -99,6 +99,10 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			delete(s.tasks, c.Forget)
 			delete(s.notes, c.Forget)
 			removed = true
+		case c.NotesOf != "":
+			if r := s.tasks[c.NotesOf]; r != nil && !r.State.Terminal() && s.holds(r) {
+				s.setNotes(c)
+			}
 		case c.Record != nil:
 			s.remember(c)
 			s.setNotes(c)

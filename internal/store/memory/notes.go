@@ -17,9 +17,11 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	found := map[string][]task.Note{}
-	for _, id := range q.TaskIDs {
+	for i, id := range q.TaskIDs {
+		size := 0
 		for _, name := range slices.Sorted(maps.Keys(s.notes[id])) {
-			if q.Matches(name) {
+			if name >= q.FromOf(i) && (q.Before == "" || name < q.Before) && !q.Full(size) {
+				size += len(name) + len(s.notes[id][name])
 				found[id] = append(found[id], task.Note{Name: name, Body: bytes.Clone(s.notes[id][name])})
 			}
 		}
@@ -29,7 +31,7 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.
 
 // setNotes sets and deletes the notes of a change. The caller holds s.mu.
 func (s *Store) setNotes(c *task.Change) {
-	id := c.Record.ID
+	id := c.Key()
 	for _, n := range c.Notes {
 		if s.notes[id] == nil {
 			s.notes[id] = map[string][]byte{}

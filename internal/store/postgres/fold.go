@@ -53,6 +53,7 @@ func fold(changes []task.Change) *folded {
 	f := &folded{of: make([]*entry, len(changes)), entries: make([]*entry, 0, len(changes))}
 	all := make([]entry, 0, len(changes)) // never grows: others point to it
 	known := make(map[subject]*entry, len(changes))
+	var notes []*entry // they come first, so that they precede the outcomes of their tasks
 	for i := range changes {
 		c := &changes[i]
 		if err := c.Check(); err != nil {
@@ -61,6 +62,11 @@ func fold(changes []task.Change) *folded {
 		}
 		if c.Swap != nil {
 			f.addSwap(c, i)
+			continue
+		}
+		if c.NotesOf != "" {
+			all = append(all, entry{change: *c, after: -1})
+			f.of[i], notes = &all[len(all)-1], append(notes, &all[len(all)-1])
 			continue
 		}
 		key := subject{}
@@ -92,7 +98,7 @@ func fold(changes []task.Change) *folded {
 		}
 	}
 	slices.SortFunc(f.entries, func(a, b *entry) int { return cmp.Compare(a.id, b.id) })
-	f.entries = append(f.entries, f.sortedSwaps()...)
+	f.entries = append(slices.Insert(f.entries, 0, notes...), f.sortedSwaps()...)
 	return f
 }
 

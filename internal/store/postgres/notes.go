@@ -21,13 +21,16 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (found map[string][
 	return found, s.explain(ctx, "read notes", err)
 }
 
-var noNotes = task.Verdict{Code: task.Refused, Reason: `the tables are too old for tasks that wait for other tasks: run "client store migrate"`}
+var noNotes = task.Verdict{Code: task.Refused, Reason: `the tables are too old for output, and for tasks that wait for other tasks: run "client store migrate"`}
+
+// HasNotes reports whether the tables can store notes. It does not block.
+func (s *Store) HasNotes() bool { return s.upgraded.Load() }
 
 // notesOf collects the tasks with notes in these columns; see pgnotes.Write.Add.
-func notesOf(unsure bool, all ...*columns) (w pgnotes.Write) {
+func (s *Store) notesOf(unsure bool, all ...*columns) (w pgnotes.Write) {
 	for _, c := range all {
 		for _, e := range c.entries {
-			if e.change.Record.HasNotes() {
+			if e.change.Record.HasNotes() && s.HasNotes() {
 				w.Add(&e.change, e.record, unsure)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/postgres/pgcold"
+	"reparto/internal/store/postgres/pginspect"
 	"reparto/internal/store/postgres/pgnotes"
 )
 
@@ -46,7 +47,7 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) ([]task.Verdic
 		return nil, s.explain(ctx, "write", ctx.Err())
 	}
 	f := fold(changes)
-	if err := s.write(ctx, f.entries, sync.OnceValue(func() bool { return s.probe(ctx) == nil })); err != nil {
+	if err := s.write(ctx, f.entries, sync.OnceValue(func() bool { return pginspect.Probe(ctx, s.writes) == nil })); err != nil {
 		return nil, s.explain(ctx, "write", err)
 	}
 	return f.verdicts(changes), nil
@@ -170,8 +171,9 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 		t.counts.Add(e.id, &e.change, conflicts || e.change.Swap != nil)
 	}
 	t.begin()
+	t.notes.Queue(&t.batch, t.journals)
 	t.queueDeletions()
-	notes := notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)
+	notes := s.notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)
 	notes.QueueUnfold(&t.batch)
 	t.queueSettings()
 	t.queueSwaps()
@@ -196,7 +198,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	t.batch = pgx.Batch{}
 	t.counts.Repeat()
 	t.begin()
-	notes = notesOf(true, &t.moved, &t.ended)
+	notes = s.notesOf(true, &t.moved, &t.ended)
 	notes.QueueUnfold(&t.batch)
 	t.queueUnsure(&t.moved, &t.ended)
 	notes.QueueChanges(&t.batch)
@@ -212,6 +214,7 @@ type transaction struct {
 	journals []int32
 	epochs   []int64
 	counts   pgcold.Counts
+	notes    pgnotes.Alone
 
 	deleted, unfinished []string
 	unfinishedSeqs      []int64
@@ -246,11 +249,14 @@ func (t *transaction) sort(entries []*entry) error {
 		if c.Setting != nil {
 			t.settings = append(t.settings, c)
 		}
-		if c.Record == nil {
+		if (c.NotesOf != "" || c.New && c.Record.HasNotes()) && !t.s.HasNotes() {
+			e.verdict = noNotes
 			continue
 		}
-		if c.New && c.Record.HasNotes() && !t.s.upgraded.Load() {
-			e.verdict = noNotes
+		if c.NotesOf != "" {
+			t.notes.Add(c)
+		}
+		if c.Record == nil {
 			continue
 		}
 		journal, held := t.journalOf(c)

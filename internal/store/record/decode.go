@@ -73,6 +73,7 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	}
 	flags := d.uvarint()
 	r.OwnID, r.FreshID, r.FailFast = flags&hasOwnID != 0, flags&hasFreshID != 0, flags&hasFailFast != 0
+	r.HasOutput = flags&hasOutput != 0
 	if flags&hasFingerprint != 0 {
 		r.Fingerprint = task.Fingerprint(d.take(task.FingerprintSize))
 	}

@@ -51,6 +51,7 @@ const (
 	hasPayloadBlob  // since blobEncoding, like hasResultBlob
 	hasResultBlob
 	hasCallback // since callbackEncoding; it follows the other fields of Durable
+	hasOutput   // like isDelayed, so that an older balancer still reads a task with output
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -198,6 +199,7 @@ func flagsOf(r *task.Record) uint64 {
 		{r.Blob != nil, hasPayloadBlob},
 		{o.Blob != nil, hasResultBlob},
 		{r.OnFinish() != nil, hasCallback},
+		{r.HasOutput, hasOutput},
 	} {
 		if f.set {
 			flags |= f.bit

@@ -38,6 +38,8 @@ func (l limit) forSize(bytes int) int {
 var longLists = map[protoreflect.FullName]limit{
 	"reparto.v1.SubmitStreamRequest.cancel_numbers": {most: 1 << 20},
 	"reparto.v1.WorkRequest.progress":               {most: 1 << 17},
+	"reparto.v1.WorkRequest.output":                 {most: 1 << 15},
+	"reparto.v1.Output.items":                       {most: 1 << 15},
 	"reparto.v1.Register.running":                   {most: 1 << 17},
 	"reparto.v1.After.task_ids":                     {most: 1 << 19},
 	"reparto.v1.AssignTask.inputs":                  {most: 1 << 16},

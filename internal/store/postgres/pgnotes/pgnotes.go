@@ -41,7 +41,8 @@ FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m 
 	changed = `WITH stored AS (SELECT ARRAY(
 	SELECT u.record = ANY(ARRAY(SELECT t.record FROM TASKS t WHERE t.id = ANY(ARRAY[u.id])))
 	FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY u (id, record, number) ORDER BY number) AS tasks),
-changed AS (
+` + selectChanged
+	selectChanged = `changed AS (
 	SELECT task, name, body FROM (SELECT unnest($3::int[]), unnest($4::text[]), unnest($5::text[]), unnest($6::bytea[])) u (number, task, name, body)
 	WHERE (SELECT tasks FROM stored)[number])
 `
@@ -51,10 +52,14 @@ changed AS (
 	deleteOrphans = `DELETE FROM reparto.note WHERE task = ANY(ARRAY(
 	SELECT unnest($1::text[]) EXCEPT SELECT id FROM reparto.task WHERE id = ANY($1::text[]) AND length(record) > 0))`
 
-	read = `SELECT task, name, body FROM (
-	SELECT task, name, body FROM reparto.note WHERE task = ANY($1::text[])
-	UNION ALL SELECT id, unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome WHERE id = ANY($1::text[])) n
-WHERE name >= $2 AND ($3 = '' OR name < $3)`
+	// read takes the tasks ($1), the lowest name of each ($2), the name above the highest ($3), and
+	// the bytes after which the notes of a task end ($4).
+	read = `SELECT u.id, n.name, n.body FROM unnest($1::text[], $2::text[]) u (id, lowest), LATERAL (
+	SELECT name, body, sum(length(name) + length(body)) OVER (ORDER BY name ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM (
+		SELECT name, body FROM reparto.note WHERE task = ANY(ARRAY[u.id])
+		UNION ALL SELECT unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome WHERE id = ANY(ARRAY[u.id])) a
+	WHERE name >= u.lowest COLLATE "C" AND ($3 = '' OR name < $3)) n
+WHERE $4::bigint = 0 OR coalesce(n.before, 0) < $4`
 )
 
 // Write collects the tasks with notes in one transaction. Its zero value queues nothing.
@@ -93,17 +98,23 @@ func (w *Write) Add(c *task.Change, record []byte, unsure bool) {
 	if len(c.Notes) == 0 {
 		return
 	}
-	to.tasks, to.records = append(to.tasks, id), append(to.records, record)
-	later := make(map[string]bool, len(c.Notes)) // a statement can't change a row twice
-	for _, n := range slices.Backward(c.Notes) {
+	to.records = append(to.records, record)
+	to.add(id, c.Notes)
+}
+
+// add adds a task with its changed notes.
+func (c *changes) add(id string, all []task.Note) {
+	c.tasks = append(c.tasks, id)
+	later := make(map[string]bool, len(all)) // a statement can't change a row twice
+	for _, n := range slices.Backward(all) {
 		if later[n.Name] {
 			continue
 		}
-		list := &to.set
+		list := &c.set
 		if later[n.Name] = true; len(n.Body) == 0 {
-			list = &to.removed
+			list = &c.removed
 		}
-		list.numbers, list.owners = append(list.numbers, int32(len(to.tasks))), append(list.owners, id)
+		list.numbers, list.owners = append(list.numbers, int32(len(c.tasks))), append(list.owners, id)
 		list.names, list.bodies = append(list.names, n.Name), append(list.bodies, n.Body)
 	}
 }
@@ -117,17 +128,20 @@ func (w *Write) QueueUnfold(b *pgx.Batch) {
 
 // QueueChanges must follow the statements that store the tasks.
 func (w *Write) QueueChanges(b *pgx.Batch) {
-	w.unfinished.queue(b, "reparto.task")
-	w.finished.queue(b, "reparto.outcome")
+	w.unfinished.queue(b, changedTasks, w.unfinished.records)
+	w.finished.queue(b, changedOutcomes, w.finished.records)
 	if len(w.folded) > 0 {
 		b.Queue(fold, w.folded)
 	}
 }
 
-func (c *changes) queue(b *pgx.Batch, table string) {
+var changedTasks, changedOutcomes = strings.Replace(changed, "TASKS", "reparto.task", 1), strings.Replace(changed, "TASKS", "reparto.outcome", 1)
+
+// queue changes the notes that a statement like changed selects. condition is its $2.
+func (c *changes) queue(b *pgx.Batch, selection string, condition any) {
 	queue := func(sql string, n *notes) {
 		if len(n.names) > 0 {
-			b.Queue(strings.Replace(changed, "TASKS", table, 1)+sql, c.tasks, c.records, n.numbers, n.owners, n.names, n.bodies)
+			b.Queue(selection+sql, c.tasks, condition, n.numbers, n.owners, n.names, n.bodies)
 		}
 	}
 	queue(set, &c.set)
@@ -144,7 +158,11 @@ func QueueDeletion(b *pgx.Batch, ids []string) {
 
 // Read returns the selected notes of each task that has some, in ascending order of their names.
 func Read(ctx context.Context, db *pgxpool.Pool, q task.NoteQuery) (map[string][]task.Note, error) {
-	rows, err := db.Query(ctx, read, q.TaskIDs, q.From, q.Before)
+	from := make([]string, len(q.TaskIDs))
+	for i := range from {
+		from[i] = q.FromOf(i)
+	}
+	rows, err := db.Query(ctx, read, q.TaskIDs, from, q.Before, q.Bytes)
 	if err != nil {
 		return nil, err
 	}

@@ -1,16 +1,17 @@
-package postgres
+package pginspect
 
 import (
 	"context"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// probe takes a task through the tables, and rolls that back. It tells a fault that affects
+// Probe takes a task through the tables, and rolls that back. It tells a fault that affects
 // all changes, which must be kept for later, from one that affects a single change.
-func (s *Store) probe(ctx context.Context) error {
-	tx, err := s.writes.Begin(ctx)
+func Probe(ctx context.Context, db *pgxpool.Pool) error {
+	tx, err := db.Begin(ctx)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,218 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/admission"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
+	"reparto/internal/wire/feature"
+)
+
+// StreamOutput sends the output of a task, as the contract describes for ReadOutput. It calls send
+// from one goroutine; send may block.
+func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, send func(*pb.ReadOutputResponse) error) error {
+	selected, err := s.outputRequest(req)
+	if err != nil {
+		return err
+	}
+	return s.stream(ctx, func(ctx context.Context) error {
+		o := &outputStream{s: s, id: req.GetTaskId(), send: send, changed: make(taskChanged, 1)}
+		if req.GetFollow() {
+			defer s.backend.Follow(o.changed, dispatch.Followed{IDs: []string{o.id}})()
+		}
+		r, err := seen(ctx, s.backend, o.id)
+		if err != nil {
+			return failed(ctx, s.log.log, err)
+		}
+		if selected.Kinds, err = visibleKinds(admission.From(ctx), r.Owner, selected.Kinds); err != nil {
+			return err
+		}
+		o.reader = s.backend.Outputs().Open(o.id, selected)
+		defer o.reader.Close()
+		return o.run(ctx, r, req.GetFollow())
+	})
+}
+
+func (s *Tasks) outputRequest(req *pb.ReadOutputRequest) (r output.Request, err error) {
+	if err := task.CheckID(req.GetTaskId()); err != nil {
+		return r, Refuse(err)
+	}
+	if r.After, err = output.ParsePosition(req.GetAfter()); err != nil {
+		return r, Invalid("after", fmt.Sprintf("is %.64q: %v; pass the position of the last response, or leave it empty", req.GetAfter(), err))
+	}
+	for _, k := range req.GetKinds() {
+		if k < pb.OutputKind_OUTPUT_KIND_DATA || k > pb.OutputKind_OUTPUT_KIND_PROGRESS {
+			return r, Invalid("kinds", fmt.Sprintf("has %d; give OUTPUT_KIND_DATA, OUTPUT_KIND_LOG or OUTPUT_KIND_PROGRESS", k))
+		}
+		r.Kinds = r.Kinds.With(output.Kind(k))
+	}
+	if r.Follow = req.GetFollow(); s.features()&feature.Output == 0 {
+		return r, &refusal{
+			code: codes.Unimplemented, reason: string(reason.FeatureMissing), metadata: map[string]string{"feature": feature.Output.Names()[0]},
+			message: `no output is stored while an older balancer shares the store, or its tables are older; update all balancers, and run "client store migrate"`,
+		}
+	}
+	return r, nil
+}
+
+// visibleKinds returns the kinds that a caller gets. It refuses a caller who may not see one that it
+// asks for, or any at all.
+func visibleKinds(who *admission.Caller, owner string, asked output.Kinds) (output.Kinds, error) {
+	visible := output.Kinds(0).With(output.Data).With(output.Progress)
+	switch {
+	case !who.SeesContent(owner):
+		return 0, NewRefusal(codes.PermissionDenied, reason.ContentWithheld, "the caller may not see the task's output: give its principal payloads: true")
+	case who.SeesLogs(owner):
+		visible = visible.With(output.Log)
+	case asked.Has(output.Log):
+		return 0, NewRefusal(codes.PermissionDenied, reason.ContentWithheld, "log lines are withheld from end users; ask for data and progress")
+	}
+	return cmp.Or(asked, visible), nil
+}
+
+// taskChanged receives when a followed task has changed.
+type taskChanged chan struct{}
+
+// Changed implements dispatch.Follower.
+func (c taskChanged) Changed(*task.Record, time.Time) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// outputStream is one call of StreamOutput.
+type outputStream struct {
+	s        *Tasks
+	id       string
+	reader   *output.Reader
+	changed  taskChanged
+	send     func(*pb.ReadOutputResponse) error
+	sent     time.Time // when the last response was sent
+	position string    // that of the last response
+}
+
+// run sends the output. r is the task's present state.
+func (o *outputStream) run(ctx context.Context, r *task.Record, follow bool) error {
+	err := o.put(&pb.ReadOutputResponse{})
+	for err == nil {
+		if r != nil {
+			o.reader.Saw(r)
+		}
+		switch err = o.sendReady(ctx); {
+		case err != nil:
+		case r != nil && r.State.Terminal():
+			return o.sendOutcome(ctx, r)
+		case !follow && o.position != o.reader.Position().String(): // it has passed items of other kinds
+			return o.put(&pb.ReadOutputResponse{})
+		case !follow:
+			return nil
+		default:
+			r, err = o.wait(ctx)
+		}
+	}
+	return err
+}
+
+// sendReady sends all items that are there now.
+func (o *outputStream) sendReady(ctx context.Context) error {
+	for {
+		b, ok, err := o.reader.Next(ctx)
+		if err != nil {
+			if _, store := errors.AsType[*dispatch.StoreError](err); !store && ctx.Err() == nil {
+				err = &dispatch.StoreError{Cause: err}
+			}
+			return failed(ctx, o.s.log.log, err)
+		}
+		if !ok {
+			return nil
+		}
+		if err := o.put(&pb.ReadOutputResponse{Items: itemsToWire(b.Items), Restarted: b.Restarted, Skipped: b.Skipped}); err != nil {
+			return err
+		}
+	}
+}
+
+// wait blocks until there may be further items. It returns the task if that has changed.
+func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
+	left := time.Until(o.sent.Add(o.s.silence()))
+	if left <= 0 {
+		return nil, o.put(&pb.ReadOutputResponse{})
+	}
+	select {
+	case <-o.reader.Ready():
+	case <-time.After(left):
+	case <-ctx.Done():
+		return nil, status.FromContextError(ctx.Err()).Err()
+	case <-o.changed:
+		r, err := seen(ctx, o.s.backend, o.id)
+		if err != nil {
+			return nil, failed(ctx, o.s.log.log, err)
+		}
+		return r, nil
+	}
+	return nil, nil
+}
+
+func (o *outputStream) sendOutcome(ctx context.Context, r *task.Record) error {
+	t, err := o.s.withResult(ctx, r)
+	if err != nil {
+		return err
+	}
+	return o.put(&pb.ReadOutputResponse{Task: t})
+}
+
+func (o *outputStream) put(m *pb.ReadOutputResponse) error {
+	o.sent, o.position = time.Now(), o.reader.Position().String()
+	m.Position = o.position
+	return o.send(m)
+}
+
+// addProgress sets the latest progress of a task, unless the caller may not see it.
+func (s *Tasks) addProgress(ctx context.Context, t *pb.Task, r *task.Record) error {
+	if !r.HasOutput || t.GetContentWithheld() {
+		return nil
+	}
+	it, ok, err := s.backend.Outputs().LatestProgress(ctx, r)
+	if ok {
+		t.Progress = progressToWire(&it)
+	}
+	if _, store := errors.AsType[*dispatch.StoreError](err); store {
+		return failed(ctx, s.log.log, err)
+	}
+	return nil // a damaged note must not hide the task
+}
+
+func progressToWire(it *output.Item) *pb.TaskProgress {
+	percent, message := it.Progress()
+	return &pb.TaskProgress{Percent: percent, Message: strings.ToValidUTF8(message, "\uFFFD")}
+}
+
+func itemsToWire(items []output.Item) []*pb.OutputItem {
+	all, list := make([]pb.OutputItem, len(items)), make([]*pb.OutputItem, len(items))
+	for i := range items {
+		it, to := &items[i], &all[i]
+		to.Attempt, to.Number, list[i] = it.Attempt, it.Number, to
+		switch it.Kind {
+		case output.Log:
+			to.Content = &pb.OutputItem_Log{Log: strings.ToValidUTF8(string(it.Body), "\uFFFD")}
+		case output.Progress:
+			to.Content = &pb.OutputItem_Progress{Progress: progressToWire(it)}
+		default:
+			to.Content = &pb.OutputItem_Data{Data: it.Body}
+		}
+	}
+	return list
+}

@@ -1,0 +1,126 @@
+package httpport
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/parse"
+)
+
+// outputParameters are the query parameters of sendOutput.
+var outputParameters = []string{"after", "kind", "follow"}
+
+var outputKinds = map[string]pb.OutputKind{
+	"data": pb.OutputKind_OUTPUT_KIND_DATA, "log": pb.OutputKind_OUTPUT_KIND_LOG, "progress": pb.OutputKind_OUTPUT_KIND_PROGRESS,
+}
+
+// sendOutput sends the output of a task as server-sent events, whose IDs are positions.
+func (b *Border) sendOutput(w http.ResponseWriter, r *http.Request) error {
+	req, err := outputRequest(r)
+	if err != nil {
+		return err
+	}
+	if req.GetAfter() == lastEvent {
+		w.WriteHeader(http.StatusNoContent) // ends the browser's attempts
+		return nil
+	}
+	s := newEvents(w, req.GetAfter())
+	return s.end(r, b.ReadOutput(r.Context(), CallerOf(r), req, s.output))
+}
+
+func outputRequest(r *http.Request) (*pb.ReadOutputRequest, error) {
+	query := r.URL.Query()
+	// A browser connects again with the first URL, so the header is the later position.
+	req := &pb.ReadOutputRequest{TaskId: parse.FromSegment(r.PathValue("id")), After: cmp.Or(r.Header.Get("Last-Event-ID"), query.Get("after"))}
+	for _, name := range []string{"after", "follow"} {
+		if n := len(query[name]); n > 1 {
+			return nil, badParameter(name, fmt.Sprintf("is given %d times; give it once", n))
+		}
+	}
+	for _, list := range query["kind"] {
+		for name := range strings.SplitSeq(list, ",") {
+			kind, known := outputKinds[name]
+			if !known {
+				return nil, badParameter("kind", fmt.Sprintf("is %.64q; give data, log or progress", name))
+			}
+			req.Kinds = append(req.Kinds, kind)
+		}
+	}
+	var err error
+	if req.Follow, err = strconv.ParseBool(cmp.Or(query.Get("follow"), "true")); err != nil {
+		return nil, badParameter("follow", fmt.Sprintf("is %.64q; give true or false", query.Get("follow")))
+	}
+	return req, nil
+}
+
+// The data of the events. JSON keeps line breaks, at which an event would be split.
+type (
+	textEvent struct {
+		Text string `json:"text"`
+	}
+	bytesEvent struct {
+		Base64 []byte `json:"base64"`
+	}
+	progressEvent struct {
+		Percent float64 `json:"percent"`
+		Message string  `json:"message"`
+	}
+	restartedEvent struct {
+		Attempt json.Number `json:"attempt"`
+	}
+	skippedEvent struct {
+		Items uint64 `json:"items"`
+	}
+)
+
+// output sends a response of ReadOutput, in one write. Each event has an ID from which the stream
+// continues with the next.
+func (s *events) output(m *pb.ReadOutputResponse) error {
+	s.begin()
+	if m.GetTask() != nil {
+		return s.task(m.GetTask())
+	}
+	var text strings.Builder
+	add := func(id, name string, data any) {
+		encoded, _ := json.Marshal(data) // it fails only for NaN, which no percentage is
+		text.WriteString(event(id, name, encoded))
+		s.seen = id
+	}
+	attempt, _, _ := strings.Cut(m.GetPosition(), ":")
+	if m.GetRestarted() {
+		add(attempt+":0", "restarted", restartedEvent{json.Number(attempt)})
+	}
+	if n, items := m.GetSkipped(), m.GetItems(); n > 0 && len(items) > 0 {
+		add(attempt+":"+strconv.FormatUint(items[0].GetNumber()-1, 10), "skipped", skippedEvent{n})
+	} else if n > 0 {
+		add(m.GetPosition(), "skipped", skippedEvent{n})
+	}
+	for _, it := range m.GetItems() {
+		name, data := itemEvent(it)
+		add(attempt+":"+strconv.FormatUint(it.GetNumber(), 10), name, data)
+	}
+	if s.seen != m.GetPosition() { // it has passed items of other kinds
+		s.seen = m.GetPosition()
+		text.WriteString("id: " + s.seen + "\n\n")
+	}
+	return s.write(cmp.Or(text.String(), stillHere))
+}
+
+func itemEvent(it *pb.OutputItem) (name string, data any) {
+	switch c := it.GetContent().(type) {
+	case *pb.OutputItem_Log:
+		return "log", textEvent{c.Log}
+	case *pb.OutputItem_Progress:
+		return "progress", progressEvent{c.Progress.GetPercent(), c.Progress.GetMessage()}
+	}
+	if !utf8.Valid(it.GetData()) {
+		return "data", bytesEvent{it.GetData()}
+	}
+	return "data", textEvent{string(it.GetData())}
+}

@@ -1,0 +1,169 @@
+package dispatch
+
+import (
+	"context"
+	"slices"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/output"
+)
+
+// Tasks may have output. The state says which attempt may send it, and output.Streams holds it. This
+// file connects the two.
+
+// Output is consecutive items of one assignment.
+type Output struct {
+	Token uint64
+	Items []output.Item
+}
+
+// OutputAck lets a worker delete the items of an assignment up to Number.
+type OutputAck struct{ Token, Number uint64 }
+
+// OutputWaiter is the Waiter of foreign tasks with task.Task.HasOutput.
+type OutputWaiter interface {
+	// Output receives items of the task that was submitted with number, before its outcome. Some may
+	// be duplicates. It must neither block nor call the Dispatcher, and must not keep o.Items.
+	Output(number uint64, o Output, worker output.Acker)
+}
+
+// Outputs returns the output of the durable tasks.
+func (d *Dispatcher) Outputs() *output.Streams { return d.outputs }
+
+func (s *session) Output(all []Output) {
+	d := s.d
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, o := range all {
+		if len(o.Items) == 0 {
+			continue
+		}
+		if to, ok := d.state.ForeignOutput(s.core, o.Token); ok {
+			if w, ok := to.Receiver.(OutputWaiter); ok {
+				w.Output(to.Number, o, &s.outbox)
+				continue
+			}
+		}
+		if from, ok := s.acceptOutput(o.Token); ok {
+			d.outputs.Append(from, o.Items)
+		} else {
+			s.AckOutput(o.Token, o.Items[len(o.Items)-1].Number)
+		}
+	}
+	d.settle()
+}
+
+// acceptOutput returns the source for the output of an assignment, unless that is not stored. The
+// caller holds d.mu and must settle.
+func (s *session) acceptOutput(token uint64) (output.Source, bool) {
+	from, ok := s.d.state.AcceptOutput(s.core, token)
+	return output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: token, Acker: &s.outbox}, ok
+}
+
+// keepProgress stores a progress report with a durable task. The caller holds d.mu.
+func (s *session) keepProgress(token uint64, p Progress) {
+	if !s.d.opt.TakesOutput() {
+		return
+	}
+	if from, ok := s.acceptOutput(token); ok {
+		s.d.outputs.SetProgress(from, output.NewProgress(p.Percent, p.Message))
+		s.d.settle()
+	}
+}
+
+// endOutput notes how many items the attempt of a result has sent. The caller holds d.mu, passes the
+// result to the state next, and settles.
+func (d *Dispatcher) endOutput(r *Result) {
+	if r.OutputItems == 0 {
+		return
+	}
+	if from, ok := d.state.AcceptOutputEnd(r); ok {
+		d.outputs.End(output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: r.Token}, r.OutputItems)
+	}
+}
+
+// takesOutput reports whether the worker of an Assign may send output. The caller holds d.mu.
+func (d *Dispatcher) takesOutput(e *balance.Effect) bool {
+	if e.Foreign {
+		return d.state.HasOutput(e.Ref)
+	}
+	return e.Durable && d.opt.TakesOutput()
+}
+
+// takeOutput returns the output for a write of these changes, or nil. The caller holds d.mu.
+func (d *Dispatcher) takeOutput(changes []task.Change) *output.Write {
+	if len(changes) > 0 {
+		return d.outputs.Take(changes, writeBytes/4)
+	}
+	return d.outputs.Take(nil, writeBytes)
+}
+
+// writeWithOutput is like write, and also stores w, which may be nil.
+func (c *committer) writeWithOutput(changes []task.Change, w *output.Write) ([]task.Verdict, error) {
+	if w == nil {
+		return c.write(changes)
+	}
+	notes := w.Changes()
+	verdicts, err := c.write(slices.Concat(notes, changes))
+	if err != nil {
+		return nil, err
+	}
+	if w.Written(verdicts); verdicts == nil {
+		return nil, nil
+	}
+	return verdicts[len(notes):], nil
+}
+
+// outputHolder implements output.Holder.
+type outputHolder struct{ d *Dispatcher }
+
+func (h outputHolder) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+	return holder(h).Notes(ctx, q)
+}
+
+func (h outputHolder) Elsewhere(id string) bool { return h.d.shared() && !h.d.Holds(id) }
+
+func (h outputHolder) WriteSoon() {
+	select {
+	case h.d.committer.dirty <- struct{}{}:
+	default:
+	}
+}
+
+const (
+	// maxFrameOutputAcks is how many OutputAcks a frame has.
+	maxFrameOutputAcks = 1024
+	// maxOutputAcks limits those of an outbox. Only a worker that invents tokens reaches it.
+	maxOutputAcks = 2 * task.MaxSlots
+)
+
+// outputAcks holds the highest number to acknowledge, by token.
+type outputAcks map[uint64]uint64
+
+// AckOutput implements output.Acker.
+func (o *outbox) AckOutput(token, number uint64) {
+	o.mu.Lock()
+	if o.outputAcks == nil {
+		o.outputAcks = outputAcks{}
+	}
+	if before, known := o.outputAcks[token]; known || len(o.outputAcks) < maxOutputAcks {
+		o.outputAcks[token] = max(before, number)
+	}
+	o.mu.Unlock()
+	select { // not signal, which ResultsAndNext suppresses
+	case o.ready <- struct{}{}:
+	default:
+	}
+}
+
+// take moves as many acknowledgements as fit into a frame.
+func (a outputAcks) take(f *Frame) {
+	for token, number := range a {
+		if len(f.OutputAcks) == maxFrameOutputAcks {
+			return
+		}
+		f.OutputAcks = append(f.OutputAcks, OutputAck{token, number})
+		delete(a, token)
+	}
+}

@@ -1,0 +1,212 @@
+package output
+
+import (
+	"context"
+	"slices"
+
+	"reparto/internal/core/task"
+)
+
+// Limits of a Batch.
+const (
+	maxBatchItems = 1024
+	maxBatchBytes = 256 << 10
+)
+
+// Request selects what a Reader returns.
+type Request struct {
+	After Position
+	Kinds Kinds
+	// Follow says that the reader waits for further items.
+	Follow bool
+}
+
+// Batch is consecutive items of one attempt, without those of other kinds.
+type Batch struct {
+	Items []Item
+	// Restarted says that a later attempt begins with it.
+	Restarted bool
+	// Skipped is how many items are missing before Items.
+	Skipped uint64
+}
+
+// Reader reads the output of one task. Only one goroutine may use it.
+type Reader struct {
+	s       *Streams
+	st      *stream
+	req     Request
+	ready   chan struct{}
+	pos     Position // of the last item that Next has passed
+	buf     []Item   // after pos
+	attempt int32    // the task's last, as far as Saw has reported
+	left    int      // bytes until a reader that does not follow stops, even if more have come
+
+	// Guarded by Streams.mu:
+	scanned Position // all items up to it are in buf, were passed, or are lost
+	stale   bool     // the store may have items that the stream does not know of
+	begun   bool     // it has read the store to its end once
+}
+
+// Open returns a Reader, which the caller must close.
+func (s *Streams) Open(taskID string, req Request) *Reader {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st := s.streamOf(taskID)
+	r := &Reader{s: s, st: st, req: req, ready: make(chan struct{}, 1), pos: req.After, scanned: req.After, stale: true, left: mostMaxTask + 2*maxUnwritten}
+	if st.readers == nil {
+		st.readers = map[*Reader]struct{}{}
+	}
+	st.readers[r] = struct{}{}
+	s.stats.Readers++
+	wake(s.polled)
+	return r
+}
+
+// Close releases the Reader.
+func (r *Reader) Close() {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	delete(r.st.readers, r)
+	r.s.stats.Readers--
+	r.s.dropIfUnused(r.st)
+}
+
+// Ready returns a channel that receives when Next may have more.
+func (r *Reader) Ready() <-chan struct{} { return r.ready }
+
+// Position returns the position after the last Batch.
+func (r *Reader) Position() Position { return r.pos }
+
+// Saw reports a state of the task. Next then returns all items that came before it, and a restart if
+// a later attempt has begun.
+func (r *Reader) Saw(rec *task.Record) {
+	if n := len(rec.Attempts); n > 0 {
+		r.attempt = max(r.attempt, int32(rec.Attempts[n-1].Number))
+	}
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	r.stale = r.stale || rec.HasOutput
+}
+
+// Next returns the next Batch, or false if there is none now. It blocks only for the store.
+func (r *Reader) Next(ctx context.Context) (Batch, bool, error) {
+	for {
+		if b := r.batch(); len(b.Items) > 0 || b.Restarted || b.Skipped > 0 {
+			return b, true, nil
+		}
+		if !r.req.Follow && r.left <= 0 {
+			return Batch{}, false, nil
+		}
+		if more, err := r.fill(ctx); err != nil {
+			return Batch{}, false, err
+		} else if !more {
+			break
+		}
+	}
+	if r.pos.Attempt == 0 || r.pos.Attempt >= r.attempt {
+		return Batch{}, false, nil
+	}
+	r.pos = Position{Attempt: r.attempt}
+	return Batch{Restarted: true}, true, nil
+}
+
+// batch takes a Batch from buf. It is empty only if buf is then.
+func (r *Reader) batch() (b Batch) {
+	for bytes := 0; len(r.buf) > 0 && len(b.Items) < maxBatchItems && bytes < maxBatchBytes; r.buf = r.buf[1:] {
+		it, from := &r.buf[0], r.pos
+		if !from.Before(it.Position) {
+			continue
+		}
+		if from.Attempt != it.Attempt {
+			if len(b.Items) > 0 || b.Skipped > 0 || b.Restarted {
+				break
+			}
+			b.Restarted, from = from.Attempt != 0, Position{Attempt: it.Attempt}
+		}
+		missing := it.Number - from.Number
+		if it.Kind != Mark && missing > 0 {
+			missing--
+		}
+		if missing > 0 && len(b.Items) > 0 {
+			break
+		}
+		b.Skipped, r.pos = b.Skipped+missing, it.Position
+		r.left -= it.storedBytes()
+		if it.Kind != Mark && r.req.Kinds.Has(it.Kind) {
+			b.Items, bytes = append(b.Items, *it), bytes+len(it.Body)
+		}
+	}
+	return b
+}
+
+// fill puts the next items into buf, and reports whether there may be any.
+func (r *Reader) fill(ctx context.Context) (more bool, err error) {
+	s, st := r.s, r.st
+	s.mu.Lock()
+	from, base := r.scanned, st.base
+	if !r.stale && !from.Before(base) {
+		defer s.mu.Unlock()
+		tail := after(st.tail, from)
+		n := 0
+		for bytes := 0; n < min(len(tail), maxBatchItems) && bytes < maxBatchBytes; n++ {
+			bytes, r.scanned = bytes+len(tail[n].Body), tail[n].Position
+		}
+		r.buf = slices.Clone(tail[:n])
+		return n > 0, nil
+	}
+	r.stale = false
+	s.mu.Unlock()
+	notes, err := s.read(ctx, pageOf(st.id, namesAfter(from)))
+	if err == nil {
+		r.buf, err = decodeAfter(notes, from)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := len(r.buf); n > 0 {
+		r.scanned = r.buf[n-1].Position
+	}
+	if err != nil || len(r.buf) > 0 && task.NoteBytes(notes) >= pageBytes {
+		r.stale = true
+	} else {
+		r.scanned, r.begun = later(r.scanned, base), true
+	}
+	return true, err
+}
+
+// read returns notes of one task.
+func (s *Streams) read(ctx context.Context, q task.NoteQuery) ([]task.Note, error) {
+	select {
+	case s.reads <- struct{}{}:
+		defer func() { <-s.reads }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	found, err := s.holder.Notes(ctx, q)
+	return found[q.TaskIDs[0]], err
+}
+
+// LatestProgress returns the latest progress of a task's last attempt, or false if there is none. It
+// may block for the store.
+func (s *Streams) LatestProgress(ctx context.Context, r *task.Record) (Item, bool, error) {
+	if !r.HasOutput || len(r.Attempts) == 0 {
+		return Item{}, false, nil
+	}
+	var latest Item
+	s.mu.Lock()
+	if st := s.tasks[r.ID]; st != nil && st.w != nil {
+		latest = st.w.progress
+	}
+	s.mu.Unlock()
+	if latest.Kind != Progress {
+		notes, err := s.read(ctx, task.NoteQuery{TaskIDs: []string{r.ID}, From: progressNote, Before: progressNote + "!"})
+		if err != nil || len(notes) == 0 {
+			return Item{}, false, err
+		}
+		items, err := decode(nil, notes[0].Body)
+		if err != nil || len(items) == 0 {
+			return Item{}, false, err
+		}
+		latest = items[0]
+	}
+	return latest, int(latest.Attempt) == r.Attempts[len(r.Attempts)-1].Number, nil
+}

@@ -47,3 +47,4 @@ export {
 } from "./schedules/schedules.js";
 export type { Duration } from "./time.js";
 export type { Token } from "./token.js";
+export type { Tracing } from "./tracing.js";

@@ -4,11 +4,36 @@ import { spawn } from "node:child_process";
 import { existsSync, writeSync } from "node:fs";
 import { ProcessDied, Worker } from "@reparto/sdk/node";
 
-const { processes, broken, ...options } = JSON.parse(process.argv[2]);
+const { processes, broken, traced, ...options } = JSON.parse(process.argv[2]);
 if (process.send && broken && existsSync(broken)) throw new Error("the module is broken");
 
 const say = (text) => writeSync(1, `${text}\n`);
 const leaked = [];
+let tracer;
+
+/** Prints spans. Those of a child wait in a batch until it is replaced. */
+async function tracing() {
+  const { BatchSpanProcessor, NodeTracerProvider, SimpleSpanProcessor } =
+    await import("@opentelemetry/sdk-trace-node");
+  const exporter = {
+    export(spans, done) {
+      for (const span of spans) {
+        const { traceId, spanId } = span.spanContext();
+        say(
+          `span ${span.name} ${traceId} ${span.parentSpanContext?.spanId} ${spanId} ${span.status.message}`,
+        );
+      }
+      done({ code: 0 });
+    },
+  };
+  const processor = process.send
+    ? new BatchSpanProcessor(exporter, { scheduledDelayMillis: 600_000 })
+    : new SimpleSpanProcessor(exporter);
+  const provider = new NodeTracerProvider({ spanProcessors: [processor] });
+  provider.register();
+  tracer = provider.getTracer("test");
+  return (await import("@reparto/sdk/otel")).openTelemetry();
+}
 
 function blockUntil(file) {
   while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
@@ -26,12 +51,14 @@ const endings = {
 
 await new Worker({
   ...options,
+  tracing: traced && (await tracing()),
   processes: { module: import.meta.url, ...processes },
   onError: (error, task) => say(`onError ${task.function} ${error.reason}`),
 })
   .use(async (task, _, next) => (task.metadata.wrap ? `[${await next()}]` : next()))
   .task("pid", () => `${process.pid}`)
   .task("echo", (task) => new Blob([task.bytes(), ...task.inputs.map((input) => input.bytes())]))
+  .task("span", () => tracer.startSpan("inner").end())
   .task("throw", (task) => task.missing.field)
   .task("end", (task) => endings[task.text()]())
   .task("endOnce", (task) => (task.attempt === 1 ? endings.exit() : "survived"), { retryOn: ProcessDied })

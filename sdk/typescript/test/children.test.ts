@@ -77,6 +77,29 @@ test("payloads, inputs, middleware and errors work in a child, which maxTasks re
   await gone([Number(first)]);
 });
 
+test("a trace continues in a child, and has the attempt of one that crashed", async () => {
+  const { c, w } = await start({ traced: true, processes: { maxTasks: 1 } });
+  const traceId = "ab".repeat(16);
+  const metadata = { traceparent: `00-${traceId}-${"cd".repeat(8)}-01` };
+  await c.submit("span", "", { metadata });
+  await expect(c.submit("end", "exit", { metadata })).rejects.toThrow();
+  await expect.poll(w.output).toMatch(new RegExp(`span process end ${traceId} .* PROCESS_DIED`));
+  const [, attempt] = new RegExp(`span process span ${traceId} (?:cd)+ (\\w+)`).exec(w.output())!;
+  await w.prints(`span inner ${traceId} ${attempt} `);
+});
+
+test("output, logs and the last progress arrive from a child that blocks", async () => {
+  const { c, release } = await start({ captureConsole: true });
+  const id = await c.enqueue("talk", release);
+  const seen: string[] = [];
+  for await (const item of c.output(id)) {
+    if (item.kind !== "progress") seen.push(item.text().trim());
+    if (item.percent === 100) writeFileSync(release, "");
+  }
+  expect(seen).toEqual([...Array.from({ length: 40 }, (_, i) => `${i}`), "from the console", "from log"]);
+  expect(await c.get(id)).toMatchObject({ state: "succeeded" });
+});
+
 test("after kill -9 of the worker, no process is left, not even one in an endless loop", async () => {
   const { c, w } = await start();
   await c.enqueue("spin", "", { id: "spinning" });

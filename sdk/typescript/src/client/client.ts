@@ -1,7 +1,7 @@
 import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
 import type { Data, TypedFunction } from "../content.js";
-import { TaskView, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
+import { TaskView, type EnqueueTask, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
 import { milliseconds } from "../time.js";
 import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
 import type { Caller } from "./caller.js";
@@ -31,6 +31,7 @@ import type {
 import { outcomesOf, type Outcome } from "./outcomes.js";
 import type { OutputItem } from "./output-item.js";
 import { outputOf } from "./output.js";
+import { tracedEnqueue, tracedSubmit } from "./spans.js";
 import { SubmitCall } from "./submit-call.js";
 import { Waiter } from "./waiter.js";
 
@@ -87,9 +88,16 @@ export class Client {
     try {
       checkNames.submit(options);
       const payload = payloadOf(fn, input);
-      return this.#stream && payload instanceof Uint8Array
-        ? this.#stream.submit(streamTask(fn, payload, options), options, parserOf(fn))
-        : this.#submitCall.submit(submitRequest(fn, options), payload, options, parserOf(fn));
+      const { tracing } = this.#caller.settings;
+      const stream = this.#stream;
+      if (stream && payload instanceof Uint8Array) {
+        const task = streamTask(fn, payload, options);
+        if (!tracing) return stream.submit(task, options, parserOf(fn));
+        return tracedSubmit(tracing, task, () => stream.submit(task, options, parserOf(fn)));
+      }
+      const request = submitRequest(fn, options);
+      const send = () => this.#submitCall.submit(request, payload, options, parserOf(fn));
+      return tracing ? tracedSubmit(tracing, request, send) : send();
     } catch (error) {
       return Promise.reject(error);
     }
@@ -107,7 +115,8 @@ export class Client {
   ): Promise<string> {
     checkNames.enqueue(options);
     const task = enqueueTask(fn, options);
-    await this.#enqueuer.one(task, payloadOf(fn, input), options.signal);
+    const payload = payloadOf(fn, input);
+    await this.#traced([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
     return task.taskId;
   }
 
@@ -117,7 +126,8 @@ export class Client {
    */
   async enqueueAll<In = Data>(tasks: Iterable<Step<In>>, options: CallOptions = {}): Promise<string[]> {
     checkNames.all(options);
-    return this.#enqueuer.all(independent(tasks), options.signal);
+    const all = independent(tasks);
+    return this.#traced(all, () => this.#enqueuer.all(all, options.signal));
   }
 
   /**
@@ -132,7 +142,8 @@ export class Client {
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
-    return this.#enqueuer.graph(chain(steps, options.id), options.signal);
+    const graph = chain(steps, options.id);
+    return this.#traced(graph, () => this.#enqueuer.graph(graph, options.signal));
   }
 
   /**
@@ -147,7 +158,8 @@ export class Client {
     options: GraphOptions = {},
   ): Promise<string> {
     checkNames.graph(options);
-    return this.#enqueuer.graph(mapJoin(each, items, join, options.id), options.signal);
+    const graph = mapJoin(each, items, join, options.id);
+    return this.#traced(graph, () => this.#enqueuer.graph(graph, options.signal));
   }
 
   /**
@@ -201,9 +213,11 @@ export class Client {
     checkNames.run(options);
     const waitMs = waitOf(options);
     const task = enqueueTask(fn, options);
-    await this.#enqueuer.storing.before(task, options.signal);
-    await this.#contents.attach(task, payloadOf(fn, input), options.signal);
-    const finished = await this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
+    const finished = await this.#traced([{ task }], async () => {
+      await this.#enqueuer.storing.before(task, options.signal);
+      await this.#contents.attach(task, payloadOf(fn, input), options.signal);
+      return this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
+    });
     return this.#contents.resultOf(finished, options.signal, parserOf(fn));
   }
 
@@ -322,6 +336,10 @@ export class Client {
    */
   close(): void {
     this.#caller.close();
+  }
+
+  #traced<T>(tasks: readonly { task: EnqueueTask }[], send: () => Promise<T>): Promise<T> {
+    return tracedEnqueue(this.#caller.settings.tracing, tasks, send);
   }
 
   async #change(method: "cancelTask" | "retryTask", id: string, options: CallOptions) {

@@ -21,6 +21,7 @@ import type {
 export const CLIENT_NAMES: Names<CommonClientOptions> = {
   connectTimeout: true,
   logger: true,
+  tracing: true,
   maxInMemory: true,
   fetch: true,
 };

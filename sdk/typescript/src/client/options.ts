@@ -2,6 +2,7 @@ import type { BlobOptions } from "../blobs.js";
 import type { Reason } from "../errors.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { milliseconds, type Duration } from "../time.js";
+import { tracingOf, type Tracing } from "../tracing.js";
 import type { TaskState } from "./info.js";
 import type { OutputKind } from "./output-item.js";
 
@@ -14,6 +15,8 @@ export interface CommonClientOptions extends BlobOptions {
   connectTimeout?: Duration;
   /** Default: warnings go to the console. */
   logger?: Logger;
+  /** Makes a span for each task: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
+  tracing?: Tracing;
 }
 
 export interface Settings {
@@ -22,14 +25,21 @@ export interface Settings {
   /** Replaces `connectTimeout` while a balancer drains and restarts. */
   restartTimeout: number;
   logger: Logger;
+  tracing?: Tracing;
 }
 
 export function settingsOf(
   url: string,
-  { connectTimeout, logger = defaultLogger }: CommonClientOptions,
+  { connectTimeout, logger = defaultLogger, tracing }: CommonClientOptions,
 ): Settings {
   const ms = milliseconds("connectTimeout", connectTimeout);
-  return { url, logger, connectTimeout: ms || 20_000, restartTimeout: ms || 60_000 };
+  return {
+    url,
+    logger,
+    tracing: tracingOf(tracing),
+    connectTimeout: ms || 20_000,
+    restartTimeout: ms || 60_000,
+  };
 }
 
 export interface CallOptions {

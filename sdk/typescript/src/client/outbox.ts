@@ -1,6 +1,7 @@
 import { toJsonString } from "@bufbuild/protobuf";
 import type { Data, TypedFunction } from "../content.js";
 import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
+import { tracingOf, type Tracing } from "../tracing.js";
 import { enqueueTask, payloadOf } from "./convert.js";
 import { checkNames } from "./names.js";
 import type { EnqueueOptions } from "./options.js";
@@ -20,7 +21,7 @@ export interface OutboxRow {
 /**
  * Encodes a task that exists if your transaction commits, and only then. It needs no client. The arguments are
  * those of `enqueue`; `delay` counts from the statement. The statement checks the values that this function does
- * not, and fails the transaction if one is invalid.
+ * not, and fails the transaction if one is invalid. With `tracing`, the task continues the active trace.
  *
  * ```ts
  * await tx.query(outboxSql, outboxRow(receipt, order, { key: "acme" }).args);
@@ -29,10 +30,12 @@ export interface OutboxRow {
 export function outboxRow<In = Data>(
   fn: string | TypedFunction<In, unknown>,
   input: NoInfer<In>,
-  options: Omit<EnqueueOptions, "signal"> = {},
+  options: Omit<EnqueueOptions, "signal"> & { tracing?: Tracing } = {},
 ): OutboxRow {
-  checkNames.enqueue(options);
+  const tracing = tracingOf(options?.tracing);
+  checkNames.enqueue(tracing ? ({ ...options, tracing: undefined } as EnqueueOptions) : options);
   const task = enqueueTask(fn, options);
+  if (tracing) task.metadata = tracing.inject(task.metadata);
   const payload = payloadOf(fn, input);
   if (payload instanceof Blob)
     throw new TypeError("invalid payload: a Blob can't be read here: pass its bytes");

@@ -58,9 +58,9 @@ export class Worker {
     this.#settings = settingsOf(options);
     this.#uploads = new Channel(this.#settings.endpoint);
     this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
-    const { logger, maxInMemory, fetch } = options;
+    const { logger, maxInMemory, fetch, tracing } = options;
     this.#lendClient = () =>
-      (this.#client ??= grpcClient(this.#settings.endpoint, { logger, maxInMemory, fetch }));
+      (this.#client ??= grpcClient(this.#settings.endpoint, { logger, maxInMemory, fetch, tracing }));
   }
 
   /** The ID under which the worker registers. */

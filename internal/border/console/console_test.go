@@ -40,6 +40,7 @@ type site struct {
 	tokens  map[string]string // by principal
 	console *Console
 	log     *testkit.Output
+	backend *dispatch.Dispatcher
 }
 
 // open serves a console for a store. rights has the principals; nil: callers are not
@@ -71,6 +72,7 @@ func open(t testing.TB, store dispatch.Store, rights map[string]string) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.backend = d
 	log := s.log.Logger(slog.LevelInfo)
 	front := httpport.NewFront(api.New(d, o), log)
 	s.console = New(Options{Balancer: "localhost:9090", Interval: 10 * time.Millisecond, Log: log, Connect: func(r *http.Request, token string) grpc.ClientConnInterface {

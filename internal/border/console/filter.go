@@ -2,9 +2,12 @@ package console
 
 import (
 	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -107,17 +110,62 @@ func (f *filter) wire() (to *pb.TaskFilter, err error) {
 	if to.EnqueuedBefore, err = parseTime(f.To); err != nil {
 		return nil, err
 	}
-	for pair := range strings.FieldsSeq(f.Metadata) {
-		key, value, ok := strings.Cut(pair, "=")
-		if !ok {
-			return nil, status.Errorf(codes.InvalidArgument, "%q is no metadata; give key=value", short(pair, 50))
-		}
-		if to.Metadata == nil {
-			to.Metadata = map[string]string{}
-		}
-		to.Metadata[key] = value
+	if to.Metadata, err = parseMetadata(f.Metadata); err != nil {
+		return nil, err
 	}
 	return to, nil
+}
+
+// quotedPair matches "key"="value" at the beginning of a text.
+var quotedPair = regexp.MustCompile(`^("(?:[^"\\]|\\.)*")=("(?:[^"\\]|\\.)*")(?:\s|$)`)
+
+// parseMetadata reads pairs between spaces. Each is key=value, or "key"="value" with Go's escapes.
+func parseMetadata(text string) (pairs map[string]string, err error) {
+	for text = strings.TrimSpace(text); text != ""; {
+		pair := text
+		if end := strings.IndexFunc(text, unicode.IsSpace); end >= 0 {
+			pair = text[:end]
+		}
+		key, value, ok := strings.Cut(pair, "=")
+		if found := quotedPair.FindStringSubmatch(text); found != nil {
+			var badKey, badValue error
+			key, badKey = strconv.Unquote(found[1])
+			value, badValue = strconv.Unquote(found[2])
+			pair, ok = found[0], badKey == nil && badValue == nil
+		}
+		if !ok {
+			return nil, status.Errorf(codes.InvalidArgument, `%q is no metadata; give key=value, or "key"="value"`, short(pair, 50))
+		}
+		if pairs == nil {
+			pairs = map[string]string{}
+		}
+		pairs[key], text = value, strings.TrimSpace(text[len(pair):])
+	}
+	return pairs, nil
+}
+
+// maxLinked is the size of the longest metadata that is a link; proxies refuse long addresses.
+const maxLinked = 1000
+
+// metadataPath returns the list of the tasks that have a pair; empty if the pair is too long.
+func metadataPath(key, value string) string {
+	pair := key + "=" + value
+	if strings.Contains(key, "=") || strings.ContainsFunc(pair, func(r rune) bool { return r == ' ' || r == '"' || !unicode.IsPrint(r) }) {
+		pair = strconv.Quote(key) + "=" + strconv.Quote(value)
+	}
+	if len(pair) > maxLinked {
+		return ""
+	}
+	return "/console/tasks?" + url.Values{"metadata": {pair}}.Encode()
+}
+
+// keyPath returns the list of the tasks of a key; empty if a filter, which ignores spaces around its
+// fields, would select those of another.
+func keyPath(key string) string {
+	if key != strings.TrimSpace(key) {
+		return ""
+	}
+	return "/console/tasks?" + url.Values{"key": {key}}.Encode()
 }
 
 // conditions returns the fields that are set, with their labels.

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"html/template"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -102,6 +103,12 @@ func moment(t *timestamppb.Timestamp) template.HTML {
 	at := t.AsTime().UTC()
 	return template.HTML(fmt.Sprintf(`<time datetime="%s">%s</time>`, at.Format("2006-01-02T15:04:05.000Z"), at.Format(timeFormat)))
 }
+
+// rfc3339 matches a time as the balancer's sentences have it.
+var rfc3339 = regexp.MustCompile(` (\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)Z`)
+
+// inOneFormat gives the times in a sentence of the balancer the timeFormat.
+func inOneFormat(sentence string) string { return rfc3339.ReplaceAllString(sentence, " $1 $2 UTC") }
 
 // bar returns the points of a horizontal line for a part of a whole, from 0 to 100.
 func bar(from, to, whole float64) string {

@@ -20,6 +20,7 @@ var limitLabels = map[string]string{
 	"key-burst": "KeyBurst", "key-weight": "KeyWeights", "on-limit": "OnLimit", "admit": "Admit",
 	"key-max-running-for": "KeyMaxRunningFor", "key-rate-for": "KeyRateFor", "key-burst-for": "KeyBurstFor",
 	"scope": "LimitsScope", "key-order": "KeyOrder", "key-debounce": "KeyDebounce",
+	"default-max-attempts": "DefaultMaxAttempts", "default-attempt-timeout": "DefaultAttemptTimeout", "default-retention": "DefaultRetention",
 }
 
 // limitField is a field of the form.

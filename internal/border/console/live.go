@@ -19,6 +19,8 @@ type cells struct {
 	// events caches the results of event for viewers that share updates. The keys are weak
 	// pointers, or each update would keep all earlier ones in memory.
 	events sync.Map
+	// tails is the output that the page of a task has read; see page.earlier.
+	tails *outputTails
 }
 
 // Cell returns an element whose text is updated. The key must be unique within the page. If
@@ -107,7 +109,7 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 	}
 	var last *cells
 	for sent := time.Now(); ; {
-		now, err := c.update(r, v, last == nil)
+		now, err := c.update(r, v, last)
 		if err != nil {
 			send("event: end\ndata:\n\n")
 			return
@@ -136,7 +138,7 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 
 // update returns the present cells of a page. The first update of a stream is never shared:
 // it could be older than the page that the browser has just loaded.
-func (c *Console) update(r *http.Request, v view, first bool) (*cells, error) {
+func (c *Console) update(r *http.Request, v view, last *cells) (*cells, error) {
 	p, err := c.open(r)
 	if err != nil {
 		return nil, err
@@ -148,8 +150,9 @@ func (c *Console) update(r *http.Request, v view, first bool) (*cells, error) {
 		}
 		return &p.cells, c.templates.ExecuteTemplate(io.Discard, v.template, p)
 	}
-	if first {
+	if last == nil {
 		return load()
 	}
+	p.earlier = last.tails
 	return c.shared.get(p, c.o.Interval*9/10, load) // less than Interval, so that each update is new
 }

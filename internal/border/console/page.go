@@ -49,6 +49,8 @@ type page struct {
 	info      *pb.GetServerInfoResponse
 	// update means that only the cells of the page are needed.
 	update bool
+	// earlier is the output that the update before has read, or nil. It must not be modified.
+	earlier *outputTails
 }
 
 type link struct {

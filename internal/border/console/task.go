@@ -2,13 +2,11 @@ package console
 
 import (
 	"fmt"
-	"html/template"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -24,8 +22,12 @@ type taskData struct {
 	Changes, Cancel, Retry bool
 	Cause                  *causeData
 	Graph                  *graphData
-	// Open changes when a dependency of a small graph ends, so that the browser draws it again.
-	Open     int32
+	// Version changes with the state, and when an attempt or a dependency of a small graph ends.
+	Version  string
+	NoRetry  string
+	Stack    *named // a title and the stack
+	Progress progressData
+	Output   outputData
 	Facts    []fact
 	Attempts []attemptRow
 	Withheld bool
@@ -39,37 +41,40 @@ type fact struct {
 	Path  string
 }
 
-type attemptRow struct {
-	Number                                       int32
-	Worker, Took, Class, Points, Reason, Message string
-	Started                                      template.HTML
-}
-
 func (p *page) task() (any, error) {
 	id := parse.FromSegment(p.r.PathValue("id"))
 	x, err := p.tasks.ExplainTask(p.r.Context(), &pb.ExplainTaskRequest{TaskId: id})
 	if err != nil {
 		return nil, err
 	}
-	d := &taskData{ID: x.TaskId, State: p.stateOf(x.State, x.Waiting), Explanation: clean(x.Explanation), Open: min(x.Waiting.GetOpen(), redrawnTasks)}
-	if p.update { // the browser loads the page again when the state has changed
-		return d, nil
+	view := pb.TaskView_TASK_VIEW_FULL
+	if p.update {
+		view = pb.TaskView_TASK_VIEW_BASIC
 	}
-	resp, err := p.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true})
+	resp, err := p.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: view, Blobs: true})
 	if err != nil {
 		return nil, err
 	}
 	t := resp.Task
+	d := &taskData{ID: t.TaskId, State: p.stateOf(t.State, t.Waiting), Progress: p.progress(t), Withheld: t.ContentWithheld}
+	d.Version = fmt.Sprint(d.State.Class, " ", min(x.Waiting.GetOpen(), redrawnTasks), " ", t.FailedAttempts+t.LostAttempts)
 	final := t.State >= pb.TaskState_TASK_STATE_SUCCEEDED
-	p.Title, p.Live = p.T["Task"]+" "+t.TaskId, !final
-	if d.State = p.stateOf(t.State, t.Waiting); final { // the page shows the rest
-		d.Explanation = ""
+	if p.Live = !final; !final { // else the page shows the rest
+		d.Explanation = inOneFormat(clean(x.Explanation))
 	}
+	if !t.ContentWithheld {
+		d.Output = p.output(t.TaskId)
+	}
+	if p.update { // the browser loads the page again when the version has changed
+		return d, nil
+	}
+	p.Title = p.T["Task"] + " " + t.TaskId
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
 	if t.Failure != nil {
-		d.Failure = &named{short(t.Failure.Reason, 128), clean(t.Failure.Message)}
+		d.Failure, d.NoRetry = &named{short(t.Failure.Reason, 128), clean(t.Failure.Message)}, p.noRetry(t)
 	}
-	d.Facts, d.Attempts, d.Withheld = p.facts(t), p.attempts(t), t.ContentWithheld
+	d.Facts, d.Attempts = p.facts(t), p.attempts(t)
+	d.Stack = p.lastStack(d.Attempts)
 	if !t.ContentWithheld {
 		d.Contents = append(d.Contents, p.content("payload", t.Payload, t.PayloadBlob, t))
 		if t.State == pb.TaskState_TASK_STATE_SUCCEEDED {
@@ -96,7 +101,7 @@ func (p *page) facts(t *pb.Task) []fact {
 		all = append(all, fact{p.T["Owner"], t.Owner, "/console/tasks?" + url.Values{"owner": {t.Owner}}.Encode()})
 	}
 	if t.Key != "" {
-		all = append(all, fact{Name: p.T["Key"], Value: clean(t.Key)})
+		all = append(all, fact{p.T["Key"], clean(t.Key), keyPath(t.Key)})
 	}
 	all = append(all, fact{Name: p.T["Enqueued"], Value: moment(t.EnqueueTime)})
 	for _, when := range []struct {
@@ -111,48 +116,14 @@ func (p *page) facts(t *pb.Task) []fact {
 		all = append(all, fact{Name: p.T["Expires"], Value: moment(t.ExpireTime)})
 	}
 	all = append(all, fact{Name: p.T["Priority"], Value: t.Priority},
-		fact{Name: p.T["Attempts"], Value: fmt.Sprintf(p.T["AttemptsText"], t.FailedAttempts, t.MaxAttempts, t.LostAttempts)})
+		fact{Name: p.T["Attempts"], Value: p.attemptCounts(t)})
 	if trace, ok := p.trace(t.Metadata); ok {
 		all = append(all, trace)
 	}
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
-		all = append(all, fact{Name: p.T["Metadata"], Value: clean(k + "=" + t.Metadata[k])})
+		all = append(all, fact{p.T["Metadata"], clean(k + "=" + t.Metadata[k]), metadataPath(k, t.Metadata[k])})
 	}
 	return all
-}
-
-// attempts formats the attempts, with a timeline from the first start to the last end.
-func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
-	if len(t.Attempts) == 0 {
-		return nil
-	}
-	end := func(a *pb.Attempt) time.Time {
-		if a.EndTime == nil {
-			return p.info.Time.AsTime()
-		}
-		return a.EndTime.AsTime()
-	}
-	first := t.Attempts[0].StartTime.AsTime()
-	whole := max(end(t.Attempts[len(t.Attempts)-1]).Sub(first), 1).Seconds()
-	for _, a := range t.Attempts {
-		from := a.StartTime.AsTime().Sub(first).Seconds()
-		to := end(a).Sub(first).Seconds()
-		row := attemptRow{
-			Number: a.Attempt, Worker: a.WorkerId, Started: moment(a.StartTime), Took: p.duration(end(a).Sub(a.StartTime.AsTime())), Class: "succeeded",
-			Points: bar(min(from, 0.99*whole), max(to, from+0.01*whole), whole), // visible, however short
-			Reason: short(a.Failure.GetReason(), 128), Message: clean(a.Failure.GetMessage()),
-		}
-		switch {
-		case a.EndTime == nil:
-			row.Class = "running"
-		case a.Failure != nil:
-			row.Class = "failed"
-		default:
-			row.Message = p.T["SUCCEEDED"]
-		}
-		rows = append(rows, row)
-	}
-	return rows
 }
 
 // commands returns command lines that read or repeat the task.
@@ -188,9 +159,13 @@ func (p *page) changeTask() (next string, err error) {
 	return withNotice("/console/tasks/"+parse.Segment(id), noticeOf[do], 1), p.changeOne(id, do)
 }
 
-// download sends the payload or the result of a task as a file.
+// download sends the payload, the result, the log or the output of a task as a file.
 func (c *Console) download(w http.ResponseWriter, r *http.Request) {
 	p, err := c.open(r)
+	if part := r.PathValue("part"); err == nil && (part == "log" || part == "output") {
+		p.downloadOutput(w, parse.FromSegment(r.PathValue("id")), part)
+		return
+	}
 	var resp *pb.GetTaskResponse
 	if err == nil {
 		resp, err = p.tasks.GetTask(r.Context(), &pb.GetTaskRequest{TaskId: parse.FromSegment(r.PathValue("id")), View: pb.TaskView_TASK_VIEW_FULL})
@@ -213,7 +188,11 @@ func (c *Console) download(w http.ResponseWriter, r *http.Request) {
 	case part == "result":
 		content = resp.Task.Result
 	}
+	sendFile(w, resp.Task.TaskId, part, content)
+}
+
+func sendFile(w http.ResponseWriter, id, part string, content []byte) {
 	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Disposition", `attachment; filename="`+strings.ReplaceAll(resp.Task.TaskId, ":", "-")+"-"+part+`"`)
+	w.Header().Set("Content-Disposition", `attachment; filename="`+strings.ReplaceAll(id, ":", "-")+"-"+part+`"`)
 	_, _ = w.Write(content) // fails if the browser has disconnected
 }

@@ -13,6 +13,7 @@ type text struct{ en, es string }
 var words = func() map[string]text {
 	all := maps.Clone(commonWords)
 	maps.Copy(all, problemWords)
+	maps.Copy(all, taskWords)
 	return all
 }()
 
@@ -232,14 +233,12 @@ var commonWords = map[string]text{
 	"Expires":       {"Expires", "Caduca"},
 	"Finished":      {"Finished", "Terminada"},
 	"KeptUntil":     {"Kept until", "Se guarda hasta"},
-	"AttemptsText":  {"%d failed of %d, %d lost", "%d fallidos de %d, %d perdidos"},
 	"Attempt":       {"Attempt", "Intento"},
 	"Started":       {"Started", "Comienzo"},
 	"Took":          {"Took", "Duró"},
 	"Timeline":      {"Timeline", "Cronología"},
 	"Result":        {"Result", "Resultado"},
 	"Payload":       {"Payload", "Datos de entrada"},
-	"Withheld":      {"You may not see the payload and the result.", "No puedes ver los datos de entrada ni el resultado."},
 	"Bytes":         {"%s bytes", "%s bytes"},
 	"OnlyBeginning": {"This is only the beginning.", "Esto es solo el principio."},
 	"Download":      {"Download", "Descargar"},

@@ -53,6 +53,9 @@ func (p *page) charts(s *situation, timesTitle string) chartsData {
 		d.Ranges = append(d.Ranges, link{r.words, p.r.URL.Path + "?" + query.Encode(), timeRange(i) == s.charted})
 	}
 	shown := series{sumOfPoints(s.recents, s.charted), timeRanges[s.charted].whole}
+	if len(shown.points) == 1 { // a line needs two
+		shown.points = []point{{timeRanges[s.charted].step, shown.points[0].values}, shown.points[0]}
+	}
 	seconds := func(s float64) string { return p.duration(time.Duration(s * float64(time.Second))) }
 	d.All = []chart{
 		shown.draw(p.T["TasksPerSecond"], 1, p.decimal, []line{

@@ -72,11 +72,14 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 	if p.c.o.Slots != nil {
 		slots = fmt.Sprintf(p.T["SlotsFree"], p.number(int64(free)), p.number(int64(all)))
 	}
-	recent := s.failedInLastHour()
+	recent, note := s.failedInLastHour(), p.T["SoManyInLastHour"]
+	if recent > s.Failed.Kept && s.Failed.KeptAll {
+		note = p.T["SoManyNotAllKept"]
+	}
 	return []figure{
 		{
 			Key: "failed", Name: p.T["FailedTasks"], Value: p.bound(s.Failed.Kept, s.Failed.KeptAll), Path: "/console/failures",
-			Note: fmt.Sprintf(p.T["SoManyInLastHour"], p.bound(recent, s.Failed.Err == nil)), Bad: recent > 0,
+			Note: fmt.Sprintf(note, p.bound(recent, s.Failed.Err == nil)), Bad: recent > 0,
 		},
 		{Key: "queued", Name: p.T["Queued"], Value: p.number(totals.GetQueued()), Note: p.oldest(totals.GetQueued(), oldest), Path: tasksPath("", "QUEUED")},
 		{Key: "running", Name: p.T["Running"], Value: p.number(totals.GetRunning()), Path: tasksPath("", "RUNNING")},

@@ -23,12 +23,18 @@ const maxOfAKind = 8
 // longWait is the wait from which a queued task is a problem.
 const longWait = 30 * time.Second
 
+// oldestMargin is how much younger than the oldest task those are that are listed with it. It also
+// covers the time between the calls of a page.
+const oldestMargin = 5 * time.Second
+
 // problem is something that an operator should look at. Its exported fields are for templates.
 type problem struct {
 	// Key is unique within its Kind, which is a key of words.
 	Kind, Key, Text, Path string
 	Severe                bool
 	Last                  *lastFailure
+	// Oldest is the path of the tasks that have waited longest, or empty.
+	Oldest string
 
 	functions []string // those that it concerns
 }
@@ -167,6 +173,9 @@ func (p *page) failureProblems(s *situation) (all []problem) {
 			}
 		} else if s.Failed.Err == nil && s.Expired.Err == nil {
 			x.Text += " " + p.T["NoneKept"]
+			if slices.ContainsFunc(s.functions, func(f *pb.Function) bool { return f.GetName() == name }) {
+				x.Path = functionPath(name)
+			}
 		} else {
 			x.Path = tasksPath(name, "FAILED")
 		}
@@ -200,6 +209,8 @@ func (p *page) queueProblems(s *situation) (all []problem) {
 			x.Text = fmt.Sprintf(p.T["BehindWaiting"], name, queued)
 		}
 		x.Text += " " + fmt.Sprintf(p.T["OldestHasWaited"], p.span(f.GetOldestAge()))
+		before := p.info.GetTime().AsTime().Add(oldestMargin - f.GetOldestAge().AsDuration())
+		x.Oldest = withParameter(tasksPath(name, "QUEUED"), "to", before.Format(timeLayouts[1]))
 		all = append(all, x)
 	}
 	return all

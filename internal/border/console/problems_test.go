@@ -85,6 +85,25 @@ func TestProblems_WorkerIsLostThreeTimes_IsNamed(t *testing.T) {
 	}
 	_, _, page := s.get("")
 	shows(t, page, "w2 from 10.0.0.7 keeps dying: lost 3 times in the last hour", "its connection broke")
+	_, _, page = s.get("workers")
+	shows(t, page, "w2 from 10.0.0.7 keeps dying")
+}
+
+func TestProblems_TasksWait_LinkToTheOldest(t *testing.T) {
+	store, old, young := memory.New(), full("old-1", task.Queued), full("young-1", task.Queued)
+	for r, age := range map[*task.Record]time.Duration{old: time.Hour, young: time.Minute} {
+		r.Enqueued, r.Due, r.Deadline, r.Durable.RunAt = time.Now().Add(-age), time.Now().Add(-age), time.Now().Add(time.Hour), time.Time{}
+	}
+	young.Seq++
+	storetest.Write(t, store, storetest.New(old), storetest.New(young))
+	s := open(t, store, nil)
+	_, _, page := s.get("")
+	link := regexp.MustCompile(`href="/console/([^"]*)">Oldest tasks`).FindStringSubmatch(page)
+	if link == nil {
+		t.Fatal(page)
+	}
+	_, _, page = s.get(html.UnescapeString(link[1]))
+	shows(t, page, "old-1", "!young-1")
 }
 
 // canned is a balancer that answers each call with the message of its type, if there is one.
@@ -166,7 +185,7 @@ func TestProblems_OtherBalancers_AreIncludedOrNamed(t *testing.T) {
 		&pb.ListFunctionsResponse{Coverage: &pb.Coverage{Node: "a", Nodes: []string{"a", "b", "c"}, SilentNodes: []string{"d"}}},
 	}}).console(t, Options{Others: neighbours{{Balancer: "b", Answer: answer}, {Balancer: "c", Err: errors.New("too old")}}})
 	shows(t, load(t, c, ""), "b: The store fails, so no tasks can be enqueued: disk full", "b: No tasks are exchanged with other balancers: refused",
-		"sum: 4 failed tasks in the last hour. None is stored", "The balancer d does not answer.", "Not fully checked: c, d.")
+		"sum: 4 failed tasks in the last hour. The store has none", "The balancer d does not answer.", "Not fully checked: c, d.")
 }
 
 func TestProblems_EndlessFailures_CostLittleAndSaySo(t *testing.T) {

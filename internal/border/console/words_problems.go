@@ -31,11 +31,12 @@ var problemWords = map[string]text{
 	"SoManyExpiredTasks": {"%s expired tasks", "%s tareas caducadas"},
 	"OneRetry":           {"1 retry", "1 reintento"},
 	"SoManyRetries":      {"%s retries", "%s reintentos"},
-	"NoneKept":           {"None is stored as such: they were submitted, or have been retried or deleted.", "Ninguna consta así en el almacén: se enviaron sin encolar, o se han reintentado o eliminado."},
+	"NoneKept":           {"The store has none of them: they were not enqueued, or were retried or deleted.", "El almacén no tiene ninguna: no se encolaron, o se han reintentado o eliminado."},
 	"NoWorker":           {"No worker offers %s. Tasks that wait: %s.", "Ningún trabajador ofrece %s. Tareas en espera: %s."},
 	"PausedWaiting":      {"%s is paused. Tasks that wait: %s.", "%s está en pausa. Tareas en espera: %s."},
 	"LimitedWaiting":     {"%s is at a limit. Tasks that wait: %s.", "%s está en su límite. Tareas en espera: %s."},
 	"BehindWaiting":      {"The workers of %s are behind. Tasks that wait: %s.", "Los trabajadores de %s van con retraso. Tareas en espera: %s."},
+	"OldestTasks":        {"Oldest tasks", "Tareas más antiguas"},
 	"OldestHasWaited":    {"The oldest has waited %s.", "La más antigua lleva %s."},
 
 	// Workers.
@@ -55,6 +56,7 @@ var problemWords = map[string]text{
 
 	// Figures.
 	"SoManyInLastHour": {"%s in the last hour", "%s en la última hora"},
+	"SoManyNotAllKept": {"%s in the last hour, not all stored", "%s en la última hora, no todas guardadas"},
 	"FailedInLastHour": {"Failed in the last hour", "Fallidas en la última hora"},
 	"OutOfPerSecond":   {"%s tasks end per second", "terminan %s tareas por segundo"},
 	"SoManyIn":         {"%s come in", "entran %s"},

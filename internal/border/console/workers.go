@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/border/console/survey"
 )
 
 // workerData is a worker in the templates "workers" and "worker".
@@ -52,10 +53,12 @@ func (p *page) workers() (any, error) {
 	for i, w := range resp.Workers {
 		all[i] = p.describe(w)
 	}
+	lost := &situation{Survey: &survey.Survey{Workers: survey.Workers{Loops: resp.CrashLoops}}}
 	return struct {
-		Workers []workerData
-		Next    string
-	}{all, p.next(resp.NextPageToken)}, nil
+		Workers  []workerData
+		Problems problemsData
+		Next     string
+	}{all, problemsData{List: p.workerProblems(lost)}, p.next(resp.NextPageToken)}, nil
 }
 
 // worker shows one worker at one of its balancers, with the progress of its tasks.

@@ -21,7 +21,7 @@ var rewrite = flag.Bool("rewrite", false, "take the screenshots in docs/operate/
 
 const patience = time.Minute
 
-// programs has the balancer, the worker and the client.
+// programs has the balancer, the worker, the client and the shop.
 var programs string
 
 func TestMain(m *testing.M) {
@@ -35,11 +35,16 @@ func run(m *testing.M) int {
 		panic(err)
 	}
 	defer os.RemoveAll(programs)
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", programs, "./cmd/balancer", "./cmd/worker", "./cmd/client")
-	build.Dir = filepath.Join("..", "..", "..")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		return 1
+	for _, what := range [][]string{
+		{programs, "./cmd/balancer", "./cmd/worker", "./cmd/client"},
+		{filepath.Join(programs, "shop"), "internal/test/browser/" + shopSource},
+	} {
+		build := exec.Command("go", append([]string{"build", "-ldflags=-s -w", "-o"}, what...)...)
+		build.Dir = filepath.Join("..", "..", "..")
+		if out, err := build.CombinedOutput(); err != nil {
+			fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
+			return 1
+		}
 	}
 	return m.Run()
 }
@@ -225,7 +230,7 @@ func (w *tab) press(text string) {
 	w.t.Helper()
 	must(w, chromedp.Evaluate[chromedp.Void](fmt.Sprintf(
 		`{
-			const all = [...document.querySelectorAll("button, a")], text = %q;
+			const all = [...document.querySelectorAll("button, a, td summary")], text = %q;
 			(all.find(e => e.innerText.trim() === text) || all.find(e => e.innerText.trim().startsWith(text))).id = "pressed";
 		}`, text)))
 	must(w, chromedp.Click(chromedp.CSS("#pressed")))

@@ -24,39 +24,40 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 	if err := os.MkdirAll(directory, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	b := startBalancer(t, "", "--http-trace-url", "http://localhost:16686/trace/{trace_id}")
-	b.client("enqueue", "--id", "order-1041", "--metadata", "shop=7", "sum", "12,30")
-	b.client("enqueue", "--id", "order-1042", "--metadata", "traceparent=00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "echo", `{"order":1042,"items":["lamp","chair"]}`)
-	_ = b.command("enqueue", "--wait", "sum", "12,3O", "7;8").Run() // they fail
-	b.client("enqueue", "--id", "report-12", "sleep", "10m")
-	b.client("enqueue", "images.scale", "holiday-1.jpg", "holiday-2.jpg", "holiday-3.jpg")
-	b.client("wait", "order-1041", "order-1042")
+	b := startBalancer(t, "")
+	b.trouble()
+	add := b.report()
+	for _, chapter := range []string{"sales", "returns", "stock", "suppliers"} {
+		add(chapter)
+	}
 	if *rewrite {
 		b.traffic(5 * time.Minute)
 	}
 	w := openBrowser(t, b)
 	for _, shot := range []struct {
 		name, path, colours, wants string
-		height                     int64
+		width, height              int64
 	}{
-		{"overview", "", "light", "No worker offers images.scale", 700},
-		{"function", "function?name=sleep", "dark", "Tasks per second", 600},
-		{"worker", "worker?id=worker-1", "light", "report-12", 520},
-		{"tasks", "tasks", "light", "order-1041", 540},
-		{"task", "tasks/order-1042", "light", "lamp", 860},
-		{"failures", "failures", "dark", "Delete", 220},
-		{"graph", "tasks/invoice", "light", "page-2", 760},
+		{"overview", "", "light", "keeps dying", 1200, 1000},
+		{"function", "function?name=sleep", "dark", "Tasks per second", 1200, 760},
+		{"workers", "workers", "light", "shop-1", 1200, 360},
+		{"tasks", "tasks?state=FAILED", "light", "invoice-", 1200, 540},
+		{"task", "tasks/invoice-7", "light", "index out of range", 1200, 1100},
+		{"running", "tasks/report", "light", "About suppliers", 1200, 560},
+		{"phone", "tasks?state=FAILED", "light", "invoice-", 390, 780},
+		{"failures", "failures", "dark", "Delete", 1200, 260},
+		{"graph", "tasks/invoice", "light", "page-2", 1200, 760},
 	} {
 		if shot.name == "graph" {
 			b.failJoin()
 		}
-		must(w, chromedp.EmulateViewport(1200, shot.height))
+		must(w, chromedp.EmulateViewport(shot.width, shot.height))
 		w.colours(shot.colours)
 		w.open(shot.path)
 		w.wants(shot.wants)
 		image := must(w, chromedp.CaptureScreenshot())
-		if *rewrite && len(image) > 100_000 {
-			t.Errorf("%s has %d bytes; want at most 100,000", shot.name, len(image))
+		if *rewrite && len(image) > 150_000 {
+			t.Errorf("%s has %d bytes; want at most 150,000", shot.name, len(image))
 		}
 		if err := os.WriteFile(filepath.Join(directory, shot.name+".png"), image, 0o644); err != nil {
 			t.Fatal(err)

@@ -32,7 +32,8 @@ import (
 type Options struct {
 	// Connect returns a connection that makes calls on behalf of the sender of a request.
 	// token is the one that the caller has signed in with; if it is empty, the request may
-	// identify the caller in another way, such as by a client certificate.
+	// identify the caller in another way, such as by a client certificate. For the output of tasks,
+	// the connection needs a method ReadOutput, as those of httpport have.
 	Connect func(r *http.Request, token string) grpc.ClientConnInterface
 	// Balancer is the address of the gRPC port, for the command lines that pages show.
 	Balancer string

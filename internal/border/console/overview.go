@@ -72,7 +72,8 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 	if p.c.o.Slots != nil {
 		slots = fmt.Sprintf(p.T["SlotsFree"], p.number(int64(free)), p.number(int64(all)))
 	}
-	recent, note := s.failedInLastHour(), p.T["SoManyInLastHour"]
+	named, others := s.failedInLastHour()
+	recent, note := named+others, p.T["SoManyInLastHour"]
 	if recent > s.Failed.Kept && s.Failed.KeptAll {
 		note = p.T["SoManyNotAllKept"]
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -43,6 +44,7 @@ type page struct {
 
 	c         *Console
 	r         *http.Request
+	conn      grpc.ClientConnInterface
 	tasks     pb.TaskServiceClient
 	admin     pb.AdminServiceClient
 	schedules pb.ScheduleServiceClient
@@ -64,7 +66,7 @@ type rights struct{ Administer, Observe, Submit bool }
 // open returns the page for a request, without its data.
 func (c *Console) open(r *http.Request) (*page, error) {
 	conn := c.o.Connect(r, c.token(r))
-	p := &page{c: c, r: r, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn), schedules: pb.NewScheduleServiceClient(conn)}
+	p := &page{c: c, r: r, conn: conn, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn), schedules: pb.NewScheduleServiceClient(conn)}
 	p.Lang = language(r)
 	p.T = translations[p.Lang]
 	p.Path = r.URL.RequestURI()

@@ -181,6 +181,10 @@ func (p *page) failureProblems(s *situation) (all []problem) {
 		}
 		all = append(all, x)
 	}
+	if _, n := s.failedInLastHour(); n > 0 {
+		text := fmt.Sprintf(p.T["InLastHour"], p.T["OtherFunctions"], p.counted(n, "OneFailedTask", "SoManyFailedTasks"))
+		all = append(all, problem{Kind: "FailuresKind", Key: " others", Text: text, Path: "/console/failures", Severe: true})
+	}
 	return all
 }
 

@@ -89,10 +89,11 @@ func (s *situation) failing() (names []string) {
 	return slices.Compact(names)
 }
 
-// failedInLastHour returns the number of failed tasks of all functions.
-func (s *situation) failedInLastHour() (n int64) {
+// failedInLastHour returns the numbers of failed tasks of the functions that failing names, and of
+// those that have no history of their own.
+func (s *situation) failedInLastHour() (named, others int64) {
 	for _, name := range s.failing() {
-		n += s.failures(name).Failed
+		named += s.failures(name).Failed
 	}
-	return max(n, s.tallies[""].Failed)
+	return named, max(0, s.tallies[""].Failed-named)
 }

@@ -3,15 +3,14 @@ package console
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
@@ -73,21 +72,23 @@ func (o *outputTails) add(resp *pb.ReadOutputResponse, heading string) {
 	}
 }
 
+// outputReader is a connection that makes the call ReadOutput within the process.
+type outputReader interface {
+	ReadOutput(ctx context.Context, req *pb.ReadOutputRequest, send func(*pb.ReadOutputResponse) error) error
+}
+
 // readOutput calls use with each response of ReadOutput.
-func (p *page) readOutput(ctx context.Context, req *pb.ReadOutputRequest, use func(*pb.ReadOutputResponse)) error {
-	ctx, cancel := context.WithTimeout(ctx, outputTime)
+func (p *page) readOutput(req *pb.ReadOutputRequest, use func(*pb.ReadOutputResponse)) error {
+	reader, ok := p.conn.(outputReader)
+	if !ok {
+		return status.Error(codes.Unimplemented, "this console has no way to read output")
+	}
+	ctx, cancel := context.WithTimeout(p.r.Context(), outputTime)
 	defer cancel()
-	stream, err := p.tasks.ReadOutput(ctx, req)
-	for err == nil {
-		var resp *pb.ReadOutputResponse
-		if resp, err = stream.Recv(); err == nil {
-			use(resp)
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
+	return reader.ReadOutput(ctx, req, func(resp *pb.ReadOutputResponse) error {
+		use(resp)
+		return ctx.Err()
+	})
 }
 
 // outputData is the data of the template "output".
@@ -107,7 +108,7 @@ func (p *page) output(id string) (d outputData) {
 		o.log.bytes, o.data.bytes = slices.Clip(o.log.bytes), slices.Clip(o.data.bytes) // other viewers continue it too
 	}
 	heading := "── " + p.T["Attempt"] + " %d ──\n"
-	err := p.readOutput(p.r.Context(), &pb.ReadOutputRequest{TaskId: id, After: o.position}, func(resp *pb.ReadOutputResponse) { o.add(resp, heading) })
+	err := p.readOutput(&pb.ReadOutputRequest{TaskId: id, After: o.position}, func(resp *pb.ReadOutputResponse) { o.add(resp, heading) })
 	switch p.tails = &o; {
 	case err != nil:
 		d.Note = fmt.Sprintf(p.T["OutputUnread"], short(status.Convert(err).Message(), 200))
@@ -148,7 +149,7 @@ func (p *page) downloadOutput(w http.ResponseWriter, id, part string) {
 		kind = pb.OutputKind_OUTPUT_KIND_LOG
 	}
 	var content []byte
-	err := p.readOutput(p.r.Context(), &pb.ReadOutputRequest{TaskId: id, Kinds: []pb.OutputKind{kind}}, func(resp *pb.ReadOutputResponse) {
+	err := p.readOutput(&pb.ReadOutputRequest{TaskId: id, Kinds: []pb.OutputKind{kind}}, func(resp *pb.ReadOutputResponse) {
 		if resp.GetRestarted() && part != "log" {
 			content = nil
 		}

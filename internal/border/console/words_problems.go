@@ -25,6 +25,7 @@ var problemWords = map[string]text{
 
 	// Tasks.
 	"InLastHour":         {"%s: %s in the last hour.", "%s: %s en la última hora."},
+	"OtherFunctions":     {"Other functions", "Otras funciones"},
 	"OneFailedTask":      {"1 failed task", "1 tarea fallida"},
 	"SoManyFailedTasks":  {"%s failed tasks", "%s tareas fallidas"},
 	"OneExpiredTask":     {"1 expired task", "1 tarea caducada"},

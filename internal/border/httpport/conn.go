@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	pb "reparto/gen/reparto/v1"
 )
 
 // As returns a connection for generated clients whose calls are made by a Caller. It needs
@@ -31,6 +33,11 @@ func (c conn) Invoke(ctx context.Context, method string, args, reply any, _ ...g
 		return true
 	})
 	return nil
+}
+
+// ReadOutput is Front.ReadOutput for the connection's caller.
+func (c conn) ReadOutput(ctx context.Context, req *pb.ReadOutputRequest, send func(*pb.ReadOutputResponse) error) error {
+	return c.front.ReadOutput(ctx, c.caller, req, send)
 }
 
 // NewStream implements grpc.ClientConnInterface. It fails: use Front.Watch for WatchTasks.

@@ -17,7 +17,7 @@ func needs(request any) (s feature.Set) {
 	case *pb.RunTaskRequest:
 		return durableNeeds(r.GetTask())
 	case *pb.PutScheduleRequest:
-		return durableNeeds(r.GetSchedule().GetTask())
+		return durableNeeds(r.GetSchedule().GetTask()) | feature.KeepPaused.If(r.GetKeepPaused())
 	case *pb.SubmitRequest:
 		return feature.Keys.If(r.GetKey() != "") | feature.Linger.If(r.GetLinger().AsDuration() != 0) | feature.Blobs.If(r.GetPayloadRef() != "")
 	case *pb.ListTasksRequest:

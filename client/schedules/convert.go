@@ -3,14 +3,16 @@ package schedules
 import (
 	"strings"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"reparto/client"
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/convert"
 )
 
-func (s *Schedule) wire() *pb.Schedule {
+func (s *Schedule) wire() (*pb.Schedule, error) {
 	w := &pb.Schedule{
 		ScheduleId: s.ID, Cron: s.Cron, Every: convert.Duration(s.Every), Offset: convert.Duration(s.Offset), TimeZone: s.Zone,
 		StartTime: convert.Timestamp(s.Start), EndTime: convert.Timestamp(s.End), Jitter: convert.Duration(s.Jitter), Task: s.Task.wire(),
@@ -20,7 +22,12 @@ func (s *Schedule) wire() *pb.Schedule {
 	if s.RunsLeft != nil {
 		w.OptionalRunsLeft = &pb.Schedule_RunsLeft{RunsLeft: *s.RunsLeft}
 	}
-	return w
+	if s.FromStart {
+		if err := convert.FromStart(w); err != nil {
+			return nil, &client.Error{Code: codes.InvalidArgument, Reason: string(reason.Offset), Message: err.Error()}
+		}
+	}
+	return w, nil
 }
 
 func infoOf(w *pb.Schedule) Info {

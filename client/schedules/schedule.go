@@ -22,6 +22,9 @@ type Schedule struct {
 	// There are no ticks before Start or after End. Zero: no limit.
 	Start time.Time `json:"start_time"`
 	End   time.Time `json:"end_time"`
+	// FromStart sets Offset so that Every has a tick at Start, or at the next whole second. It
+	// needs both, and Offset must be 0. Info has the Offset instead.
+	FromStart bool `json:"from_start,omitzero"`
 	// Jitter delays each run by less than this time, and never up to the next tick.
 	Jitter time.Duration `json:"jitter"`
 	Task   Task          `json:"task"`
@@ -32,6 +35,9 @@ type Schedule struct {
 	CatchUp       CatchUp       `json:"catch_up"`
 	CatchUpWindow time.Duration `json:"catch_up_window"`
 	Paused        bool          `json:"paused"`
+	// KeepPaused leaves a schedule paused if it is, with its note, so that a deploy does not undo
+	// what an operator did. It is an option of Put, and never set in Info.
+	KeepPaused bool `json:"keep_paused,omitzero"`
 	// Note is for people; at most 1024 bytes.
 	Note string `json:"note"`
 	// PauseAfterFailures pauses the schedule when this many tasks in a row have failed or

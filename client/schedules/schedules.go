@@ -33,8 +33,8 @@ type Client struct{ client *client.Client }
 func New(c *client.Client) *Client { return &Client{c} }
 
 // Put creates a schedule or replaces its whole definition, including Paused and RunsLeft. If
-// the times stay the same, no tick is lost, so a program may put its schedules at each start.
-// The caller becomes the owner of the tasks.
+// the times stay the same, no tick is lost, so a program may put its schedules at each start; set
+// KeepPaused then. The caller becomes the owner of the tasks.
 func (c *Client) Put(ctx context.Context, s Schedule) (Info, error) { return c.PutIf(ctx, s, 0) }
 
 // IfNew is the version for PutIf that only a schedule has that does not exist.
@@ -43,8 +43,12 @@ const IfNew = -1
 // PutIf is like Put, but fails with reason SCHEDULE_CHANGED unless the schedule has this
 // Info.Version; 0 stands for any. If an answer was lost, that change may be the call's own.
 func (c *Client) PutIf(ctx context.Context, s Schedule, version int64) (Info, error) {
-	resp := &pb.PutScheduleResponse{}
-	err := c.client.Invoke(ctx, pb.ScheduleService_PutSchedule_FullMethodName, &pb.PutScheduleRequest{Schedule: s.wire(), IfVersion: version}, resp)
+	w, err := s.wire()
+	if err != nil {
+		return Info{}, err
+	}
+	req, resp := &pb.PutScheduleRequest{Schedule: w, IfVersion: version, KeepPaused: s.KeepPaused}, &pb.PutScheduleResponse{}
+	err = c.client.Invoke(ctx, pb.ScheduleService_PutSchedule_FullMethodName, req, resp)
 	return infoOf(resp.GetSchedule()), err
 }
 
@@ -115,7 +119,11 @@ func (c *Client) Backfill(ctx context.Context, id string, b Backfill) (runs int,
 // Preview returns the first n ticks (1 to 1000; 0: 5) after a time (zero: now), in UTC and
 // without jitter. It stores nothing, and needs neither ID nor Task.
 func (c *Client) Preview(ctx context.Context, s Schedule, after time.Time, n int) ([]time.Time, error) {
-	req, resp := &pb.PreviewScheduleRequest{Schedule: s.wire(), FromTime: convert.Timestamp(after), Count: convert.Int32(n)}, &pb.PreviewScheduleResponse{}
-	err := c.client.Invoke(ctx, pb.ScheduleService_PreviewSchedule_FullMethodName, req, resp)
+	w, err := s.wire()
+	if err != nil {
+		return nil, err
+	}
+	req, resp := &pb.PreviewScheduleRequest{Schedule: w, FromTime: convert.Timestamp(after), Count: convert.Int32(n)}, &pb.PreviewScheduleResponse{}
+	err = c.client.Invoke(ctx, pb.ScheduleService_PreviewSchedule_FullMethodName, req, resp)
 	return each(resp.GetTimes(), convert.Time), err
 }

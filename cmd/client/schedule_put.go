@@ -16,15 +16,17 @@ import (
 )
 
 const schedulePutLong = `put creates a schedule, or replaces its whole definition: flags that are left
-out return to their defaults, also --paused. It needs --function, and --cron
-or --every. The times of all of these add up.
+out return to their defaults, also --paused, unless --keep-paused is given. It
+needs --function, and --cron or --every. The times of all of these add up.
 
 A cron expression has five fields: minute, hour, day of month, month and day
 of week. 'client schedule next' shows its times.`
 
 const schedulePutExamples = `  client schedule put nightly --cron '30 2 * * *' --zone America/New_York \
     --function report --payload today
-  client schedule put poll --every 5m --jitter 30s --function poll`
+  client schedule put poll --every 5m --jitter 30s --function poll --keep-paused
+  client schedule put payroll --every 2w --start 2027-01-08T09:00:00Z \
+    --from-start --function payroll`
 
 func newSchedulePut() *cobra.Command {
 	var s schedules.Schedule
@@ -36,6 +38,9 @@ func newSchedulePut() *cobra.Command {
 	cmd := scheduleCommand("put", "Create a schedule, or replace it", func(ctx context.Context, c *caller, id string) (err error) {
 		s.Task = task.template(function)
 		s.ID, s.Overlap, s.CatchUp, s.Task.Payload = id, apiName[schedules.Overlap](overlap), apiName[schedules.CatchUp](catchUp), []byte(payload)
+		if s.FromStart && (s.Start.IsZero() || s.Every == 0 || s.Offset != 0) {
+			return cli.Usagef("--from-start needs --every and --start, and replaces --offset")
+		}
 		if f.Changed("runs") {
 			s.RunsLeft = &runs
 		}
@@ -56,6 +61,7 @@ func newSchedulePut() *cobra.Command {
 	f.StringVar(&function, "function", "", "the function of the tasks")
 	f.StringVar(&payload, "payload", "", "their payload, or @FILE")
 	f.Var((*timeFlag)(&s.Start), "start", "no ticks before this time, such as 2027-01-31T18:00:00Z")
+	f.BoolVar(&s.FromStart, "from-start", false, "count --every from --start, so that the first tick is at that time")
 	f.Var((*timeFlag)(&s.End), "end", "no ticks after this time")
 	f.DurationVar(&s.Jitter, "jitter", 0, "delay each run by less than this time")
 	f.Var(overlap, "overlap", "the `POLICY` if an earlier run has no outcome: skip, queue-one, cancel-running or allow")
@@ -64,6 +70,7 @@ func newSchedulePut() *cobra.Command {
 	f.IntVar(&s.PauseAfterFailures, "pause-after-failures", 0, "pause when this many tasks in a row have failed or expired (default never)")
 	f.Int64Var(&runs, "runs", 0, "end when this many ticks have enqueued a task (default no limit)")
 	f.BoolVar(&s.Paused, "paused", false, "no ticks until it is resumed")
+	f.BoolVar(&s.KeepPaused, "keep-paused", false, "if the schedule is paused, leave it so, with its note; for deploys")
 	f.StringVar(&s.Note, "note", "", "a text for people")
 	f.Int64Var(&version, "if-version", 0, "fail unless the schedule has this version; -1: unless it is new")
 	task.addTemplate(f)

@@ -71,7 +71,7 @@ func (s *Schedules) PutSchedule(ctx context.Context, req *pb.PutScheduleRequest)
 	if _, err := s.scheduledTask(&d, schedule.Run{}); err != nil { // checks the rights as at a tick
 		return nil, Refuse(err)
 	}
-	stored, err := s.scheduler.Put(ctx, d, req.GetIfVersion())
+	stored, err := s.scheduler.Put(ctx, d, scheduler.PutOptions{IfVersion: req.GetIfVersion(), KeepPaused: req.GetKeepPaused()})
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}

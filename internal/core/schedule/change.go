@@ -25,6 +25,18 @@ func (s *Schedule) Put(now time.Time, d Definition, zones Zones) error {
 	return nil
 }
 
+// PutKeepingPause is like Put, but a paused schedule stays so, with its note and its failures.
+func (s *Schedule) PutKeepingPause(now time.Time, d Definition, zones Zones) error {
+	if !s.Paused {
+		return s.Put(now, d, zones)
+	}
+	failures, byFailures := s.Failures, s.PausedByFailures
+	d.Paused, d.Note = true, cmp.Or(s.Note, d.Note)
+	err := s.Put(now, d, zones)
+	s.Failures, s.PausedByFailures = failures, byFailures
+	return err
+}
+
 func (s *Schedule) ticking() bool { return s.Exists() && !s.Paused && !s.usedUp() }
 
 // dropTicks ensures that no undecided tick up to now runs. There are such ticks during their

@@ -196,3 +196,17 @@ func TestAgenda_AddAndRemove_KeepsTheEarliestTimes(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestPutKeepingPause_PausedByFailures_StaysSoUntilResumed(t *testing.T) {
+	s := hourly(Definition{PauseAfterFailures: 1})
+	d := s.Definition
+	s.Pause(midnight, "")
+	s.Failures, s.PausedByFailures = 1, true
+	must(0, s.PutKeepingPause(midnight.Add(90*time.Minute), d, time.LoadLocation))
+	if !s.Paused || !s.PausedByFailures || s.Failures != 1 {
+		t.Errorf("after the put: %+v", s)
+	}
+	if s.Resume(midnight.Add(150*time.Minute), ""); !s.NextDue().Equal(midnight.Add(3 * time.Hour)) {
+		t.Errorf("the next tick is at %v", s.NextDue())
+	}
+}

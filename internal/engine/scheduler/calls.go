@@ -38,9 +38,14 @@ func (s *Scheduler) Get(ctx context.Context, id string) (*schedule.Schedule, err
 	return t.Schedule, t.missing()
 }
 
+// PutOptions say how Put treats the stored schedule.
+type PutOptions struct {
+	IfVersion  int64 // the version that it must have, or IfNew; 0: any
+	KeepPaused bool  // see schedule.Schedule.PutKeepingPause
+}
+
 // Put creates a schedule or replaces its definition, and returns it once that is on disk.
-// Unless ifVersion is 0, the schedule must have this version.
-func (s *Scheduler) Put(ctx context.Context, d schedule.Definition, ifVersion int64) (*schedule.Schedule, error) {
+func (s *Scheduler) Put(ctx context.Context, d schedule.Definition, o PutOptions) (*schedule.Schedule, error) {
 	if err := s.checkSize(&d); err != nil {
 		return nil, err
 	}
@@ -57,12 +62,14 @@ func (s *Scheduler) Put(ctx context.Context, d schedule.Definition, ifVersion in
 		switch {
 		case t.FileHash != "":
 			return ErrReadOnly
-		case ifVersion != 0 && t.unreadable != nil:
+		case o != PutOptions{} && t.unreadable != nil:
 			return t.unreadable
-		case ifVersion != 0 && t.Version != max(ifVersion, 0):
+		case o.IfVersion != 0 && t.Version != max(o.IfVersion, 0):
 			return ErrVersion
 		case len(t.body) == 0 && !s.reserve(d.ID):
 			return ErrTooMany
+		case o.KeepPaused:
+			return t.PutKeepingPause(s.Now(), d, s.Zone)
 		}
 		return t.Put(s.Now(), d, s.Zone)
 	})

@@ -5,7 +5,7 @@
 //
 //	s := scheduler.New(backend, makeTask, scheduler.Options{})
 //	go s.Run(ctx)
-//	stored, err := s.Put(ctx, definition, 0)
+//	stored, err := s.Put(ctx, definition, scheduler.PutOptions{})
 package scheduler
 
 import (

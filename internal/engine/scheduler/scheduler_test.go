@@ -99,7 +99,7 @@ func (n *node) work(session dispatch.Session) {
 	}
 }
 
-func (n *node) put(d schedule.Definition) { must(n.Put(n.t.Context(), complete(d), 0)) }
+func (n *node) put(d schedule.Definition) { must(n.Put(n.t.Context(), complete(d), PutOptions{})) }
 func (n *node) get() *schedule.Schedule   { return must(n.Get(n.t.Context(), "s")) }
 
 // pass lets time pass, and returns the tasks that have run since the last call.
@@ -210,12 +210,12 @@ func TestPut_AtTheLimits_RefusesMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const most = readPage + 1
 		n := start(t, dispatch.Options{}, Options{MaxSchedules: most, MaxBytes: 3})
-		if _, err := n.Put(t.Context(), complete(schedule.Definition{Template: []byte("four")}), 0); err == nil {
+		if _, err := n.Put(t.Context(), complete(schedule.Definition{Template: []byte("four")}), PutOptions{}); err == nil {
 			t.Error("a template is too large, and accepted")
 		}
 		for i := range most + 5 {
 			go func() {
-				if _, err := n.Put(t.Context(), complete(schedule.Definition{ID: fmt.Sprint(i), Template: []byte("one")}), IfNew); err != nil && err != ErrTooMany {
+				if _, err := n.Put(t.Context(), complete(schedule.Definition{ID: fmt.Sprint(i), Template: []byte("one")}), PutOptions{IfVersion: IfNew}); err != nil && err != ErrTooMany {
 					t.Error(err)
 				}
 			}()
@@ -268,7 +268,7 @@ func TestPut_UnreadableSchedule_IsReplacedOnlyWithoutACondition(t *testing.T) {
 		if ran := n.pass(time.Minute); fmt.Sprint(ran) != "[other@2000-01-01T00:01:00Z]" {
 			t.Fatal(ran)
 		}
-		if _, err := n.Put(t.Context(), d, IfNew); !errors.Is(err, ErrUnreadable) {
+		if _, err := n.Put(t.Context(), d, PutOptions{IfVersion: IfNew}); !errors.Is(err, ErrUnreadable) {
 			t.Error(err)
 		}
 		n.put(d)

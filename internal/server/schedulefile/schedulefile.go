@@ -10,6 +10,7 @@ package schedulefile
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/parse"
 	"reparto/internal/host/yamlfile"
+	"reparto/internal/wire/convert"
 )
 
 // Parse returns the schedules of a file. It checks keys and types; api.CheckScheduleFile checks
@@ -42,7 +44,7 @@ func Parse(text []byte) (all []*pb.Schedule, err error) {
 		return eachPair(value, func(id, entry *yaml.Node) error {
 			s := &pb.Schedule{ScheduleId: id.Value}
 			all = append(all, s)
-			return readMessage(s.ProtoReflect(), entry)
+			return readSchedule(s, entry)
 		})
 	})
 	return all, err
@@ -76,7 +78,20 @@ func eachPair(n *yaml.Node, do func(key, value *yaml.Node) error) error {
 var notInFile = strings.Fields(`schedule_id next_times last_runs version from_file waiting_runs failures paused_by_failures problem
 	content_withheld task_id fresh_id run_at delay expire_time payload_ref`)
 
-func readMessage(m protoreflect.Message, n *yaml.Node) error {
+// readSchedule reads an entry. from_start is its only key that is no field.
+func readSchedule(s *pb.Schedule, entry *yaml.Node) error {
+	fromStart := false
+	if err := readMessage(s.ProtoReflect(), entry, map[string]*bool{"from_start": &fromStart}); err != nil || !fromStart {
+		return err
+	}
+	if err := convert.FromStart(s); err != nil {
+		return errorAt(entry, "from_start: %v", err)
+	}
+	return nil
+}
+
+// readMessage reads the fields of m, and further keys into options.
+func readMessage(m protoreflect.Message, n *yaml.Node, options map[string]*bool) error {
 	fields := m.Descriptor().Fields()
 	var known []string
 	for i := range fields.Len() {
@@ -84,6 +99,7 @@ func readMessage(m protoreflect.Message, n *yaml.Node) error {
 			known = append(known, name)
 		}
 	}
+	known = slices.AppendSeq(known, maps.Keys(options))
 	given := map[string]bool{}
 	return eachPair(n, func(key, value *yaml.Node) error {
 		name := strings.ReplaceAll(key.Value, "-", "_") // the balancer's other files have hyphens
@@ -95,6 +111,8 @@ func readMessage(m protoreflect.Message, n *yaml.Node) error {
 			return errorAt(key, "unknown key %.40q; known are %s%s", key.Value, strings.Join(known, ", "), parse.Suggestion(name, known))
 		}
 		switch f := fields.ByName(protoreflect.Name(name)); {
+		case f == nil:
+			return readOption(name, value, options[name])
 		case f.IsMap():
 			return eachPair(value, func(key, value *yaml.Node) error {
 				return readValue(f.MapValue(), value, func(v protoreflect.Value) { m.Mutable(f).Map().Set(protoreflect.ValueOf(key.Value).MapKey(), v) })
@@ -102,11 +120,19 @@ func readMessage(m protoreflect.Message, n *yaml.Node) error {
 		case f.IsList():
 			return readList(f, value, m.Mutable(f).List())
 		case f.Message() != nil && f.Message().FullName().Parent() != "google.protobuf":
-			return readMessage(m.Mutable(f).Message(), value)
+			return readMessage(m.Mutable(f).Message(), value, nil)
 		default:
 			return readValue(f, value, func(v protoreflect.Value) { m.Set(f, v) })
 		}
 	})
+}
+
+func readOption(name string, n *yaml.Node, to *bool) (err error) {
+	text, _ := yamlfile.Text(n)
+	if *to, err = parse.Bool(text); err != nil {
+		return errorAt(n, "%s is %.40q; give true or false", name, text)
+	}
+	return nil
 }
 
 // readList reads a list, or a single value.

@@ -62,3 +62,21 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte("schedules: &a {task: *a, cron: *a}"))
 	f.Fuzz(func(_ *testing.T, text []byte) { _, _ = Parse(text) }) // must neither panic nor hang
 }
+
+func TestParse_FromStart_SetsTheOffset(t *testing.T) {
+	all, err := Parse([]byte("schedules: {a: {from-start: true, every: 1h, start_time: 2100-01-04T09:30:00Z}}"))
+	if err != nil || all[0].GetOffset().GetSeconds() != 1800 {
+		t.Error(all, err)
+	}
+	for entry, want := range map[string]string{
+		"from_start: true, every: 1h":                                     "needs a start time",
+		"from_start: true, cron: '@daily', start_time: 2100-01-04":        "needs every",
+		"from_start: true, every: 1h, offset: 1m, start_time: 2100-01-04": "give one of them",
+		"from_start: soon":         "true or false",
+		"task: {from_start: true}": "unknown key",
+	} {
+		if _, err := Parse([]byte("schedules: {a: {" + entry + "}}")); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", entry, err, want)
+		}
+	}
+}

@@ -39,18 +39,20 @@ type DurableTask struct {
 	// without a key count as one more key.
 	Key string
 	// MaxAttempts is how many attempts may fail and ask for a retry before the task
-	// fails. 0: the balancer's default (3); at most 100.
+	// fails. 0: the function's default, or the balancer's (3); at most 100.
 	MaxAttempts int
 	// Backoff is the wait before the next attempt.
 	Backoff Backoff
-	// AttemptTimeout is how long one attempt may take. 0: no separate limit.
+	// AttemptTimeout is how long one attempt may take. 0: the function's default, or no separate
+	// limit.
 	AttemptTimeout time.Duration
 	// ExpireAt is when the task expires if it has no outcome. TTL sets that time relative
 	// to when the task may run. Set at most one of them; neither: the balancer's default
 	// (7 days).
 	ExpireAt time.Time
 	TTL      time.Duration
-	// Retention is how long the balancer keeps the outcome. 0: its default (24 h).
+	// Retention is how long the balancer keeps the outcome. 0: the function's default, or the
+	// balancer's (24 h).
 	Retention time.Duration
 	// FailedRetention replaces Retention if the task fails or expires. 0: the longer of Retention
 	// and the balancer's --failed-retention.

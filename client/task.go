@@ -27,10 +27,11 @@ type Task struct {
 	// Timeout is how long the task may take in total; an earlier deadline of the context
 	// applies instead. 0: the balancer's default (5 minutes); otherwise 1 ms to 24 h.
 	Timeout time.Duration
-	// AttemptTimeout is how long one attempt may take. 0: no separate limit.
+	// AttemptTimeout is how long one attempt may take. 0: the function's default, or no separate
+	// limit.
 	AttemptTimeout time.Duration
 	// MaxAttempts is how many attempts may fail and ask for a retry before the task
-	// fails. 0: the balancer's default (3); at most 100.
+	// fails. 0: the function's default, or the balancer's (3); at most 100.
 	MaxAttempts int
 	// Priority is 1 (urgent) to 5 (idle); more urgent tasks run first. 0: 3.
 	Priority int

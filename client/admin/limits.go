@@ -39,6 +39,11 @@ type FunctionLimits struct {
 	// most 100 entries.
 	KeyMaxRunningFor []KeyMaxRunning `json:"key_max_running_for"`
 	KeyRateFor       []KeyRate       `json:"key_rate_for"`
+	// DefaultMaxAttempts, DefaultAttemptTimeout and DefaultRetention apply to new tasks that name no
+	// MaxAttempts, AttemptTimeout or Retention. 0: the balancer's default.
+	DefaultMaxAttempts    int           `json:"default_max_attempts,omitzero"`
+	DefaultAttemptTimeout time.Duration `json:"default_attempt_timeout,omitzero"`
+	DefaultRetention      time.Duration `json:"default_retention,omitzero"`
 }
 
 // Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
@@ -128,6 +133,7 @@ func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l Functi
 	to := &pb.FunctionLimits{
 		MaxRunning: convert.Int32(l.MaxRunning), Rate: l.Rate.wire(), KeyMaxRunning: convert.Int32(l.KeyMaxRunning), KeyRate: l.KeyRate.wire(),
 		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
+		DefaultMaxAttempts: convert.Int32(l.DefaultMaxAttempts), DefaultAttemptTimeout: convert.Duration(l.DefaultAttemptTimeout), DefaultRetention: convert.Duration(l.DefaultRetention),
 	}
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
@@ -196,6 +202,7 @@ func functionLimitsOf(l *pb.FunctionLimits) FunctionLimits {
 		MaxRunning: int(l.GetMaxRunning()), Rate: rateOf(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateOf(l.GetKeyRate()),
 		OnLimit: OnLimit(l.GetOnLimit()), Admit: Admit(l.GetAdmit()),
 		Scope: Scope(l.GetScope()), KeyOrder: KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
+		DefaultMaxAttempts: int(l.GetDefaultMaxAttempts()), DefaultAttemptTimeout: l.GetDefaultAttemptTimeout().AsDuration(), DefaultRetention: l.GetDefaultRetention().AsDuration(),
 	}
 	for _, m := range l.GetKeyMaxRunningFor() {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, KeyMaxRunning{Pattern: m.GetPattern(), MaxRunning: int(m.GetMaxRunning())})

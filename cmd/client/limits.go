@@ -23,7 +23,8 @@ all such values of their flag, and an empty value removes them: --key-weight ''.
 Limits apply to queued tasks too; running tasks continue. They survive a restart
 and reach all balancers that share the store. Each balancer applies them to its
 own tasks, unless the function has --scope cluster, --key-order or
---key-debounce. See docs/guides/limits.md.`
+--key-debounce. The flags --default-* apply to new tasks that don't name the
+option themselves. See docs/guides/limits.md.`
 
 const limitsExamples = `  client functions limits sum --key-max-running 3 --key-rate 50/s
   client functions limits sum --key-weight 'paid-*=5' --on-limit refuse
@@ -31,6 +32,7 @@ const limitsExamples = `  client functions limits sum --key-max-running 3 --key-
   client functions limits call-bank --scope cluster --rate 50/s
   client functions limits apply-event --key-order strict
   client functions limits reindex --key-debounce 10s
+  client functions limits resize --default-max-attempts 5 --default-retention 7d
   client functions limits sum
   client functions limits sum --clear`
 
@@ -56,6 +58,9 @@ func newLimits() *cobra.Command {
 			limitform.AddFlag(f.given, part.Name, text)
 			return nil
 		})
+		if strings.HasPrefix(part.Name, limitform.DefaultPrefix) {
+			cli.NoVariable(cmd.Flags(), part.Name) // REPARTO_DEFAULT_RETENTION is the balancer's
+		}
 		_ = cmd.RegisterFlagCompletionFunc(part.Name, cobra.FixedCompletions(part.Choices, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	}
 	cmd.Flags().BoolVar(&f.clear, "clear", false, "remove all limits that the other flags don't name")
@@ -134,17 +139,21 @@ func (f *limitsFlags) print(ctx context.Context, l *task.FunctionLimits) {
 	if l.ClusterWide() {
 		l.Scope = task.ScopeCluster
 	}
+	width := 16
+	if l.Defaults != (task.FunctionDefaults{}) {
+		width = len("default-attempt-timeout") + 1
+	}
 	for _, part := range limitform.Fields {
 		for line := range strings.Lines(part.Get(l)) {
-			f.printf("%-16s %s\n", part.Key(), clean(strings.TrimSuffix(line, "\n")))
+			f.printf("%-*s %s\n", width, part.Key(), clean(strings.TrimSuffix(line, "\n")))
 		}
 	}
-	if l.IsZero() || l.ClusterWide() {
+	if l.OnlyDefaults() || l.ClusterWide() {
 		return
 	}
 	nodes, _ := f.admin.Nodes(ctx) // the limits are right without the note
 	if n := len(slices.DeleteFunc(nodes, func(n admin.Node) bool { return n.Name == "" })); n > 1 {
-		f.printf("%-16s balancer: each of the %d balancers applies these limits to its own tasks; see --scope cluster\n", "scope", n)
+		f.printf("%-*s balancer: each of the %d balancers applies these limits to its own tasks; see --scope cluster\n", width, "scope", n)
 	}
 }
 
@@ -152,6 +161,7 @@ func limitsFromSDK(l *admin.FunctionLimits) task.FunctionLimits {
 	to := task.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: task.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: task.Rate(l.KeyRate),
 		OnLimit: task.OnLimit(l.OnLimit), Admit: task.Admit(l.Admit), Scope: task.Scope(l.Scope), KeyOrder: task.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
+		Defaults: task.FunctionDefaults{MaxAttempts: l.DefaultMaxAttempts, AttemptTimeout: l.DefaultAttemptTimeout, Retention: l.DefaultRetention},
 	}
 	for _, m := range l.KeyMaxRunningFor {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, task.KeyMaxRunning(m))
@@ -169,6 +179,7 @@ func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
 	to := admin.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: admin.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: admin.Rate(l.KeyRate),
 		OnLimit: admin.OnLimit(l.OnLimit), Admit: admin.Admit(l.Admit), Scope: admin.Scope(l.Scope), KeyOrder: admin.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
+		DefaultMaxAttempts: l.Defaults.MaxAttempts, DefaultAttemptTimeout: l.Defaults.AttemptTimeout, DefaultRetention: l.Defaults.Retention,
 	}
 	for _, m := range l.KeyMaxRunningFor {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, admin.KeyMaxRunning(m))

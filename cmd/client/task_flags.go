@@ -23,8 +23,8 @@ type taskFlags struct {
 // addShared adds the flags that all kinds of tasks have.
 func (f *taskFlags) addShared(s *pflag.FlagSet) {
 	t := &f.task
-	s.DurationVar(&t.AttemptTimeout, "attempt-timeout", 0, "how long one attempt may take (default no limit of its own)")
-	s.IntVar(&t.MaxAttempts, "max-attempts", 0, "how many attempts may fail and ask for another, 1 to 100 (default the balancer's, 3)")
+	s.DurationVar(&t.AttemptTimeout, "attempt-timeout", 0, "how long one attempt may take (default the function's, or no limit of its own)")
+	s.IntVar(&t.MaxAttempts, "max-attempts", 0, "how many attempts may fail and ask for another, 1 to 100 (default the function's, or the balancer's, 3)")
 	s.IntVar(&t.Priority, "priority", 0, "1 (urgent) to 5 (idle) (default 3)")
 	s.StringVar(&t.Key, "key", "", "the tenant, user or account that the work is for; keys take turns and may have limits")
 	s.Var((*cli.Pairs)(&t.Metadata), "metadata", "sent to the worker with each task; may be repeated")
@@ -45,7 +45,7 @@ func (f *taskFlags) addTemplate(s *pflag.FlagSet) {
 	s.DurationVar(&t.Backoff.Maximum, "backoff-max", 0, "the longest wait (default the balancer's, 10s)")
 	s.Float64Var(&t.Backoff.Jitter, "backoff-jitter", 0, "the random part of each wait, 0 to 1")
 	s.DurationVar(&t.TTL, "ttl", 0, "how long the task may take in all, from when it may run (default the balancer's, 168h)")
-	s.DurationVar(&t.Retention, "retention", 0, "how long the outcome is kept (default the balancer's, 24h)")
+	s.DurationVar(&t.Retention, "retention", 0, "how long the outcome is kept (default the function's, or the balancer's, 24h)")
 	s.DurationVar(&t.FailedRetention, "failed-retention", 0, "replaces --retention if the task fails or expires (default the longer of that and the balancer's --failed-retention)")
 	s.StringVar(&t.OnFinish.Function, "on-finish", "", "enqueue a task for this `FUNCTION` with each outcome; its payload is the result")
 	s.Var((*cli.Pairs)(&t.OnFinish.Metadata), "on-finish-metadata", "sent to the worker of --on-finish; may be repeated")

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -37,7 +38,8 @@ type limits struct{ dispatch.Limits }
 // FreshID and Blob. A duration of 0 means absent. asText is set if the client sent text
 // instead of a payload. The error is a *refusal; t is then incomplete.
 func (l *limits) task(t *task.Task, now time.Time, f submitFields, asText bool, timeout, attemptTimeout time.Duration) error {
-	if err := l.content(t, f, asText); err != nil {
+	defaults := l.Functions.Of(f.GetFunction())
+	if err := l.content(t, f, asText, defaults.MaxAttempts); err != nil {
 		return err
 	}
 	t.FailFast = f.GetFailFast()
@@ -51,7 +53,7 @@ func (l *limits) task(t *task.Task, now time.Time, f submitFields, asText bool, 
 	if attemptTimeout != 0 && (attemptTimeout < task.MinTimeout || attemptTimeout > l.MaxTimeout) {
 		return Invalid("attempt_timeout", fmt.Sprintf("is %v; give %v to %v, or 0 for none", attemptTimeout, task.MinTimeout, l.MaxTimeout))
 	}
-	t.AttemptTimeout = attemptTimeout
+	t.AttemptTimeout = cmp.Or(attemptTimeout, defaults.AttemptTimeout)
 	return nil
 }
 
@@ -65,8 +67,8 @@ func (s *Tasks) Check(t *task.Task, now time.Time, f submitFields, asText bool, 
 
 // content converts and validates the fields that all kinds of tasks share; the caller
 // adds the times. If FreshID is set, it leaves the fingerprint to the caller: a submitted task
-// needs none. The error is a *refusal.
-func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
+// needs none. attempts is the default of the function, or 0. The error is a *refusal.
+func (l *limits) content(t *task.Task, f taskFields, asText bool, attempts int) error {
 	t.ID, t.Function, t.Payload, t.Metadata = f.GetTaskId(), f.GetFunction(), f.GetPayload(), f.GetMetadata()
 	t.MaxAttempts, t.Priority = int(f.GetMaxAttempts()), int(f.GetPriority())
 	if err := task.CheckFunction(t.Function); err != nil {
@@ -96,11 +98,11 @@ func (l *limits) content(t *task.Task, f taskFields, asText bool) error {
 			return Refuse(err)
 		}
 	}
-	switch {
+	switch attempts = cmp.Or(attempts, l.DefaultMaxAttempts); {
 	case t.MaxAttempts == 0:
-		t.MaxAttempts = l.DefaultMaxAttempts
+		t.MaxAttempts = attempts
 	case t.MaxAttempts < 0 || t.MaxAttempts > task.MaxMaxAttempts:
-		return Invalid("max_attempts", fmt.Sprintf("is %d; give 1 to %d, or 0 for the default of %d", t.MaxAttempts, task.MaxMaxAttempts, l.DefaultMaxAttempts))
+		return Invalid("max_attempts", fmt.Sprintf("is %d; give 1 to %d, or 0 for the default of %d", t.MaxAttempts, task.MaxMaxAttempts, attempts))
 	}
 	switch {
 	case t.Priority == 0:

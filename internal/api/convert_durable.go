@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -44,8 +45,9 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	if d.OnFinish != nil || d.After != nil {
 		t.Durable = new(d) // for the fingerprint
 	}
-	t.FreshID = f.GetFreshId() && f.GetTaskId() != ""
-	if err := in.limits.content(t, f, f.OptionalText != nil); err != nil {
+	t.FreshID = f.GetFreshId() && f.GetTaskId() != "" && !in.limits.Functions.RetentionChanged(f.GetFunction(), in.now)
+	defaults := in.limits.Functions.Of(f.GetFunction())
+	if err := in.limits.content(t, f, f.OptionalText != nil, defaults.MaxAttempts); err != nil {
 		return err
 	}
 	if d.After != nil {
@@ -58,7 +60,7 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	} else if t.FreshID {
 		t.Fingerprint = t.Content()
 	}
-	if t.AttemptTimeout, err = span("attempt_timeout", f.GetAttemptTimeout(), task.MinTimeout, in.limits.MaxTTL, 0); err != nil {
+	if t.AttemptTimeout, err = span("attempt_timeout", f.GetAttemptTimeout(), task.MinTimeout, in.limits.MaxTTL, defaults.AttemptTimeout); err != nil {
 		return err
 	}
 	if d.RunAt, err = in.runAt(f); err != nil {
@@ -76,7 +78,7 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	if d.Backoff, err = backoffFromWire(f.GetBackoff()); err != nil {
 		return err
 	}
-	if d.Retention, err = span("retention", f.GetRetention(), minRetention, in.limits.MaxRetention, in.limits.DefaultRetention); err != nil {
+	if d.Retention, err = span("retention", f.GetRetention(), minRetention, in.limits.MaxRetention, cmp.Or(defaults.Retention, in.limits.DefaultRetention)); err != nil {
 		return err
 	}
 	if d.FailedRetention, err = span("failed_retention", f.GetFailedRetention(), minRetention, in.limits.MaxRetention, 0); err != nil {

@@ -28,13 +28,14 @@ func (s *Admin) GetFunctionLimits(_ context.Context, req *pb.GetFunctionLimitsRe
 
 func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimitsRequest) (*pb.SetFunctionLimitsResponse, error) {
 	l := limitform.FromWire(req.GetLimits())
-	if err := limitform.Check(req.GetFunction(), &l); err != nil {
+	if err := cmp.Or(limitform.Check(req.GetFunction(), &l), l.Defaults.CheckRetention(s.limits.MaxRetention)); err != nil {
 		return nil, Refuse(err)
 	}
 	if err := limitform.CheckGivenScope(&l); err != nil && req.GetLimits().GetScope() == pb.Scope_SCOPE_BALANCER {
 		return nil, Refuse(err)
 	}
-	if missing := (feature.ClusterLimits.If(l.ClusterWide()) | feature.KeyPatterns.If(l.LimitsByPattern())) &^ s.features(); missing != 0 {
+	needed := feature.ClusterLimits.If(l.ClusterWide()) | feature.KeyPatterns.If(l.LimitsByPattern()) | feature.FunctionDefaults.If(l.Defaults != task.FunctionDefaults{})
+	if missing := needed &^ s.features(); missing != 0 {
 		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old for "+missing.List()[0].Option+": update that balancer first")
 	}

@@ -133,7 +133,9 @@ func (s *Tasks) CallMethod(ctx context.Context, m *MethodCall) error {
 		t.Metadata[method.Header+method.Principal] = t.Owner
 	}
 	info, _ := s.FindMethod(m.Method)
-	t.AtMostOnce = !info.Repeatable
+	if t.AtMostOnce = !info.Repeatable; info.Repeatable { // only such a method may run again after an attempt's timeout
+		t.MaxAttempts = cmp.Or(s.limits.Functions.Of(t.Function).MaxAttempts, t.MaxAttempts)
+	}
 	if err := s.submitAndWait(ctx, c, 0); err != nil {
 		return err
 	}
@@ -212,6 +214,7 @@ func (s *Tasks) methodRequest(m *MethodCall) (*pb.SubmitRequest, error) {
 // codeOfFailure has the codes for failures without a status. All others are UNKNOWN.
 var codeOfFailure = map[string]codes.Code{
 	task.ReasonWorkerLost:               codes.Unavailable,
+	task.ReasonAttemptTimeout:           codes.DeadlineExceeded,
 	task.ReasonCancelled:                codes.Canceled,
 	task.ReasonResultTooLarge:           codes.ResourceExhausted,
 	task.ReasonMetadataTooLarge:         codes.ResourceExhausted,

@@ -1540,8 +1540,13 @@ type FunctionLimits struct {
 	// At most 100 each. They replace `key_max_running` and `key_rate` for some keys.
 	KeyMaxRunningFor []*KeyMaxRunning `protobuf:"bytes,11,rep,name=key_max_running_for,json=keyMaxRunningFor,proto3" json:"key_max_running_for,omitempty"`
 	KeyRateFor       []*KeyRate       `protobuf:"bytes,12,rep,name=key_rate_for,json=keyRateFor,proto3" json:"key_rate_for,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The options of new tasks that name none; see EnqueueTask. 0 or absent: the balancer's
+	// default. They need the feature `function-defaults`.
+	DefaultMaxAttempts    int32                `protobuf:"varint,13,opt,name=default_max_attempts,json=defaultMaxAttempts,proto3" json:"default_max_attempts,omitempty"`
+	DefaultAttemptTimeout *durationpb.Duration `protobuf:"bytes,14,opt,name=default_attempt_timeout,json=defaultAttemptTimeout,proto3" json:"default_attempt_timeout,omitempty"`
+	DefaultRetention      *durationpb.Duration `protobuf:"bytes,15,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *FunctionLimits) Reset() {
@@ -1654,6 +1659,27 @@ func (x *FunctionLimits) GetKeyMaxRunningFor() []*KeyMaxRunning {
 func (x *FunctionLimits) GetKeyRateFor() []*KeyRate {
 	if x != nil {
 		return x.KeyRateFor
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetDefaultMaxAttempts() int32 {
+	if x != nil {
+		return x.DefaultMaxAttempts
+	}
+	return 0
+}
+
+func (x *FunctionLimits) GetDefaultAttemptTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.DefaultAttemptTimeout
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetDefaultRetention() *durationpb.Duration {
+	if x != nil {
+		return x.DefaultRetention
 	}
 	return nil
 }
@@ -2938,6 +2964,8 @@ type GetServerInfoResponse struct {
 	//	                the balancer that answers
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention
+	//	function-defaults  `default_max_attempts`, `default_attempt_timeout` and
+	//	                `default_retention` of FunctionLimits
 	//	keep-paused     PutScheduleRequest.keep_paused
 	//	key-filter      TaskFilter.key
 	//	key-patterns    `key_max_running_for` and `key_rate_for` of FunctionLimits
@@ -4037,7 +4065,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"7\n" +
 	"\x16ResumeFunctionResponse\x12\x1d\n" +
 	"\n" +
-	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xd8\x04\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xa5\x06\n" +
 	"\x0eFunctionLimits\x12\x1f\n" +
 	"\vmax_running\x18\x01 \x01(\x05R\n" +
 	"maxRunning\x12$\n" +
@@ -4054,7 +4082,10 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	" \x01(\v2\x19.google.protobuf.DurationR\vkeyDebounce\x12H\n" +
 	"\x13key_max_running_for\x18\v \x03(\v2\x19.reparto.v1.KeyMaxRunningR\x10keyMaxRunningFor\x125\n" +
 	"\fkey_rate_for\x18\f \x03(\v2\x13.reparto.v1.KeyRateR\n" +
-	"keyRateFor\"J\n" +
+	"keyRateFor\x120\n" +
+	"\x14default_max_attempts\x18\r \x01(\x05R\x12defaultMaxAttempts\x12Q\n" +
+	"\x17default_attempt_timeout\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x15defaultAttemptTimeout\x12F\n" +
+	"\x11default_retention\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x10defaultRetention\"J\n" +
 	"\rKeyMaxRunning\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x1f\n" +
 	"\vmax_running\x18\x02 \x01(\x05R\n" +
@@ -4373,73 +4404,75 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	54, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
 	20, // 25: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
 	21, // 26: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	22, // 27: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	54, // 28: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	19, // 29: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	19, // 30: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	30, // 31: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	5,  // 32: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	54, // 33: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	54, // 34: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	5,  // 35: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	37, // 36: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	5,  // 37: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	4,  // 38: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	54, // 39: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	54, // 40: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	37, // 41: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	54, // 42: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	42, // 43: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	55, // 44: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	46, // 45: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	5,  // 46: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	54, // 47: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	54, // 48: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	54, // 49: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	54, // 50: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	45, // 51: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	46, // 52: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	49, // 53: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	54, // 54: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	51, // 55: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	50, // 56: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	53, // 57: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	54, // 58: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	54, // 59: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	56, // 60: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 61: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 62: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 63: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 64: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 65: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 66: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 67: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 68: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 69: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 70: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	47, // 71: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	43, // 72: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 73: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 74: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 75: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 76: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 77: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 78: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 79: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 80: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 81: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 82: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 83: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 84: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	48, // 85: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	44, // 86: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 87: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 88: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	75, // [75:89] is the sub-list for method output_type
-	61, // [61:75] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	60, // [60:61] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	54, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	54, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	22, // 29: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	54, // 30: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	19, // 31: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	19, // 32: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	30, // 33: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	5,  // 34: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	54, // 35: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	54, // 36: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	5,  // 37: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	37, // 38: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	5,  // 39: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	4,  // 40: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	54, // 41: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	54, // 42: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	37, // 43: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	54, // 44: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	42, // 45: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	55, // 46: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	46, // 47: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	5,  // 48: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	54, // 49: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	54, // 50: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	54, // 51: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	54, // 52: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	45, // 53: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	46, // 54: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	49, // 55: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	54, // 56: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	51, // 57: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	50, // 58: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	53, // 59: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	54, // 60: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	54, // 61: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	56, // 62: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 63: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 64: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 65: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 66: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 67: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 68: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 69: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 70: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 71: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 72: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	47, // 73: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	43, // 74: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 75: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 76: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 77: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 78: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 79: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 80: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 81: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 82: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 83: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 84: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 85: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 86: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	48, // 87: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	44, // 88: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 89: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 90: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	77, // [77:91] is the sub-list for method output_type
+	63, // [63:77] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	62, // [62:63] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }

@@ -347,10 +347,10 @@ type SubmitRequest struct {
 	// absent: the balancer's default (5 minutes).
 	Timeout *durationpb.Duration `protobuf:"bytes,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// The time limit of one attempt. Then the balancer cancels the attempt and may give the
-	// task to another worker. 0 or absent: only `timeout` applies.
+	// task to another worker. 0 or absent: the function's default, or only `timeout` applies.
 	AttemptTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=attempt_timeout,json=attemptTimeout,proto3" json:"attempt_timeout,omitempty"`
 	// How many attempts may time out or fail with `retry` before the task has failed: 1 to
-	// 100. 0: the balancer's default (3).
+	// 100. 0: the function's default, or the balancer's (3).
 	MaxAttempts int32 `protobuf:"varint,8,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	// If no connected worker offers the function, refuse the task with UNAVAILABLE ·
 	// NO_WORKER instead of waiting. In the first seconds after the balancer's start, while
@@ -831,7 +831,7 @@ type StreamTask struct {
 	Metadata     map[string]string         `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// In milliseconds. 0: the balancer's default.
 	TimeoutMs int64 `protobuf:"varint,7,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
-	// In milliseconds. 0: only the task's time limit applies.
+	// In milliseconds. 0: as in SubmitRequest.
 	AttemptTimeoutMs int64 `protobuf:"varint,8,opt,name=attempt_timeout_ms,json=attemptTimeoutMs,proto3" json:"attempt_timeout_ms,omitempty"`
 	MaxAttempts      int32 `protobuf:"varint,9,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	FailFast         bool  `protobuf:"varint,10,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
@@ -1440,7 +1440,8 @@ type EnqueueTask struct {
 	// from when the task may first run. Neither: the balancer's default (7 days).
 	ExpireTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=expire_time,json=expireTime,proto3" json:"expire_time,omitempty"`
 	TimeToLive *durationpb.Duration   `protobuf:"bytes,13,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
-	// How long the balancer keeps the outcome. 0 or absent: its default (24 h).
+	// How long the balancer keeps the outcome. 0 or absent: the function's default, or the
+	// balancer's (24 h).
 	Retention *durationpb.Duration `protobuf:"bytes,14,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Replaces `retention` if the task ends FAILED or EXPIRED. 0 or absent: the longer of
 	// `retention` and the balancer's --failed-retention. Needs the feature `failed-retention`.

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"reparto/internal/core/parse"
 	"reparto/internal/core/task"
@@ -64,7 +65,8 @@ var Fields = []Field{
 		[]string{"balancer", "cluster"}, func(l *task.FunctionLimits) *task.Scope { return &l.Scope }),
 	choice("key-order", "`ORDER` of the tasks of a key: none, or strict, which starts each only after the one before has its outcome",
 		[]string{"none", "strict"}, func(l *task.FunctionLimits) *task.KeyOrder { return &l.KeyOrder }),
-	{Name: "key-debounce", Usage: "a task waits for this `DURATION`, and a newer one of its key replaces it", Get: getDebounce, Set: setDebounce},
+	duration("key-debounce", "a task waits for this `DURATION`, and a newer one of its key replaces it", func(l *task.FunctionLimits) *time.Duration { return &l.KeyDebounce }),
+	defaultMaxAttempts, defaultAttemptTimeout, defaultRetention,
 }
 
 func number(name, usage string, at func(*task.FunctionLimits) *int) Field {
@@ -122,20 +124,6 @@ func choice[T ~int32](name, usage string, choices []string, at func(*task.Functi
 			return nil
 		},
 	}
-}
-
-func getDebounce(l *task.FunctionLimits) string {
-	if l.KeyDebounce == 0 {
-		return ""
-	}
-	return l.KeyDebounce.String()
-}
-
-func setDebounce(l *task.FunctionLimits, text string) (err error) {
-	if l.KeyDebounce, err = parse.Duration(cmp.Or(strings.TrimSpace(text), "0")); err != nil {
-		return fmt.Errorf("key-debounce is %.64q; give a duration such as 10s or 5m, or 0 for none", text)
-	}
-	return nil
 }
 
 // Check returns a *task.InvalidError unless a function can have these limits.

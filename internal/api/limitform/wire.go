@@ -5,6 +5,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/convert"
 )
 
 // ToWire converts valid limits; it returns nil if they are zero.
@@ -15,6 +16,7 @@ func ToWire(l *task.FunctionLimits) *pb.FunctionLimits {
 	to := &pb.FunctionLimits{
 		MaxRunning: int32(l.MaxRunning), Rate: rateToWire(l.Rate), KeyMaxRunning: int32(l.KeyMaxRunning), KeyRate: rateToWire(l.KeyRate),
 		OnLimit: pb.OnLimit(l.OnLimit), Admit: pb.Admit(l.Admit), Scope: pb.Scope(l.Scope), KeyOrder: pb.KeyOrder(l.KeyOrder),
+		DefaultMaxAttempts: int32(l.Defaults.MaxAttempts), DefaultAttemptTimeout: convert.Duration(l.Defaults.AttemptTimeout), DefaultRetention: convert.Duration(l.Defaults.Retention),
 	}
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
@@ -44,6 +46,9 @@ func FromWire(l *pb.FunctionLimits) task.FunctionLimits {
 		MaxRunning: int(l.GetMaxRunning()), Rate: rateFromWire(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateFromWire(l.GetKeyRate()),
 		OnLimit: task.OnLimit(l.GetOnLimit()), Admit: task.Admit(l.GetAdmit()),
 		Scope: task.Scope(l.GetScope()), KeyOrder: task.KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
+		Defaults: task.FunctionDefaults{
+			MaxAttempts: int(l.GetDefaultMaxAttempts()), AttemptTimeout: l.GetDefaultAttemptTimeout().AsDuration(), Retention: l.GetDefaultRetention().AsDuration(),
+		},
 	}
 	if l.GetScope() == pb.Scope_SCOPE_BALANCER {
 		to.Scope = task.ScopeBalancer

@@ -33,6 +33,7 @@ func (s *State) callbackOf(r *task.Record) *task.Record {
 		return nil
 	}
 	callback := r.CallbackTask()
+	s.FunctionLimits(callback.Function).Defaults.ApplyToCallback(&callback.Task)
 	callback.Seq = s.tasks.nextSeq()
 	return callback
 }

@@ -31,6 +31,8 @@ type FunctionLimits struct {
 	// KeyMaxRunningFor and KeyRateFor must not be modified.
 	KeyMaxRunningFor []KeyMaxRunning `json:"key_max_running_for,omitempty"`
 	KeyRateFor       []KeyRate       `json:"key_rate_for,omitempty"`
+
+	Defaults FunctionDefaults `json:"defaults,omitzero"`
 }
 
 // OnLimit is what happens to a new task that can't run at once. The values are those of the
@@ -136,7 +138,7 @@ func (l *FunctionLimits) Check() error {
 	case l.Admit < AdmitAll || l.Admit > AdmitInTime:
 		return badLimit("admit is %d, which this balancer does not know", l.Admit)
 	}
-	return cmp.Or(l.Rate.check("rate"), l.KeyRate.check("key_rate"), l.checkOrder(), checkPatterns("key_weights", l.Weights),
+	return cmp.Or(l.Rate.check("rate"), l.KeyRate.check("key_rate"), l.checkOrder(), l.Defaults.check(), checkPatterns("key_weights", l.Weights),
 		checkPatterns("key_max_running_for", l.KeyMaxRunningFor), checkPatterns("key_rate_for", l.KeyRateFor))
 }
 

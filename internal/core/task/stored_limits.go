@@ -31,7 +31,7 @@ const laterAdmit Admit = -1
 // takeLater copies the fields of the second setting.
 func (l *FunctionLimits) takeLater(from *FunctionLimits) {
 	l.Scope, l.KeyOrder, l.KeyDebounce = from.Scope, from.KeyOrder, from.KeyDebounce
-	l.KeyMaxRunningFor, l.KeyRateFor = from.KeyMaxRunningFor, from.KeyRateFor
+	l.KeyMaxRunningFor, l.KeyRateFor, l.Defaults = from.KeyMaxRunningFor, from.KeyRateFor, from.Defaults
 }
 
 // Changes returns the changes that store the limits of a function, or that remove zero limits.

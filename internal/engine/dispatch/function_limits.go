@@ -30,6 +30,7 @@ var ErrColdBacklog = errors.New("the function has more waiting tasks than are in
 type limitSources struct {
 	file, stored map[string]task.FunctionLimits
 	lined        linedFunctions // by those in force
+	defaults     Defaults
 }
 
 // applyLimits puts the limits of a function in force. The caller holds d.mu and must settle.
@@ -41,6 +42,7 @@ func (d *Dispatcher) applyLimits(name string) {
 	if was, _ := d.Lined(name); l.Lined() && !was && d.state.HasCold(name) {
 		d.log.Warn("a function has more waiting tasks than are in memory; its key order or debounce applies only to tasks that are enqueued from now on", "function", name)
 	}
+	l.Defaults = d.applyDefaults(name, l.Defaults)
 	d.state.LimitFunction(d.now(), name, l)
 	d.needHome(name, &l)
 	d.limits.lined.set(name, &l)

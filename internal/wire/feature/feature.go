@@ -26,6 +26,7 @@ const (
 	TaskOrder
 	Output
 	KeepPaused
+	FunctionDefaults
 
 	end
 )
@@ -63,6 +64,7 @@ var features = []Feature{
 	{"task-order", "an order by time"},
 	{"output", "the output of a task"},
 	{"keep-paused", "keeping the pause of a schedule"},
+	{"function-defaults", "a default for the tasks of a function"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -83,7 +83,7 @@ export type SubmitRequest = Message<"reparto.v1.SubmitRequest"> & {
 
   /**
    * The time limit of one attempt. Then the balancer cancels the attempt and may give the
-   * task to another worker. 0 or absent: only `timeout` applies.
+   * task to another worker. 0 or absent: the function's default, or only `timeout` applies.
    *
    * @generated from field: google.protobuf.Duration attempt_timeout = 7;
    */
@@ -91,7 +91,7 @@ export type SubmitRequest = Message<"reparto.v1.SubmitRequest"> & {
 
   /**
    * How many attempts may time out or fail with `retry` before the task has failed: 1 to
-   * 100. 0: the balancer's default (3).
+   * 100. 0: the function's default, or the balancer's (3).
    *
    * @generated from field: int32 max_attempts = 8;
    */
@@ -381,7 +381,7 @@ export type StreamTask = Message<"reparto.v1.StreamTask"> & {
   timeoutMs: bigint;
 
   /**
-   * In milliseconds. 0: only the task's time limit applies.
+   * In milliseconds. 0: as in SubmitRequest.
    *
    * @generated from field: int64 attempt_timeout_ms = 8;
    */
@@ -753,7 +753,8 @@ export type EnqueueTask = Message<"reparto.v1.EnqueueTask"> & {
   timeToLive?: Duration;
 
   /**
-   * How long the balancer keeps the outcome. 0 or absent: its default (24 h).
+   * How long the balancer keeps the outcome. 0 or absent: the function's default, or the
+   * balancer's (24 h).
    *
    * @generated from field: google.protobuf.Duration retention = 14;
    */

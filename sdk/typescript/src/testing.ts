@@ -12,6 +12,9 @@ import { Fail, Task, type WorkerContext, type WorkerHandler } from "./worker/han
 import { Input } from "./worker/inputs.js";
 import { dataOf } from "./worker/output.js";
 
+export { FakeClient, type FakeClientOptions } from "./fake/fake-client.js";
+export type { RecordedTask } from "./fake/recorded.js";
+
 const START_MS = 60_000;
 
 type Overrides = Partial<

@@ -99,7 +99,7 @@ export const checkNames = {
     { ...DURABLE, function: true },
     CALL_ADVICE,
   ),
-  list: onlyNames<ListOptions>("list", { ...FILTER, signal: true, order: true, pageSize: true }, CALL_ADVICE),
+  list: onlyNames<ListOptions>("list", { signal: true, ...FILTER, order: true, pageSize: true }, CALL_ADVICE),
   filter: onlyNames<Filter>("a filter", FILTER, { dryRun: SECOND, signal: SECOND }),
   bulk: onlyNames<BulkOptions>("this call", { signal: true, dryRun: true }, CALL_ADVICE),
   get: onlyNames<GetOptions>("this call", { signal: true, payload: true }, CALL_ADVICE, DURABLE),

@@ -110,8 +110,8 @@ export class Worker {
   }
 
   /** @internal */
-  get onError(): WorkerOptions["onError"] {
-    return this.#settings.onError;
+  get settings(): Settings {
+    return this.#settings;
   }
 
   /**

@@ -1,0 +1,114 @@
+import { createHash } from "node:crypto";
+import { create } from "@bufbuild/protobuf";
+import { durationMs, timestampFromMs, timestampMs, type Duration } from "@bufbuild/protobuf/wkt";
+import {
+  EnqueueTaskSchema,
+  TaskSchema,
+  TaskState,
+  type EnqueueTask,
+  type OutputItem,
+  type Task,
+} from "../gen/reparto/v1/task_pb.js";
+
+const DAY_MS = 86_400_000;
+const TRACE_KEYS = ["traceparent", "tracestate", "baggage"];
+
+/** One task of the fake. The `Ledger` changes it. */
+export class Entry {
+  /** As `GetTask` returns it, but without the payload. */
+  readonly task: Task;
+  readonly items: OutputItem[] = [];
+  /** Are called after each change, and each new item. */
+  readonly listeners = new Set<() => void>();
+  readonly dependents: Entry[] = [];
+  /** The dependencies that have no outcome yet. */
+  readonly open = new Set<Entry>();
+  /** The position of its last change. */
+  seq = 0n;
+  /** Ends its timer, or its running attempt. */
+  interrupt: (reason: string) => void = () => {};
+
+  /** A `live` task was submitted: it is not stored, and has no output. */
+  constructor(
+    readonly spec: EnqueueTask,
+    readonly dependencies: readonly Entry[],
+    readonly live: boolean,
+    now: number,
+  ) {
+    const { taskId, function: name, key, metadata, onFinish, after } = spec;
+    const runAt = spec.runAt ? timestampMs(spec.runAt) : now + msOf(spec.delay);
+    this.task = create(TaskSchema, {
+      ...{ taskId, function: name, key, metadata, onFinish, after },
+      afterCount: dependencies.length,
+      priority: spec.priority || 3,
+      maxAttempts: spec.maxAttempts || 3,
+      enqueueTime: timestampFromMs(now),
+      runAt: runAt > now ? timestampFromMs(runAt) : undefined,
+      expireTime:
+        spec.expireTime ?? timestampFromMs(Math.max(runAt, now) + (msOf(spec.timeToLive) || 7 * DAY_MS)),
+    });
+  }
+
+  get finished(): boolean {
+    return this.task.state >= TaskState.SUCCEEDED;
+  }
+
+  get retryable(): boolean {
+    return this.finished && this.task.state !== TaskState.SUCCEEDED;
+  }
+
+  get retentionMs(): number {
+    const failed = [TaskState.FAILED, TaskState.EXPIRED].includes(this.task.state);
+    return (failed && msOf(this.spec.failedRetention)) || msOf(this.spec.retention) || DAY_MS;
+  }
+
+  /** When time alone changes it next. A running attempt has a timer of its own. */
+  get dueAt(): number {
+    const { state, runAt, expireTime, forgetTime } = this.task;
+    if (this.finished) return timestampMs(forgetTime!);
+    if (state === TaskState.RUNNING) return Infinity;
+    const delayed = state === TaskState.SCHEDULED && this.open.size === 0 && runAt;
+    return Math.min(delayed ? timestampMs(runAt) : Infinity, timestampMs(expireTime!));
+  }
+
+  /** Reports whether a task with the same ID joins this one. */
+  hasContent(spec: EnqueueTask): boolean {
+    return contentOf(spec) === contentOf(this.spec) && Buffer.compare(spec.payload, this.spec.payload) === 0;
+  }
+
+  /** Returns the task that `onFinish` asks for, for the present outcome. */
+  callback(): EnqueueTask {
+    const { taskId, state, failure, cause, result, onFinish, key, priority } = this.task;
+    const digest = createHash("sha256").update(`${taskId} ${this.seq}`).digest("hex");
+    const finished = {
+      "task-id": taskId,
+      function: this.task.function,
+      state: TaskState[state]!,
+      ...(failure && { reason: failure.reason, message: failure.message }),
+      ...(cause && {
+        "cause-task-id": cause.taskId,
+        "cause-state": TaskState[cause.state]!,
+        "cause-reason": cause.failure?.reason ?? "",
+      }),
+    };
+    const added = Object.entries(finished).map(([name, value]) => [`finished-${name}`, value]);
+    return create(EnqueueTaskSchema, {
+      taskId: `${taskId.slice(0, 104)}@finish-${digest.slice(0, 16)}`,
+      function: onFinish!.function,
+      metadata: { ...onFinish!.metadata, ...Object.fromEntries(added) },
+      payload: result,
+      maxAttempts: Math.max(this.task.maxAttempts, 3),
+      ...{ key, priority, retention: this.spec.retention, failedRetention: this.spec.failedRetention },
+    });
+  }
+}
+
+export function msOf(duration: Duration | undefined): number {
+  return duration ? durationMs(duration) : 0;
+}
+
+function contentOf({ function: name, key, metadata, onFinish, after }: EnqueueTask): string {
+  const sorted = (pairs = {}) => Object.entries(pairs).sort(([a], [b]) => (a < b ? -1 : 1));
+  const own = sorted(metadata).filter(([name]) => !TRACE_KEYS.includes(name));
+  return JSON.stringify([name, key, own, onFinish?.function, sorted(onFinish?.metadata), after]);
+}

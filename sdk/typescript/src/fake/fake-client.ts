@@ -1,0 +1,132 @@
+import { createHash } from "node:crypto";
+import { Code, createRouterTransport } from "@connectrpc/connect";
+import { onAbort } from "../abort.js";
+import { Blobs } from "../blobs.js";
+import { integer } from "../check.js";
+import { Caller } from "../client/caller.js";
+import { Client } from "../client/client.js";
+import { settingsOf } from "../client/options.js";
+import type { Data, TypedFunction } from "../content.js";
+import { PayloadService } from "../gen/reparto/v1/payload_pb.js";
+import { ScheduleService } from "../gen/reparto/v1/schedule_pb.js";
+import { TaskService } from "../gen/reparto/v1/task_pb.js";
+import { AdminService } from "../gen/server_info_pb.js";
+import { defaultLogger, type Logger } from "../log.js";
+import { onlyNames } from "../names.js";
+import { milliseconds, type Duration } from "../time.js";
+import type { WorkerHandler } from "../worker/handler.js";
+import type { HandlerOptions } from "../worker/offer.js";
+import { Worker } from "../worker/worker.js";
+import { Handlers } from "./handlers.js";
+import { Ledger } from "./ledger.js";
+import { RecordedTask } from "./recorded.js";
+import { refusal } from "./refusals.js";
+import { ScheduleCalls } from "./schedule-service.js";
+import { TaskCalls } from "./task-service.js";
+
+const FEATURES =
+  "after callbacks failed-retention keep-paused key-filter keys output task-filters task-order";
+
+export interface FakeClientOptions {
+  /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
+  maxPayload?: number;
+  /** Gets the unexpected errors of handlers that were added with `task`. Default: the console. */
+  logger?: Logger;
+}
+
+const checkNames = onlyNames<FakeClientOptions>("FakeClient", { maxPayload: true, logger: true });
+
+/**
+ * A client for unit tests, which needs neither a balancer nor a network. It records each task. A task runs in this
+ * process as soon as it may, if its function has a handler here; that handler's `client` is this one.
+ *
+ * ```ts
+ * const client = new FakeClient();
+ * await signUp(client, "ada@example.com");
+ * assert.equal(client.recorded[0].function, "welcome");
+ * await client.task("welcome", welcome).idle();
+ * ```
+ *
+ * Unlike a balancer, it retries without a backoff, has no limits or rights, and its schedules run only by `trigger`.
+ */
+export class FakeClient extends Client {
+  /** All tasks so far, oldest first, with those of handlers and callbacks. A repeat of the same ID counts once. */
+  readonly recorded: RecordedTask[];
+  readonly #ledger: Ledger;
+  readonly #handlers: Handlers;
+  readonly #worker: Worker;
+
+  constructor(options: FakeClientOptions = {}) {
+    checkNames(options);
+    const { logger = defaultLogger } = options;
+    const maxPayload = integer("maxPayload", options.maxPayload ?? 3 << 20, 1, 64 << 20);
+    const recorded: RecordedTask[] = [];
+    const ledger = new Ledger((entry) => recorded.push(new RecordedTask(entry)));
+    const noBlobs = createRouterTransport((router) =>
+      router.rpc(PayloadService.method.prepareUpload, () => {
+        throw refusal(Code.FailedPrecondition, "NO_BLOBS", "the fake has no blob store");
+      }),
+    );
+    const blobs = new Blobs(noBlobs, () => createHash("sha256"), {});
+    const handlers = new Handlers(ledger, { blobs, client: () => this }, maxPayload);
+    const transport = createRouterTransport((router) =>
+      router
+        .service(AdminService, { getServerInfo: () => ({ features: FEATURES.split(" ") }) })
+        .service(TaskService, new TaskCalls(ledger, handlers, logger).service())
+        .service(ScheduleService, new ScheduleCalls(ledger).service()),
+    );
+    const caller = new Caller(settingsOf("the fake", { logger }), transport);
+    super({ caller, blobs });
+    this.recorded = recorded;
+    this.#ledger = ledger;
+    this.#handlers = handlers;
+    // It never runs. With an address, it reads no variables.
+    this.#worker = new Worker({ balancer: "localhost:9090", logger });
+    onAbort(caller.closed, () => {
+      handlers.close();
+      for (const entry of ledger.entries.values()) entry.interrupt("");
+    });
+  }
+
+  /** Adds a handler, like `Worker.task`. The tasks that wait for it start now. */
+  task<In = unknown, Out = Data | void>(
+    fn: string | TypedFunction<In, Out>,
+    handler: NoInfer<WorkerHandler<In, Out>>,
+    options?: HandlerOptions,
+  ): this {
+    return this.serve(this.#worker.task(fn, handler, options));
+  }
+
+  /**
+   * Adds the handlers of a worker, with its middleware, retry policies, `onError` and logger. Don't call its `run`.
+   * Of several workers that offer a function, the one that was added last gets its tasks.
+   */
+  serve(worker: Worker): this {
+    if (!(worker instanceof Worker)) throw new TypeError("invalid worker: pass a Worker");
+    this.#handlers.add(worker);
+    return this;
+  }
+
+  /** Resolves when no handler runs, and none is about to. A task that fails does not make it reject. */
+  idle(): Promise<void> {
+    return this.#handlers.idle();
+  }
+
+  /**
+   * Moves the clock forward, for delays, times to live and retention. It awaits `idle` before each step and at the
+   * end. The time limits of running handlers follow the real clock.
+   */
+  async advance(duration: Duration): Promise<void> {
+    const ledger = this.#ledger;
+    let left = milliseconds("duration", duration);
+    await this.idle();
+    while (left > 0) {
+      let step = left;
+      for (const { dueAt } of ledger.entries.values()) step = Math.min(step, Math.max(dueAt - ledger.now, 0));
+      ledger.ahead += step;
+      left -= step;
+      for (const entry of [...ledger.entries.values()]) if (entry.dueAt < Infinity) ledger.tick(entry);
+      await this.idle();
+    }
+  }
+}

@@ -1,0 +1,163 @@
+// Runs the fake's tasks with the executor of a real worker.
+
+import { create } from "@bufbuild/protobuf";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { FailureSchema, TaskState, type OutputItem } from "../gen/reparto/v1/task_pb.js";
+import { AssignTaskSchema, type AssignTask } from "../gen/reparto/v1/worker_pb.js";
+import { after } from "../time.js";
+import { captureConsole } from "../worker/console.js";
+import { Executor, type Equipment } from "../worker/executor.js";
+import { Cancelled } from "../worker/handler.js";
+import { Job, type Host, type Outcome } from "../worker/job.js";
+import type { Sink } from "../worker/output.js";
+import { tooLarge } from "../worker/failure.js";
+import { Stragglers } from "../worker/stragglers.js";
+import { Watchdog } from "../worker/watchdog.js";
+import type { Worker } from "../worker/worker.js";
+import { msOf, type Entry } from "./entry.js";
+import type { Ledger } from "./ledger.js";
+
+export class Handlers implements Host {
+  readonly limits: Host["limits"];
+  readonly #workers = new Set<Worker>();
+  readonly #queued = new Set<Entry>();
+  /** The jobs whose attempts have not ended. */
+  readonly #running = new Map<Job, Entry>();
+  #onIdle: (() => void)[] = [];
+  #starting = false;
+
+  constructor(
+    private readonly ledger: Ledger,
+    private readonly equipment: Omit<Equipment, "offers">,
+    maxPayload: number,
+  ) {
+    this.limits = { payload: maxPayload, minBlob: Infinity };
+    ledger.listeners.add((entry) => this.#consider(entry));
+  }
+
+  /** Also call it after the worker has got another function. */
+  add(worker: Worker): void {
+    this.#workers.add(worker);
+    this.#startSoon();
+  }
+
+  workerFor(name: string): Worker | undefined {
+    return [...this.#workers].findLast((worker) => worker.offers().has(name));
+  }
+
+  /** Resolves when no handler runs, and none is about to. */
+  idle(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onIdle.push(resolve);
+      this.#startSoon();
+    });
+  }
+
+  /** Cancels the running tasks, and starts no others. */
+  close(): void {
+    this.#workers.clear();
+    for (const entry of this.#running.values()) this.ledger.cancel(entry);
+  }
+
+  finish(job: Job, outcome: Outcome): void {
+    if (job.answer) return;
+    const size = outcome.result?.length ?? 0;
+    if (size > this.limits.payload) {
+      const { reason, message } = tooLarge(size, this.limits.payload);
+      outcome = { failure: create(FailureSchema, { reason, message }) };
+    }
+    job.finish(outcome);
+    const entry = this.#running.get(job);
+    if (!entry) return;
+    if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
+    else this.ledger.endAttempt(entry, outcome);
+  }
+
+  sinkOf(job: Job): Sink {
+    const append = (content: OutputItem["content"]) => {
+      const entry = this.#running.get(job);
+      if (!entry || entry.live) return;
+      const { attempt } = job.assigned;
+      const last = entry.items.at(-1);
+      const number = last?.attempt === attempt ? last.number + 1n : 1n;
+      entry.items.push({ $typeName: "reparto.v1.OutputItem", attempt, number, content });
+      if (content.case === "progress") entry.task.progress = content.value;
+      for (const listener of entry.listeners) listener();
+    };
+    return {
+      emit: async (value) => append({ case: "data", value }),
+      log: (value) => append({ case: "log", value }),
+      progress: (percent, message) =>
+        append({ case: "progress", value: { $typeName: "reparto.v1.TaskProgress", percent, message } }),
+    };
+  }
+
+  #consider(entry: Entry): void {
+    this.#queued.delete(entry);
+    if (entry.task.state === TaskState.QUEUED) this.#queued.add(entry);
+    this.#startSoon();
+  }
+
+  #startSoon(): void {
+    if (this.#starting) return;
+    this.#starting = true;
+    queueMicrotask(() => {
+      this.#starting = false;
+      for (const entry of [...this.#queued].sort((a, b) => a.task.priority - b.task.priority)) {
+        const worker = this.#queued.has(entry) && this.workerFor(entry.task.function);
+        if (worker) this.#start(entry, worker);
+      }
+      if (!this.#starting && this.#running.size === 0)
+        for (const resolve of this.#onIdle.splice(0)) resolve();
+    });
+  }
+
+  #start(entry: Entry, worker: Worker): void {
+    const { ledger } = this;
+    if (timestampMs(entry.task.expireTime!) <= ledger.now) return ledger.expire(entry);
+    ledger.beginAttempt(entry);
+    const { settings } = worker;
+    const job = new Job(assignmentOf(entry, ledger.now), performance.now(), new Stragglers(settings));
+    const cancelTimeout = after(job.deadline - performance.now(), () => {
+      job.expire();
+      if (job.cancelled?.reason !== "ATTEMPT_TIMEOUT") return ledger.expire(entry);
+      const failure = create(FailureSchema, {
+        reason: "ATTEMPT_TIMEOUT",
+        message: "the attempt timed out",
+        retry: true,
+      });
+      ledger.endAttempt(entry, { failure });
+    });
+    const releaseConsole = settings.captureConsole ? captureConsole() : undefined;
+    entry.interrupt = (reason) => {
+      if (!this.#running.delete(job)) return;
+      cancelTimeout();
+      releaseConsole?.();
+      if (reason && !job.answer) job.cancel(new Cancelled(reason));
+    };
+    this.#running.set(job, entry);
+    job.state = "running";
+    job.span = settings.tracing?.process(job.assigned, settings.id);
+    const offers = worker.offers();
+    new Executor(settings, { ...this.equipment, offers }, this, new Watchdog([...offers.keys()])).run(job);
+  }
+}
+
+function assignmentOf({ task, spec, dependencies, live }: Entry, now: number): AssignTask {
+  const { taskId, key, priority } = task;
+  const piped = spec.after?.pipe ? dependencies[0] : undefined;
+  // Copies, as from a network: a handler may change them.
+  const inputs = dependencies.map(({ task: { taskId, state, failure, result } }) => ({
+    ...{ taskId, state, failure },
+    result: spec.after?.omitResults ? undefined : Uint8Array.from(result),
+  }));
+  return create(AssignTaskSchema, {
+    ...{ taskId, function: task.function, key, priority, metadata: { ...task.metadata } },
+    attempt: task.attempts.length,
+    payload: Uint8Array.from(piped?.task.result ?? spec.payload),
+    inputs: piped ? [] : inputs,
+    timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),
+    attemptRemainingMs: BigInt(msOf(spec.attemptTimeout)),
+    takesOutput: !live,
+  });
+}

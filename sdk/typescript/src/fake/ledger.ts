@@ -1,0 +1,211 @@
+// The states of the fake's tasks.
+
+import { create } from "@bufbuild/protobuf";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { Code } from "@connectrpc/connect";
+import { quote } from "../check.js";
+import { EMPTY } from "../content.js";
+import {
+  AttemptSchema,
+  CauseSchema,
+  FailureSchema,
+  NoRetry,
+  TaskState,
+  type EnqueueTask,
+  type Failure,
+} from "../gen/reparto/v1/task_pb.js";
+import type { Outcome } from "../worker/job.js";
+import { Entry, msOf } from "./entry.js";
+import { refusal } from "./refusals.js";
+
+const LONGEST_TIMER_MS = 2 ** 31 - 1;
+
+export class Ledger {
+  /** The stored tasks. */
+  readonly entries = new Map<string, Entry>();
+  /** Are called after each change of any task. */
+  readonly listeners = new Set<(entry: Entry) => void>();
+  /** The position of the last change. */
+  seq = 1n;
+  /** How far the fake's clock is ahead of the real one. */
+  ahead = 0;
+
+  /** `onAdded` gets each new task before it can run. */
+  constructor(private readonly onAdded: (entry: Entry) => void) {}
+
+  get now(): number {
+    return Date.now() + this.ahead;
+  }
+
+  get(id: string): Entry {
+    const entry = this.entries.get(id);
+    if (entry) return entry;
+    throw refusal(Code.NotFound, "TASK_NOT_FOUND", `there is no task ${quote(id)}`);
+  }
+
+  /** Stores a task, or returns the one that it joins. */
+  enqueue(spec: EnqueueTask): Entry {
+    const existing = this.entries.get(spec.taskId);
+    if (existing?.hasContent(spec)) return existing;
+    if (existing)
+      throw refusal(
+        Code.AlreadyExists,
+        "TASK_ID_CONFLICT",
+        `the task ${quote(spec.taskId)} has other content`,
+      );
+    const missing = spec.after?.taskIds.find((id) => !this.entries.has(id));
+    if (missing !== undefined)
+      throw refusal(
+        Code.FailedPrecondition,
+        "DEPENDENCY_NOT_FOUND",
+        `there is no dependency ${quote(missing)}`,
+      );
+    const entry = new Entry(spec, spec.after?.taskIds.map((id) => this.get(id)) ?? [], false, this.now);
+    this.entries.set(spec.taskId, entry);
+    for (const dependency of entry.dependencies) dependency.dependents.push(entry);
+    return this.#add(entry);
+  }
+
+  /** Adds a task that is not stored. */
+  submit(spec: EnqueueTask): Entry {
+    return this.#add(new Entry(spec, [], true, this.now));
+  }
+
+  beginAttempt(entry: Entry): void {
+    const { task } = entry;
+    const attempt = task.attempts.length + 1;
+    task.attempts.push(
+      create(AttemptSchema, { attempt, workerId: "fake", startTime: timestampFromMs(this.now) }),
+    );
+    task.progress = undefined;
+    this.#set(entry, TaskState.RUNNING);
+  }
+
+  /** A further attempt follows at once: a test should not wait for a backoff. */
+  endAttempt(entry: Entry, { result = EMPTY, failure }: Outcome): void {
+    const { task } = entry;
+    if (!failure) {
+      task.result = Uint8Array.from(result);
+      return this.#finish(entry, TaskState.SUCCEEDED);
+    }
+    Object.assign(task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
+    if (++task.failedAttempts < task.maxAttempts && failure.retry) return this.#set(entry, TaskState.QUEUED);
+    task.noRetry = failure.retry ? NoRetry.ATTEMPTS_USED : NoRetry.NOT_REQUESTED;
+    this.#finish(entry, TaskState.FAILED, { ...failure, stack: "" });
+  }
+
+  cancel(entry: Entry): void {
+    if (entry.finished) return;
+    entry.interrupt(entry.live ? "CLIENT_GONE" : "CANCELLED");
+    this.#finish(entry, TaskState.CANCELLED, failureOf("TASK_CANCELLED", "the task was cancelled"));
+  }
+
+  expire(entry: Entry): void {
+    entry.interrupt("DEADLINE");
+    this.#finish(entry, TaskState.EXPIRED, failureOf("TASK_EXPIRED", "the task's time to live has passed"));
+  }
+
+  /** Also retries the dependencies that caused its end, and theirs. */
+  retry(entry: Entry): void {
+    const again = new Set([entry]);
+    for (const { task, dependencies } of again)
+      if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
+    for (const { task, spec } of again) {
+      const expireTime = timestampFromMs(this.now + (msOf(spec.timeToLive) || 7 * 86_400_000));
+      Object.assign(task, {
+        state: TaskState.SCHEDULED,
+        expireTime,
+        failedAttempts: 0,
+        noRetry: 0,
+        callbackTaskId: "",
+      });
+      task.runAt = task.failure = task.cause = task.finishTime = task.forgetTime = undefined;
+    }
+    for (const each of again) this.#admit(each);
+  }
+
+  delete(entry: Entry): void {
+    entry.interrupt("");
+    if (!entry.live) this.entries.delete(entry.task.taskId);
+  }
+
+  /** Does what the clock asks for, or else sets the task's timer again. */
+  tick(entry: Entry): void {
+    if (entry.dueAt > this.now) return this.#arm(entry);
+    if (entry.finished) this.delete(entry);
+    else if (timestampMs(entry.task.expireTime!) <= this.now) this.expire(entry);
+    else this.#set(entry, TaskState.QUEUED);
+  }
+
+  #add(entry: Entry): Entry {
+    this.onAdded(entry);
+    this.#admit(entry);
+    return entry;
+  }
+
+  #admit(entry: Entry): void {
+    entry.open.clear();
+    for (const dependency of entry.dependencies) if (!dependency.finished) entry.open.add(dependency);
+    const failed = !entry.spec.after?.always && entry.dependencies.find(({ retryable }) => retryable);
+    if (failed) this.#finish(entry, TaskState.CANCELLED, this.#blame(entry, failed));
+    else this.#place(entry);
+  }
+
+  #place(entry: Entry): void {
+    const { runAt } = entry.task;
+    const waits = entry.open.size > 0 || (runAt && timestampMs(runAt) > this.now);
+    this.#set(entry, waits ? TaskState.SCHEDULED : TaskState.QUEUED);
+  }
+
+  /** A loop, since recursion would overflow the stack for a long chain. */
+  #finish(first: Entry, state: TaskState, failure?: Failure): void {
+    this.#end(first, state, failure);
+    const ended = [first];
+    for (const entry of ended) {
+      for (const dependent of entry.dependents) {
+        if (!dependent.open.delete(entry)) continue;
+        if (entry.retryable && !dependent.spec.after?.always) {
+          this.#end(dependent, TaskState.CANCELLED, this.#blame(dependent, entry));
+          ended.push(dependent);
+        } else if (dependent.open.size === 0) this.#place(dependent);
+      }
+    }
+  }
+
+  #end(entry: Entry, state: TaskState, failure?: Failure): void {
+    const { task } = entry;
+    const attempt = task.attempts.at(-1);
+    const finishTime = timestampFromMs(this.now);
+    if (attempt && !attempt.endTime) Object.assign(attempt, { endTime: finishTime, failure });
+    Object.assign(task, { state, failure, finishTime });
+    task.forgetTime = timestampFromMs(this.now + entry.retentionMs);
+    entry.open.clear();
+    if (task.onFinish) task.callbackTaskId = this.enqueue(entry.callback()).task.taskId;
+    this.#set(entry, state);
+  }
+
+  /** Records the task at which a failure began, and returns the failure of its dependent. */
+  #blame({ task }: Entry, { task: { taskId, state, failure, cause } }: Entry): Failure {
+    task.cause = cause ?? create(CauseSchema, { taskId, state, failure });
+    return failureOf("DEPENDENCY_FAILED", `the dependency ${task.cause.taskId} did not succeed`);
+  }
+
+  #set(entry: Entry, state: TaskState): void {
+    entry.task.state = state;
+    entry.seq = ++this.seq;
+    this.#arm(entry);
+    for (const listener of [...entry.listeners, ...this.listeners]) listener(entry);
+  }
+
+  #arm(entry: Entry): void {
+    entry.interrupt("");
+    const ms = entry.dueAt - this.now;
+    if (ms === Infinity || (entry.live && entry.finished)) return;
+    const timer = setTimeout(() => this.tick(entry), Math.min(Math.max(ms, 0), LONGEST_TIMER_MS)).unref();
+    entry.interrupt = () => clearTimeout(timer);
+  }
+}
+
+function failureOf(reason: string, message: string): Failure {
+  return create(FailureSchema, { reason, message });
+}

@@ -1,0 +1,93 @@
+// How the fake selects and shows its tasks.
+
+import { create } from "@bufbuild/protobuf";
+import { timestampMs, type Timestamp } from "@bufbuild/protobuf/wkt";
+import { EMPTY } from "../content.js";
+import {
+  FailureReasonSchema,
+  TaskOrder,
+  TaskState,
+  WaitingSchema,
+  type FailureReason,
+  type Task,
+  type TaskFilter,
+} from "../gen/reparto/v1/task_pb.js";
+import type { Entry } from "./entry.js";
+import type { Ledger } from "./ledger.js";
+
+/** Returns the task as `GetTask` does. */
+export function detailed({ task, open }: Entry): Task {
+  const taskIds = [...open].slice(0, 100).map(({ task }) => task.taskId);
+  return {
+    ...task,
+    waiting: open.size > 0 ? create(WaitingSchema, { open: open.size, taskIds }) : undefined,
+  };
+}
+
+/** Returns the task as a watch does. */
+export function watched(entry: Entry): Task {
+  const { after } = entry.task;
+  return {
+    ...detailed(entry),
+    metadata: {},
+    after: after && { ...after, taskIds: after.taskIds.slice(0, 16) },
+  };
+}
+
+export function listed(entry: Entry): Task {
+  return { ...watched(entry), attempts: [], result: EMPTY };
+}
+
+export function select(ledger: Ledger, filter: TaskFilter | undefined, order = TaskOrder.ID): Entry[] {
+  const timeOf = ({ task }: Entry) =>
+    timeMs(
+      order === TaskOrder.ENQUEUED
+        ? task.enqueueTime
+        : order === TaskOrder.FINISHED
+          ? task.finishTime
+          : undefined,
+    );
+  return [...ledger.entries.values()]
+    .filter(
+      (entry) => (!filter || matches(filter, entry)) && (order !== TaskOrder.FINISHED || entry.finished),
+    )
+    .sort((a, b) => timeOf(b) - timeOf(a) || (a.task.taskId < b.task.taskId ? 1 : -1));
+}
+
+function matches(filter: TaskFilter, { task, open }: Entry): boolean {
+  const equal = [
+    [filter.state, task.state],
+    [filter.function, task.function],
+    [filter.key, task.key],
+    [filter.owner, task.owner],
+    [filter.workerId, task.attempts.at(-1)?.workerId],
+    [filter.reason, task.failure?.reason],
+    [filter.waiting, open.size > 0],
+  ];
+  const enqueued = timeMs(task.enqueueTime);
+  return (
+    equal.every(([wanted, actual]) => !wanted || wanted === actual) &&
+    task.taskId.startsWith(filter.idPrefix) &&
+    enqueued >= timeMs(filter.enqueuedFrom) &&
+    (!filter.enqueuedBefore || enqueued < timeMs(filter.enqueuedBefore)) &&
+    Object.entries(filter.metadata).every(([name, value]) => task.metadata[name] === value)
+  );
+}
+
+export function failureReasonsOf(ledger: Ledger, filter: TaskFilter | undefined): FailureReason[] {
+  const groups = new Map<string, FailureReason>();
+  for (const { task } of select(ledger, filter, TaskOrder.FINISHED)) {
+    if (task.state !== TaskState.FAILED) continue;
+    const { reason, message } = task.failure!;
+    const name = `${task.function} ${reason}`;
+    const last = { lastTime: task.finishTime, lastTaskId: task.taskId, lastMessage: message };
+    if (!groups.has(name))
+      groups.set(name, create(FailureReasonSchema, { function: task.function, reason, ...last }));
+    groups.get(name)!.tasks++;
+  }
+  return [...groups.values()];
+}
+
+function timeMs(time: Timestamp | undefined): number {
+  return time ? timestampMs(time) : 0;
+}

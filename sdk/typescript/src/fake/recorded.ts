@@ -1,0 +1,45 @@
+import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { nameOfState, type TaskState } from "../client/info.js";
+import { Content } from "../content.js";
+import { msOf, type Entry } from "./entry.js";
+
+/** A task that a `FakeClient` has accepted. `text`, `json` and `bytes` return its payload. */
+export class RecordedTask extends Content {
+  readonly id: string;
+  readonly function: string;
+  /** It came from `submit`, so it is not stored. */
+  readonly submitted: boolean;
+  readonly key: string;
+  readonly priority: number;
+  readonly maxAttempts: number;
+  readonly metadata: Readonly<Record<string, string>>;
+  /** The option `delay` in milliseconds, or 0. */
+  readonly delay: number;
+  /** Absent if it could run at once. */
+  readonly runAt?: Date;
+  /** The IDs of its dependencies. */
+  readonly after: readonly string[];
+  readonly #entry: Entry;
+
+  /** @internal */
+  constructor(entry: Entry) {
+    const { task, spec, live } = entry;
+    super(spec.payload);
+    this.id = task.taskId;
+    this.function = task.function;
+    this.submitted = live;
+    this.key = task.key;
+    this.priority = task.priority;
+    this.maxAttempts = task.maxAttempts;
+    this.metadata = { ...task.metadata };
+    this.delay = msOf(spec.delay);
+    this.runAt = task.runAt && timestampDate(task.runAt);
+    this.after = [...(task.after?.taskIds ?? [])];
+    this.#entry = entry;
+  }
+
+  /** Its present state. */
+  get state(): TaskState {
+    return nameOfState(this.#entry.task.state);
+  }
+}

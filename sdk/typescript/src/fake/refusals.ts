@@ -1,0 +1,59 @@
+// What the fake refuses, as a balancer does.
+
+import { Code, ConnectError } from "@connectrpc/connect";
+import { quote } from "../check.js";
+import type { Reason } from "../errors.js";
+import { ErrorInfoSchema } from "../gen/error_details_pb.js";
+import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+
+/** Returns an error as a balancer sends it. */
+export function refusal(code: Code, reason: Reason, message: string): ConnectError {
+  return new ConnectError(message, code, {}, [
+    { desc: ErrorInfoSchema, value: { domain: "reparto", reason } },
+  ]);
+}
+
+export function invalid(reason: Reason, message: string): ConnectError {
+  return refusal(Code.InvalidArgument, reason, message);
+}
+
+/** Throws if a client may not send this task. */
+export function checkTask(task: EnqueueTask, maxPayload: number): void {
+  const { taskId, key, metadata, payload, onFinish, after } = task;
+  checkFunction("FUNCTION", task.function);
+  if (onFinish) checkFunction("ON_FINISH_FUNCTION", onFinish.function);
+  if (!/^[\w.:@-]*$/.test(taskId) || /@finish-|@\d{4}-\d\d-\d\dT[\d:.]+Z$/.test(taskId))
+    throw invalid(
+      "TASK_ID",
+      `invalid id ${quote(taskId)}: use letters, digits and ._:@-, in no form of the balancer`,
+    );
+  if (/\p{Cc}/u.test(key) || Buffer.byteLength(key) > 128)
+    throw invalid("KEY", `invalid key ${quote(key)}: pass at most 128 bytes, without control characters`);
+  const entries = Object.entries(metadata);
+  if (entries.length > 64 || Buffer.byteLength(entries.flat().join("")) > 16 << 10)
+    throw invalid("METADATA", "invalid metadata: pass at most 64 entries and 16 KiB");
+  if (payload.length > maxPayload)
+    throw invalid(
+      "PAYLOAD_TOO_LARGE",
+      `the payload has ${payload.length} bytes; maxPayload is ${maxPayload}`,
+    );
+  if (task.runAt && task.delay) throw invalid("DELAY", "both runAt and delay are set: pass one of them");
+  if (task.expireTime && task.timeToLive)
+    throw invalid("TIME_TO_LIVE", "both expiresAt and timeToLive are set: pass one of them");
+  if (!after) return;
+  if (new Set([taskId, ...after.taskIds]).size <= after.taskIds.length)
+    throw invalid("AFTER", "invalid after: pass distinct IDs, without the task's own");
+  if (after.pipe && (after.taskIds.length !== 1 || after.always || after.omitResults || payload.length > 0))
+    throw invalid(
+      "AFTER",
+      "invalid after.pipe: it needs one dependency, and no payload, always or omitResults",
+    );
+}
+
+function checkFunction(reason: Reason, name: string): void {
+  if (!/^(?!_)[\w./-]+$/.test(name))
+    throw invalid(
+      reason,
+      `invalid function ${quote(name)}: use letters, digits and ._/-, and don't begin with _`,
+    );
+}

@@ -1,0 +1,166 @@
+// The balancer's calls about tasks, as the fake answers them.
+
+import { create, toBinary } from "@bufbuild/protobuf";
+import { durationFromMs, type Duration } from "@bufbuild/protobuf/wkt";
+import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { quote } from "../check.js";
+import { nameOfState } from "../client/info.js";
+import { ErrorInfoSchema } from "../gen/error_details_pb.js";
+import {
+  EnqueueTaskSchema,
+  TaskFilterSchema,
+  TaskState,
+  TaskView,
+  type CancelTasksRequest,
+  type EnqueueTask,
+  type SubmitRequest,
+  type TaskService,
+} from "../gen/reparto/v1/task_pb.js";
+import type { Logger } from "../log.js";
+import { msOf, type Entry } from "./entry.js";
+import type { Handlers } from "./handlers.js";
+import type { Ledger } from "./ledger.js";
+import { detailed, failureReasonsOf, listed, select } from "./queries.js";
+import { checkTask, invalid, refusal } from "./refusals.js";
+import { changed, readOutput, watchTasks } from "./streams.js";
+
+const SUBMIT_MS = 300_000;
+
+export class TaskCalls {
+  /** The functions whose missing handler was logged. */
+  readonly #warned = new Set<string>();
+
+  constructor(
+    private readonly ledger: Ledger,
+    private readonly handlers: Handlers,
+    private readonly logger: Logger,
+  ) {}
+
+  service(): Partial<ServiceImpl<typeof TaskService>> {
+    const { ledger } = this;
+    return {
+      submit: (request, { signal }) => this.#submit(request, signal),
+      enqueue: ({ tasks }) => ({ results: tasks.map((task) => this.#enqueued(task)) }),
+      runTask: ({ task, wait }, { signal }) => this.#wait(this.#enqueue(task!), wait, signal),
+      waitTask: ({ taskId, timeout }, { signal }) => this.#wait(ledger.get(taskId), timeout, signal),
+      watchTasks: (request, { signal }) => watchTasks(ledger, request, signal),
+      readOutput: (request, { signal }) => readOutput(ledger.get(request.taskId), request, signal),
+      getTask: ({ taskId, view }) => {
+        const entry = ledger.get(taskId);
+        return {
+          task: { ...detailed(entry), ...(view === TaskView.FULL && { payload: entry.spec.payload }) },
+        };
+      },
+      explainTask: ({ taskId }) => this.#explain(ledger.get(taskId)),
+      listTasks: ({ filter, order }) => ({ tasks: select(ledger, filter, order).map(listed) }),
+      listFailureReasons: ({ filter }) => ({ reasons: failureReasonsOf(ledger, filter) }),
+      cancelTask: ({ taskId }) => this.#change(taskId, "cancel"),
+      retryTask: ({ taskId }) => this.#change(taskId, "retry", ({ retryable }) => retryable),
+      deleteTask: ({ taskId }) => (this.#change(taskId, "delete", ({ finished }) => finished), {}),
+      cancelTasks: (request) => this.#changeAll(request, "cancel", ({ finished }) => !finished),
+      retryTasks: (request) => this.#changeAll(request, "retry", ({ retryable }) => retryable),
+      deleteTasks: (request) => this.#changeAll(request, "delete", ({ finished }) => finished),
+    };
+  }
+
+  #enqueue(task: EnqueueTask): Entry {
+    checkTask(task, this.handlers.limits.payload);
+    return this.ledger.enqueue(task);
+  }
+
+  #enqueued(task: EnqueueTask) {
+    const { taskId } = task;
+    try {
+      return { taskId, state: this.#enqueue(task).task.state };
+    } catch (error) {
+      if (!(error instanceof ConnectError)) throw error;
+      const { reason } = error.findDetails(ErrorInfoSchema)[0]!;
+      return { taskId, error: { code: error.code, reason, message: error.rawMessage } };
+    }
+  }
+
+  async #submit(request: SubmitRequest, signal: AbortSignal) {
+    const { taskId, function: name, payload, metadata, key, priority, maxAttempts, attemptTimeout } = request;
+    const timeToLive = durationFromMs(msOf(request.timeout) || SUBMIT_MS);
+    const fields = { taskId, function: name, payload, metadata, key, priority, maxAttempts, attemptTimeout };
+    const spec = create(EnqueueTaskSchema, { ...fields, timeToLive });
+    checkTask(spec, this.handlers.limits.payload);
+    if (request.failFast && !this.handlers.workerFor(name))
+      throw refusal(Code.Unavailable, "NO_WORKER", `no handler offers ${quote(name)}`);
+    const entry = this.ledger.submit(spec);
+    while (!entry.finished && !signal.aborted) await this.#wait(entry, durationFromMs(1000), signal);
+    this.ledger.cancel(entry);
+    const { state, result, failure, attempts } = entry.task;
+    if (state === TaskState.EXPIRED)
+      throw refusal(Code.DeadlineExceeded, "TASK_EXPIRED", "the task has expired");
+    if (state === TaskState.CANCELLED)
+      throw refusal(Code.Canceled, "TASK_CANCELLED", "the task was cancelled");
+    return { taskId, result, failure, attempt: attempts.length, workerId: attempts.at(-1)?.workerId };
+  }
+
+  async #wait(entry: Entry, timeout: Duration | undefined, signal: AbortSignal) {
+    if (!entry.finished) await changed(entry.listeners, msOf(timeout), signal, () => entry.finished);
+    const { function: name } = entry.task;
+    if (!entry.finished && !signal.aborted && !this.handlers.workerFor(name) && !this.#warned.has(name)) {
+      this.#warned.add(name);
+      this.logger.warn(
+        `a call waits for ${quote(name)}, which has no handler in the fake: add one with task()`,
+      );
+    }
+    return { task: detailed(entry), done: entry.finished };
+  }
+
+  #explain(entry: Entry) {
+    const { taskId, function: name, state, runAt, waiting, cause, attempts } = detailed(entry);
+    const workers = !entry.finished && this.handlers.workerFor(name) ? 1 : 0;
+    const why = waiting
+      ? ": it waits for other tasks"
+      : state === TaskState.QUEUED && !workers
+        ? `: ${name} has no handler`
+        : "";
+    const running = state === TaskState.RUNNING && {
+      workerId: attempts.at(-1)!.workerId,
+      attempt: attempts.length,
+    };
+    const explanation = `The task is ${nameOfState(state)}${why}.`;
+    return {
+      taskId,
+      state,
+      explanation,
+      workers,
+      waiting,
+      cause,
+      ...running,
+      ...(state === TaskState.SCHEDULED && { runAt }),
+    };
+  }
+
+  #change(
+    id: string,
+    action: "cancel" | "retry" | "delete",
+    applies: (entry: Entry) => boolean = () => true,
+  ) {
+    const entry = this.ledger.get(id);
+    const problem = `can't ${action} the task ${quote(id)}: it is ${nameOfState(entry.task.state)}`;
+    if (!applies(entry)) throw refusal(Code.FailedPrecondition, "TASK_NOT_FINISHED", problem);
+    this.ledger[action](entry);
+    return { task: detailed(entry) };
+  }
+
+  #changeAll(
+    { filter, dryRun }: Pick<CancelTasksRequest, "filter" | "dryRun">,
+    action: "cancel" | "retry" | "delete",
+    applies: (entry: Entry) => boolean,
+  ) {
+    if (!filter || toBinary(TaskFilterSchema, filter).length === 0)
+      throw invalid("FILTER", "the filter is empty: pass at least one condition");
+    const selected = select(this.ledger, filter).filter(applies);
+    let count = 0n;
+    for (const entry of dryRun ? [] : selected) {
+      if (!applies(entry)) continue;
+      this.ledger[action](entry);
+      count++;
+    }
+    return { matched: BigInt(selected.length), changed: count };
+  }
+}

@@ -7,10 +7,12 @@ help: ## show this
 
 PREFIX ?= /usr/local
 bin = $(DESTDIR)$(PREFIX)/bin
+# Go records the commit by itself, but not with -buildvcs=false.
+commit = $(shell [ -e .git ] && git describe --always --dirty --abbrev=40 --exclude '*')
 
 install: ## install the programs (PREFIX=/usr/local DESTDIR=)
 	@set -e; built=$$(mktemp -d); trap 'rm -r "$$built"' EXIT; \
-	go build -o "$$built/" ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker; \
+	go build -ldflags '-X reparto/internal/cli.commit=$(commit)' -o "$$built/" ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker; \
 	install -d '$(bin)'; \
 	install "$$built/client" '$(bin)/reparto'; \
 	for p in adapter amqp balancer outbox worker; do install "$$built/$$p" '$(bin)'/reparto-$$p; done
@@ -54,10 +56,10 @@ bench-peers: ## compare with gearmand, NATS and RabbitMQ (ARGS=-install)
 freeze: ## record proto/ as the contract of the next release
 	$(buf) build --exclude-source-info -o proto/released.binpb
 
-release: ## archives for all platforms into dist/ (VERSION=v1.2.3)
-	@$(buf) build --exclude-source-info -o - | cmp - proto/released.binpb || \
-		{ echo 'proto/released.binpb is not the contract of this version: run make freeze and commit the file' >&2; exit 1; }
-	go run ./internal/tools/release -version '$(VERSION)' -out dist
+release: ## archives, wheel and npm tarball into dist/ (VERSION=v1.2.3 PLATFORMS=linux/amd64 SDKS=false)
+	@[ -z '$(VERSION)' ] || $(buf) build --exclude-source-info -o - | cmp - proto/released.binpb || \
+		{ echo 'proto/released.binpb is not the contract of this version: run make freeze and commit the file, or leave VERSION out' >&2; exit 1; }
+	go run ./internal/tools/release -version '$(VERSION)' -out dist $(PLATFORMS:%=-platforms %) $(SDKS:%=-sdks=%)
 
 demo: ## a balancer, workers and sample tasks in one process
 	go run ./cmd/demo

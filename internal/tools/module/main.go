@@ -3,22 +3,19 @@
 //
 //	go run ./internal/tools/module example.com/you/reparto
 //
-// It changes go.mod, imports, go_package in proto/ and the scripts that name
-// packages, and then generates gen/ again. A second run with another path works
+// It changes go.mod, imports, go_package in proto/ and gen/, and the scripts that name
+// packages. A second run with another path works
 // too. The change is yours to commit; merges from a checkout with the former path
 // stay possible if you run it again after them.
 package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"go/format"
 	"io/fs"
 	"os"
-	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -28,19 +25,17 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
 	if len(os.Args) != 2 {
 		fmt.Fprintln(os.Stderr, "usage: go run ./internal/tools/module PATH    (for example example.com/you/reparto)")
 		os.Exit(2)
 	}
-	if err := run(ctx, ".", os.Args[1]); err != nil {
+	if err := run(".", os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, "module:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, root, path string) error {
+func run(root, path string) error {
 	if err := module.CheckPath(path); err != nil {
 		return err
 	}
@@ -48,17 +43,12 @@ func run(ctx context.Context, root, path string) error {
 	if err != nil {
 		return err
 	}
-	generate := exec.CommandContext(ctx, "go", "tool", "-modfile=internal/tools/pinned/go.mod", "buf", "generate")
-	generate.Dir, generate.Stdout, generate.Stderr = root, os.Stderr, os.Stderr
-	if err := generate.Run(); err != nil {
-		return fmt.Errorf("generate gen/ from proto/: %w", err)
-	}
 	fmt.Printf("%d files changed; the module is %s\n", n, path)
 	return nil
 }
 
 // rename writes path into every file below root that names the module or one of
-// its packages, except for gen/, and returns how many files that were.
+// its packages, and returns how many files that were.
 func rename(root, path string) (changed int, err error) {
 	data, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if err != nil {
@@ -73,9 +63,9 @@ func rename(root, path string) (changed int, err error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == ".git" || p == filepath.Join(root, "gen")):
+		case d.IsDir() && (d.Name() == ".git" || d.Name() == "node_modules"):
 			return filepath.SkipDir
-		case !d.Type().IsRegular():
+		case !d.Type().IsRegular(), strings.HasSuffix(p, "_pb2.py"): // Python ignores the go_package in its descriptors
 			return nil
 		}
 		before, err := os.ReadFile(p)
@@ -116,9 +106,17 @@ func (r *renamer) file(name string, data []byte) ([]byte, error) {
 	if name == "go.mod" {
 		return r.mod.ReplaceAll(data, []byte("${1}"+r.path+"${2}")), nil
 	}
-	after := r.packages.ReplaceAll(data, []byte("${1}"+r.path+"/${2}"))
-	if !strings.HasSuffix(name, ".go") || bytes.Equal(data, after) {
-		return after, nil
+	if !strings.HasSuffix(name, ".go") {
+		return r.text(data), nil
+	}
+	after, err := r.goSource(data)
+	if err != nil || bytes.Equal(data, after) {
+		return after, err
 	}
 	return format.Source(after) // imports are sorted by their paths
+}
+
+// text returns data with the new path in each name of a package.
+func (r *renamer) text(data []byte) []byte {
+	return r.packages.ReplaceAll(data, []byte("${1}"+r.path+"/${2}"))
 }

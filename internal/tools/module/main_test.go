@@ -8,14 +8,14 @@ import (
 
 func TestRename_WritesThePathWhereAPackageIsNamed(t *testing.T) {
 	files := map[string][2]string{
-		"go.mod":               {"module reparto\n\ngo 1.26.0\n", "module example.com/you/reparto\n\ngo 1.26.0\n"},
-		"internal/x/go.mod":    {"module reparto/internal/x\n\nrequire (\n\treparto v0.0.0\n)\n\nreplace reparto => ../..\n", "module example.com/you/reparto/internal/x\n\nrequire (\n\texample.com/you/reparto v0.0.0\n)\n\nreplace example.com/you/reparto => ../..\n"},
-		"a.go":                 {"package a\n\nimport (\n\t\"reparto/client\"\n\n\t\"github.com/spf13/reparto/client\"\n)\n\n// reparto/worker\nvar v = \"reparto/v1/task.proto /etc/reparto/worker.yaml reparto/internal/...\"\n", "package a\n\nimport (\n\t\"example.com/you/reparto/client\"\n\n\t\"github.com/spf13/reparto/client\"\n)\n\n// example.com/you/reparto/worker\nvar v = \"reparto/v1/task.proto /etc/reparto/worker.yaml example.com/you/reparto/internal/...\"\n"},
-		"sorted.go":            {"package a\n\nimport (\n\t\"fmt\"\n\t\"reparto/client\"\n)\n", "package a\n\nimport (\n\t\"example.com/you/reparto/client\"\n\t\"fmt\"\n)\n"},
-		"proto/task.proto":     {"package reparto.v1;\noption go_package = \"reparto/gen/reparto/v1;repartov1\";\n", "package reparto.v1;\noption go_package = \"example.com/you/reparto/gen/reparto/v1;repartov1\";\n"},
-		"build.sh":             {"go build -X reparto/internal/cli.version=1 reparto/cmd/...\n", "go build -X example.com/you/reparto/internal/cli.version=1 example.com/you/reparto/cmd/...\n"},
-		"gen/reparto/v1/pb.go": {"// reparto/gen\n", "// reparto/gen\n"},
-		"binary":               {"\x00 reparto/client", "\x00 reparto/client"},
+		"go.mod":             {"module reparto\n\ngo 1.26.0\n", "module example.com/you/reparto\n\ngo 1.26.0\n"},
+		"internal/x/go.mod":  {"module reparto/internal/x\n\nrequire (\n\treparto v0.0.0\n)\n\nreplace reparto => ../..\n", "module example.com/you/reparto/internal/x\n\nrequire (\n\texample.com/you/reparto v0.0.0\n)\n\nreplace example.com/you/reparto => ../..\n"},
+		"a.go":               {"package a\n\nimport (\n\t\"reparto/client\"\n\n\t\"github.com/spf13/reparto/client\"\n)\n\n// reparto/worker\nvar v = \"reparto/v1/task.proto /etc/reparto/worker.yaml reparto/internal/...\"\n", "package a\n\nimport (\n\t\"example.com/you/reparto/client\"\n\n\t\"github.com/spf13/reparto/client\"\n)\n\n// example.com/you/reparto/worker\nvar v = \"reparto/v1/task.proto /etc/reparto/worker.yaml example.com/you/reparto/internal/...\"\n"},
+		"sorted.go":          {"package a\n\nimport (\n\t\"fmt\"\n\t\"reparto/client\"\n)\n", "package a\n\nimport (\n\t\"example.com/you/reparto/client\"\n\t\"fmt\"\n)\n"},
+		"proto/task.proto":   {"package reparto.v1;\noption go_package = \"reparto/gen/reparto/v1;repartov1\";\n", "package reparto.v1;\noption go_package = \"example.com/you/reparto/gen/reparto/v1;repartov1\";\n"},
+		"build.sh":           {"go build -X reparto/internal/cli.version=1 reparto/cmd/...\n", "go build -X example.com/you/reparto/internal/cli.version=1 example.com/you/reparto/cmd/...\n"},
+		"python/task_pb2.py": {"b'Z reparto/gen/reparto/v1'\n", "b'Z reparto/gen/reparto/v1'\n"},
+		"binary":             {"\x00 reparto/client", "\x00 reparto/client"},
 	}
 	root := t.TempDir()
 	for name, f := range files {
@@ -45,7 +45,7 @@ func TestRename_WritesThePathWhereAPackageIsNamed(t *testing.T) {
 
 func TestRun_InvalidPath_ChangesNothing(t *testing.T) {
 	for _, path := range []string{"", "reparto", "example.com/a b", "https://example.com/x"} {
-		if err := run(t.Context(), t.TempDir(), path); err == nil {
+		if err := run(t.TempDir(), path); err == nil {
 			t.Errorf("%q was accepted", path)
 		}
 	}

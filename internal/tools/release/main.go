@@ -1,6 +1,7 @@
 // Release builds the archives of a release, one for each platform. Each holds the
 // programs, their manual pages and completions, the documents, deploy/ and lists of the
-// programs' components (SBOM). The same commit gives the same bytes on any machine with
+// programs' components (SBOM). Beside them go the packages of the SDKs for Python and
+// TypeScript. The same commit gives the same bytes on any machine with
 // the same version of Go.
 //
 //	go run ./internal/tools/release -version v1.2.3 -out dist
@@ -57,6 +58,7 @@ func main() {
 	flag.StringVar(&r.version, "version", "", "what --version says; the commit's by default")
 	flag.StringVar(&r.out, "out", "dist", "directory for the archives; it must be empty or not be there")
 	only := flag.String("platforms", strings.Join(platforms, ","), "which of them to build")
+	flag.BoolVar(&r.sdks, "sdks", true, "also build the wheel and the npm tarball; needs Python with pip, and npm")
 	flag.Parse()
 	r.platforms = strings.Split(*only, ",")
 	if err := r.build(ctx); err != nil {
@@ -69,6 +71,7 @@ type release struct {
 	version   string
 	out       string
 	platforms []string
+	sdks      bool
 	commit    string
 	date      time.Time // of the commit
 	extras    string    // a directory with manual pages and completions
@@ -92,6 +95,11 @@ func (r *release) build(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(work) }() // a leftover in the temporary directory does no harm
+	if r.sdks {
+		if err := r.packSDKs(ctx, work); err != nil {
+			return fmt.Errorf("%w; to build only the programs, pass -sdks=false, or SDKS=false to make", err)
+		}
+	}
 	r.extras = filepath.Join(work, "extras")
 	if err := r.describe(ctx, filepath.Join(work, "here")); err != nil {
 		return err
@@ -101,18 +109,29 @@ func (r *release) build(ctx context.Context) error {
 	if _, err := output(ctx, nil, "go", "build", "-modfile=internal/tools/pinned/go.mod", "-o", r.biller, tool); err != nil {
 		return err
 	}
-	var sums bytes.Buffer
 	for _, platform := range r.platforms {
 		name, err := r.platform(ctx, platform, filepath.Join(work, strings.ReplaceAll(platform, "/", "-")))
 		if err != nil {
 			return fmt.Errorf("%s: %w", platform, err)
 		}
-		raw, err := os.ReadFile(filepath.Join(r.out, name))
+		fmt.Println(name)
+	}
+	return r.writeChecksums()
+}
+
+// writeChecksums lists all files of the release in SHA256SUMS.
+func (r *release) writeChecksums() error {
+	files, err := os.ReadDir(r.out)
+	if err != nil {
+		return err
+	}
+	var sums bytes.Buffer
+	for _, f := range files {
+		raw, err := os.ReadFile(filepath.Join(r.out, f.Name()))
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(raw), name)
-		fmt.Println(name)
+		fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(raw), f.Name())
 	}
 	return os.WriteFile(filepath.Join(r.out, "SHA256SUMS"), sums.Bytes(), 0o644)
 }
@@ -238,7 +257,7 @@ func output(ctx context.Context, env []string, name string, args ...string) (str
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
-		_, _ = io.Copy(os.Stderr, &errs) // best effort: the exit code reports the failure
+		_, _ = io.Copy(os.Stderr, io.MultiReader(&out, &errs)) // best effort: the exit code reports the failure
 		return "", fmt.Errorf("%s %s: %w", name, strings.Join(args, " "), err)
 	}
 	return out.String(), nil

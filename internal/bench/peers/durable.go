@@ -30,6 +30,10 @@ type contender struct {
 	make func() system
 	// fewer divides the number of tasks, for systems that would otherwise take minutes.
 	fewer int
+	// syncing describes when an acknowledged task is on disk.
+	syncing string
+	// missing returns what must be installed first, or "". It may be nil.
+	missing func() string
 }
 
 // load is one row of the table.
@@ -43,31 +47,34 @@ type load struct {
 
 func loads(scale int) []load {
 	return []load{
-		{"enqueue, 9 B, 1 in flight", 2_000 * scale, 1, 9, false},
-		{"enqueue, 9 B, 64 in flight", 40_000 * scale, 64, 9, false},
-		{"enqueue, 9 B, 1024 in flight", 100_000 * scale, 1024, 9, false},
 		{"enqueue, 1 KiB, 1 in flight", 2_000 * scale, 1, 1024, false},
 		{"enqueue, 1 KiB, 64 in flight", 40_000 * scale, 64, 1024, false},
 		{"enqueue, 1 KiB, 1024 in flight", 100_000 * scale, 1024, 1024, false},
-		{"enqueue to done, 9 B, 1024 in flight, 3 workers", 50_000 * scale, 1024, 9, true},
 		{"enqueue to done, 1 KiB, 1024 in flight, 3 workers", 50_000 * scale, 1024, 1024, true},
 	}
 }
 
-// durable runs all rounds of the part for durable tasks.
+// durable runs the part for durable tasks of 1 KiB.
 func (o options) durable(ctx context.Context) (document, []result, int) {
-	contenders := slices.DeleteFunc(contenders(), func(c contender) bool { return !o.rows.MatchString(c.name) })
-	rows := slices.DeleteFunc(loads(o.scale), func(l load) bool { return !o.points.MatchString(l.name) })
+	systems := o.runnable(repartoFile, jetStreamDefault, jetStreamAlways, quorumQueue)
+	results, failures := o.durableRounds(ctx, systems, loads(o.scale))
+	if len(results) == 0 {
+		return document{}, nil, failures
+	}
+	return durableDocument(systems, loads(o.scale), results), results, failures
+}
+
+// durableRounds measures each system under each selected load, in all rounds.
+func (o options) durableRounds(ctx context.Context, contenders []contender, loads []load) (results []result, failures int) {
+	rows := slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return !o.points.MatchString(l.name) })
 	debug.SetGCPercent(gcPercent) // this process is the client
-	var results []result
-	failures := 0
 	for round := range o.rounds {
 		for _, l := range rows {
 			for _, k := range rand.Perm(len(contenders)) {
 				c := contenders[k]
 				rate, err := one(ctx, c, l)
 				if ctx.Err() != nil {
-					return document{}, results, failures + 1
+					return results, failures + 1
 				}
 				if err != nil {
 					failures++
@@ -79,7 +86,7 @@ func (o options) durable(ctx context.Context) (document, []result, int) {
 			}
 		}
 	}
-	return durableDocument(contenders, rows, results), results, failures
+	return results, failures
 }
 
 // one runs one load on one system, which it starts without data.
@@ -96,7 +103,7 @@ func one(ctx context.Context, c contender, l load) (rate float64, err error) {
 		return 0, fmt.Errorf("start: %w", err)
 	}
 	if c.fewer > 1 {
-		l.n = max(l.n/c.fewer, 4*l.inFlight)
+		l.n = max(l.n/c.fewer, 2*l.inFlight, 200)
 	}
 	payload := noise(l.size)
 	do, warm := s.enqueue, max(l.n/20, 1)

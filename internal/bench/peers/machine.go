@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -66,6 +67,8 @@ func versions() string {
 				list = append(list, "grpc-go "+d.Version)
 			case "github.com/nats-io/nats.go":
 				list = append(list, "nats.go "+d.Version)
+			case "github.com/riverqueue/river":
+				list = append(list, "River "+d.Version)
 			case "github.com/rabbitmq/amqp091-go":
 				list = append(list, "amqp091-go "+d.Version)
 			}
@@ -81,6 +84,14 @@ func versions() string {
 	}
 	if installed(rabbitServer) {
 		list = append(list, "RabbitMQ "+orUnknown(output("dpkg-query", "-W", "-f", "${Version}", "rabbitmq-server")))
+	}
+	for _, debian := range []string{"postgresql", "redis-server", "python3-celery"} {
+		if version := output("dpkg-query", "-W", "-f", "${source:Upstream-Version}", debian); version != "" {
+			list = append(list, debian+" "+version)
+		}
+	}
+	if version := output("node", "-p", "require(process.argv[1]).version", filepath.Join(bullMQPackages(), "node_modules/bullmq/package.json")); version != "" {
+		list = append(list, "BullMQ "+version)
 	}
 	return strings.Join(list, ", ")
 }

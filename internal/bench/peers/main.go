@@ -1,6 +1,6 @@
 // Peers compares Reparto with other systems that can be installed easily: gearmand,
-// NATS and RabbitMQ for tasks whose client waits for the result, and NATS JetStream and
-// RabbitMQ's quorum queues for durable tasks.
+// NATS and RabbitMQ for tasks whose client waits for the result, and JetStream, RabbitMQ's
+// quorum queues, River, BullMQ and Celery for durable tasks.
 //
 //	make bench-peers                                    in the root of the repository
 //	make bench-peers ARGS='-parts live -rounds 1'       only a part
@@ -29,7 +29,7 @@ import (
 )
 
 // allParts lists the parts that "-parts all" measures.
-const allParts = "live,text,payloads,workers,slow,open,durable,single"
+const allParts = "choices,live,text,payloads,workers,slow,open,durable,single"
 
 // options holds the values of the command line.
 type options struct {
@@ -80,10 +80,10 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.scale, "scale", 1, "multiplies the number of durable tasks")
 	flags.BoolVar(&o.write, "write", false, "write docs/benchmarks.md and docs/plots")
 	flags.StringVar(&o.json, "json", "", "a file for every single result")
-	names := flags.String("parts", "live,text,durable", "what to measure: live, text, payloads, workers, slow, open, durable, single; or all")
+	names := flags.String("parts", "choices", "what to measure: choices, live, text, payloads, workers, slow, open, durable, single; or all")
 	rows := flags.String("rows", "", "only rows whose name matches this regular expression; they are never written")
-	points := flags.String("points", "", "only points whose label matches, likewise (live, text, payloads, workers, slow, durable)")
-	install := flags.Bool("install", false, "as root on Debian: install gearmand and RabbitMQ first")
+	points := flags.String("points", "", "only points whose label matches, likewise (choices, live, text, payloads, workers, slow, durable)")
+	install := flags.Bool("install", false, "as root on Debian: install the other systems first")
 	_ = flags.Parse(args) // exits after an error
 	var err error
 	if o.rows, err = regexp.Compile(*rows); err != nil {
@@ -155,6 +155,8 @@ func (o options) measureAll(ctx context.Context, args string) error {
 // doer returns the function that measures a part.
 func (o options) doer(name string) (func(context.Context) (document, []result, int), error) {
 	switch name {
+	case "choices":
+		return o.choices, nil
 	case "durable":
 		return o.durable, nil
 	case "single":
@@ -178,12 +180,15 @@ func (o options) doer(name string) (func(context.Context) (document, []result, i
 func complain(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 
 func installPeers(ctx context.Context) error {
-	for _, args := range [][]string{{"update"}, {"install", "-y", "gearman-job-server", "rabbitmq-server"}} {
+	install := []string{"install", "-y", "gearman-job-server", "rabbitmq-server", "postgresql", "redis-server", "python3-celery", "python3-redis"}
+	for _, args := range [][]string{{"update"}, install} {
 		cmd := exec.CommandContext(ctx, "apt-get", args...)
 		cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("apt-get %s: %w", args[0], err)
 		}
 	}
-	return nil
+	npm := exec.CommandContext(ctx, "npm", "ci", "--prefix", bullMQPackages(), "--no-audit", "--no-fund")
+	npm.Stdout, npm.Stderr = os.Stderr, os.Stderr
+	return npm.Run()
 }

@@ -18,8 +18,8 @@ import (
 type process struct {
 	name  string
 	cmd   *exec.Cmd
-	in    io.Closer     // only for a process in a role
-	lines *json.Decoder // only for a process in a role
+	in    io.WriteCloser // only for a process in a role
+	lines *json.Decoder  // only for a process in a role
 }
 
 // command prepares a child in its own process group, so that an interrupt at the

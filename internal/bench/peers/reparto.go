@@ -9,22 +9,32 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
+	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
 
 // reparto is the balancer with its store in a directory. The SDK uses one blocked
 // goroutine for each task in flight.
 type reparto struct {
-	dir     string
-	address string
-	server  *process
-	workers []*process
-	client  *client.Client
+	onPostgres bool // and not in a directory
+	database   *servers.Postgres
+	dir        string
+	address    string
+	server     *process
+	workers    []*process
+	client     *client.Client
 }
 
-func (r *reparto) start(ctx context.Context, dir string) error {
+func (r *reparto) start(ctx context.Context, dir string) (err error) {
 	r.dir = dir
-	b, err := startBalancer(ctx, dir)
+	var flags []string
+	if r.onPostgres {
+		if r.database, err = startPostgres(ctx); err != nil {
+			return err
+		}
+		flags = []string{"--store", r.database.URL("postgres")}
+	}
+	b, err := startBalancer(ctx, dir, flags...)
 	if err != nil {
 		return err
 	}
@@ -33,7 +43,8 @@ func (r *reparto) start(ctx context.Context, dir string) error {
 	return err
 }
 
-func (r *reparto) each(n, inFlight int, do func() error) error {
+// each calls do n times, from inFlight goroutines.
+func each(n, inFlight int, do func() error) error {
 	var left atomic.Int64
 	left.Store(int64(n))
 	var failed atomic.Pointer[error]
@@ -55,7 +66,7 @@ func (r *reparto) each(n, inFlight int, do func() error) error {
 }
 
 func (r *reparto) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
-	return r.each(n, inFlight, func() error {
+	return each(n, inFlight, func() error {
 		_, err := r.client.Enqueue(ctx, client.DurableTask{Function: "kept", Payload: payload()})
 		return err
 	})
@@ -71,7 +82,7 @@ func (r *reparto) work(ctx context.Context, n, inFlight int, payload func() []by
 	}
 	last := make([]string, min(n, inFlight)) // the other tasks were queued earlier and run first
 	var count atomic.Int64
-	err := r.each(n, inFlight, func() error {
+	err := each(n, inFlight, func() error {
 		id, err := r.client.Enqueue(ctx, client.DurableTask{Function: "echo", Payload: payload()})
 		if left := n - int(count.Add(1)); left < len(last) {
 			last[left] = id
@@ -97,6 +108,7 @@ func (r *reparto) stop() {
 		r.client.Close()
 	}
 	r.server.end()
+	stopPostgres(r.database)
 }
 
 func repartoWorker(ctx context.Context, c config, onResult say) error {

@@ -49,6 +49,7 @@ func init() { // not in the declaration, because the roles themselves refer to i
 	roles = map[string]func(context.Context, config, say) error{
 		"client": runClient, "worker": runWorker,
 		"text-relay": runTextRelay, "reparto": repartoWorker, "jetstream": jetStreamWorker, "rabbitmq": rabbitWorker,
+		"river": riverWorker,
 	}
 }
 

@@ -69,18 +69,20 @@ type part struct {
 // headline names the part that also has a plot.
 const headline = "live"
 
+// smallTasks are the points of the headline and of the choices.
+var smallTasks = []point{
+	{Label: "1", InFlight: 1, Size: 9, Workers: 3},
+	{Label: "64", InFlight: 64, Size: 9, Workers: 3},
+	{Label: "1024", InFlight: 1024, Size: 9, Workers: 3},
+}
+
 var parts = []part{
 	{
 		headline, "a task of 9 bytes goes to one of 3 workers, and its result returns", "tasks in flight", base,
 		[]row{
 			relayUnary, repartoUnary, relayCalls, repartoSDK, relayFramed, repartoFramed, repartoFunc,
-			gearmanLibrary, gearmanBest, natsBlocking, natsAsync, rabbitRPC,
 		},
-		[]point{
-			{Label: "1", InFlight: 1, Size: 9, Workers: 3},
-			{Label: "64", InFlight: 64, Size: 9, Workers: 3},
-			{Label: "1024", InFlight: 1024, Size: 9, Workers: 3},
-		},
+		smallTasks,
 	},
 	{
 		"text", "text clients, each a connection that waits for its result, and 3 text workers; 9 bytes", "clients", textLines.name,

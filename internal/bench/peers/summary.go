@@ -23,12 +23,8 @@ func (p part) summary(names []string, results []result) grid {
 				line = append(line, "", "")
 				continue
 			}
-			rate := count(medianOf(of, rateOf))
-			if r := medianRatio(of, pick(results, p.base, at.Label)); r != "" && name != p.base {
-				rate += " (" + r + ")"
-			}
 			_, latency := at.latency()
-			line = append(line, rate, duration(medianOf(of, latency)))
+			line = append(line, rateWithRatio(results, name, p.base, at.Label), duration(medianOf(of, latency)))
 		}
 		g.body = append(g.body, append(line, peakMemory(of)))
 	}

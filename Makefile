@@ -50,7 +50,7 @@ lint: ## the linters and type checkers
 bench: ## the benchmarks
 	go test -run '^$$' -bench . ./...
 
-bench-peers: ## compare with gearmand, NATS and RabbitMQ (ARGS=-install)
+bench-peers: ## compare with other systems (ARGS=-install)
 	cd internal/bench/peers && go run . -write $(ARGS)
 
 freeze: ## record proto/ as the contract of the next release

@@ -27,7 +27,7 @@ type row struct {
 	name    string
 	broker  string // relay or balancer
 	workers string // raw or sdk
-	client  string // unary, framed or sdk
+	client  string // a kind that open knows, or sdk-func
 	base    string // the row that this one is compared with
 }
 
@@ -40,6 +40,9 @@ var rows = []row{
 	{"sdk-raw-worker", "balancer", "raw", "sdk", "relay-framed"},
 	{"framed", "balancer", "sdk", "framed", "relay-framed"},
 	{"framed-raw-worker", "balancer", "raw", "framed", "relay-framed"},
+	{"sdk-func", "balancer", "sdk", "sdk-func", "relay-framed"},
+	{"enqueue", "balancer", "sdk", "enqueue", ""},
+	{"enqueue-and-wait", "balancer", "sdk", "enqueue-and-wait", ""},
 }
 
 // workers is the number of worker processes for each broker.
@@ -76,7 +79,7 @@ func profileOf(name string) string {
 // startHouse starts a broker with n workers of a kind.
 func startHouse(t testing.TB, broker, kind string, n int, profile string) *house {
 	t.Helper()
-	c := config{Kind: kind}
+	c := config{Kind: kind, Store: "file:" + t.TempDir()}
 	if profile != "" {
 		c.Profile = profile + "-broker"
 	}

@@ -28,6 +28,9 @@ func runClient(ctx context.Context, c config, say func(string, any)) error {
 		return err
 	}
 	defer conn.Close()
+	if c.Kind == "sdk-func" {
+		return runCallbacks(ctx, conn, c, say)
+	}
 	do, closeClient, err := open(ctx, conn, c)
 	if err != nil {
 		return err
@@ -60,6 +63,16 @@ func open(ctx context.Context, conn *grpc.ClientConn, c config) (call, func(), e
 		sdk := client.New(conn)
 		return func(ctx context.Context, _ uint64) ([]byte, error) {
 			out, err := sdk.Submit(ctx, client.Task{Function: function, Payload: payload})
+			return out.Result, err
+		}, func() { sdk.Close() }, nil
+	case "enqueue", "enqueue-and-wait":
+		sdk := client.New(conn)
+		return func(ctx context.Context, _ uint64) ([]byte, error) {
+			id, err := sdk.Enqueue(ctx, client.DurableTask{Function: function, Payload: payload})
+			if err != nil || c.Kind == "enqueue" {
+				return payload, err
+			}
+			out, err := sdk.Wait(ctx, id)
 			return out.Result, err
 		}, func() { sdk.Close() }, nil
 	}
@@ -96,7 +109,7 @@ func (l *load) run(ctx context.Context, c config, say func(string, any)) error {
 	}
 	say("go", nil)
 	l.measuring.Store(true)
-	began := time.Now()
+	before, began := allocatedSoFar(), time.Now()
 	if l.endless {
 		sleep(ctx, time.Duration(c.Window)*time.Millisecond)
 		l.measuring.Store(false)
@@ -107,6 +120,7 @@ func (l *load) run(ctx context.Context, c config, say func(string, any)) error {
 	}
 	took := time.Since(began)
 	wg.Wait()
+	used := allocatedSoFar().since(before)
 	var all histogram
 	for i := range counts {
 		all.add(&counts[i])
@@ -114,7 +128,7 @@ func (l *load) run(ctx context.Context, c config, say func(string, any)) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	say("report", report{Rate: float64(all.n) / took.Seconds(), P50: all.quantile(0.5), P99: all.quantile(0.99), Tasks: all.n})
+	say("report", report{Rate: float64(all.n) / took.Seconds(), P50: all.quantile(0.5), P99: all.quantile(0.99), Tasks: all.n, Allocated: used})
 	return nil
 }
 
@@ -122,6 +136,7 @@ func (l *load) run(ctx context.Context, c config, say func(string, any)) error {
 type report struct {
 	Rate, P50, P99 float64
 	Tasks          uint64
+	Allocated      allocated
 }
 
 func sleep(ctx context.Context, d time.Duration) {

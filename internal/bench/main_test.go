@@ -39,6 +39,7 @@ var payload = []byte("1,2,3,4,5")
 type config struct {
 	Address  string // of the broker
 	Kind     string // of client or worker
+	Store    string // of a balancer; empty: in memory
 	InFlight int
 	// Warmup and Window are in milliseconds. If Tasks is set, the client ignores Window
 	// and stops after that number of tasks.
@@ -81,6 +82,19 @@ type memory struct {
 	Goroutines            int
 }
 
+// allocated counts the allocations of a process.
+type allocated struct{ Objects, Bytes float64 }
+
+func allocatedSoFar() allocated {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return allocated{float64(m.Mallocs), float64(m.TotalAlloc)}
+}
+
+func (a allocated) since(before allocated) allocated {
+	return allocated{a.Objects - before.Objects, a.Bytes - before.Bytes}
+}
+
 func runRole(name string) error {
 	heap.TuneGC()
 	var c config
@@ -99,7 +113,11 @@ func runRole(name string) error {
 	}
 	go func() { // ends with the process
 		in := bufio.NewScanner(os.Stdin)
-		for in.Scan() { // any line requests the memory usage
+		for in.Scan() { // any other line requests the memory usage
+			if in.Text() == "allocated" {
+				say("allocated", allocatedSoFar())
+				continue
+			}
 			debug.FreeOSMemory()
 			var m runtime.MemStats
 			runtime.ReadMemStats(&m)

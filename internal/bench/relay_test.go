@@ -19,8 +19,8 @@ import (
 const frameTasks = dispatch.MaxFrameTasks
 
 // runBalancer runs the same balancer as the binary, but without flags and text ports.
-func runBalancer(ctx context.Context, _ config, say func(string, any)) error {
-	s, err := server.Listen(server.Options{Address: "127.0.0.1:0"})
+func runBalancer(ctx context.Context, c config, say func(string, any)) error {
+	s, err := server.Listen(server.Options{Address: "127.0.0.1:0", Store: c.Store})
 	if err != nil {
 		return err
 	}

@@ -135,3 +135,12 @@ func forgetEntry(key, value []byte) (task.Record, error) {
 		ForgetAt: time.Unix(0, int64(at)),
 	}, nil
 }
+
+// endOfPrefix returns the first key after all that begin with the same byte as this one, or nil if
+// there is none.
+func endOfPrefix(key []byte) []byte {
+	if len(key) == 0 || key[0] == 0xff {
+		return nil
+	}
+	return []byte{key[0] + 1}
+}

@@ -118,11 +118,14 @@ func (in *instance) findColumns() error {
 	return err
 }
 
-// column is Pebble's SpanPolicyFunc. It ends a new table where the next column begins.
+// column is Pebble's SpanPolicyFunc. It ends a new table where the next column begins, or the
+// next prefix. Most keys ascend within their prefix, so such a table overlaps few older ones. One with
+// several prefixes would overlap them all, and each compaction would write those again.
 func (in *instance) column(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	end = endOfPrefix(start)
 	if starts := in.columns.Load(); starts != nil {
 		i := sort.Search(len(*starts), func(i int) bool { return bytes.Compare((*starts)[i], start) > 0 })
-		if i < len(*starts) {
+		if i < len(*starts) && (end == nil || bytes.Compare((*starts)[i], end) < 0) {
 			end = (*starts)[i]
 		}
 	}

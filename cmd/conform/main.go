@@ -15,6 +15,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/conformance"
 	"reparto/internal/cli/conformance/godriver"
+	"reparto/internal/cli/conformance/report"
 	"reparto/internal/host/textfile"
 )
 
@@ -97,7 +98,7 @@ func (f *flags) check() ([]conformance.Row, error) {
 }
 
 func (f *flags) examine(ctx context.Context, rows []conformance.Row, out io.Writer) error {
-	var reports []conformance.Report
+	var reports []report.Report
 	failed := 0
 	for _, driver := range f.drivers {
 		command := strings.Fields(driver)
@@ -108,17 +109,17 @@ func (f *flags) examine(ctx context.Context, rows []conformance.Row, out io.Writ
 			}
 			command = []string{self, "driver"}
 		}
-		report, err := conformance.Run(ctx, command, rows, f.Options)
+		exam, err := conformance.Run(ctx, command, rows, f.Options)
 		if err != nil {
 			return err
 		}
-		if _, err := io.WriteString(out, report.Text()); err != nil {
+		if _, err := io.WriteString(out, exam.Text()); err != nil {
 			return err
 		}
-		reports, failed = append(reports, report), failed+report.Count(conformance.Failed)
+		reports, failed = append(reports, exam), failed+exam.Count(report.Failed)
 	}
 	if f.markdown != "" {
-		if err := os.WriteFile(f.markdown, []byte(conformance.Markdown(reports)), 0o644); err != nil {
+		if err := os.WriteFile(f.markdown, []byte(report.Markdown(reports)), 0o644); err != nil {
 			return fmt.Errorf("--markdown: %w", err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -14,12 +13,12 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/cli/conformance/standin"
 )
 
 // balancer is the scripted server. It answers nothing by itself: streams and calls wait in
@@ -62,33 +61,22 @@ func (x *scene) listen() {
 	pb.RegisterTaskServiceServer(server, services{x: x})
 	pb.RegisterPayloadServiceServer(server, services{x: x})
 	if x.balancer.features != nil {
-		pb.RegisterAdminServiceServer(server, announcer{features: x.balancer.features})
+		pb.RegisterAdminServiceServer(server, standin.Admin{Features: x.balancer.features})
 	}
-	healthpb.RegisterHealthServer(server, health{x: x})
-	x.running.Go(func() { _ = server.Serve(listener{l, x}) }) // it ends by Stop
+	healthpb.RegisterHealthServer(server, standin.Health{OnCheck: func() {
+		x.post(func() {
+			x.note("sdk", "checks the health")
+			x.balancer.checks++
+		})
+	}})
+	b := &x.balancer
+	l = standin.Listener{
+		Listener: l, Down: &b.down,
+		OnAccept: func(c net.Conn) { x.post(func() { b.conns = append(b.conns, c) }) },
+		OnReject: func() { x.post(func() { b.rejected++ }) },
+	}
+	x.running.Go(func() { _ = server.Serve(l) }) // it ends by Stop
 	x.cleanup(server.Stop)
-}
-
-// listener records connections, so that a row can cut them.
-type listener struct {
-	net.Listener
-	x *scene
-}
-
-func (l listener) Accept() (net.Conn, error) {
-	b := &l.x.balancer
-	for {
-		c, err := l.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		if !b.down.Load() {
-			l.x.post(func() { b.conns = append(b.conns, c) })
-			return c, nil
-		}
-		_ = c.Close() // it was never used
-		l.x.post(func() { b.rejected++ })
-	}
 }
 
 // cut closes all TCP connections without a gRPC status, as a proxy does.
@@ -149,10 +137,6 @@ func (s services) CompleteUpload(ctx context.Context, q *pb.CompleteUploadReques
 	return serveUnary(ctx, s.x, &s.x.balancer.completions, q)
 }
 
-func authorization(ctx context.Context) string {
-	return strings.Join(metadata.ValueFromIncomingContext(ctx, "authorization"), ",")
-}
-
 // reply is a message to the SDK or, without one, the end of the call.
 type reply[A any] struct {
 	message *A
@@ -187,7 +171,7 @@ type unary[Q, A any] struct {
 }
 
 func serveUnary[Q, A any](ctx context.Context, x *scene, queue *[]*unary[Q, A], request *Q) (*A, error) {
-	u := &unary[Q, A]{responder: responder[A]{x, authorization(ctx), make(chan reply[A], 1)}, request: request}
+	u := &unary[Q, A]{responder: responder[A]{x, standin.Authorization(ctx), make(chan reply[A], 1)}, request: request}
 	if p, ok := peer.FromContext(ctx); ok {
 		u.from = p.Addr.String()
 	}
@@ -216,7 +200,7 @@ type stream[Q, A any] struct {
 
 func serveStream[Q, A any](x *scene, queue *[]*stream[Q, A], call grpc.BidiStreamingServer[Q, A]) error {
 	ctx := call.Context()
-	s := &stream[Q, A]{responder: responder[A]{x, authorization(ctx), make(chan reply[A], 16*queued)}, call: call, reading: make(chan struct{})}
+	s := &stream[Q, A]{responder: responder[A]{x, standin.Authorization(ctx), make(chan reply[A], 16*queued)}, call: call, reading: make(chan struct{})}
 	x.post(func() {
 		x.note("sdk", "opens a stream")
 		*queue = append(*queue, s)

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"reparto/internal/cli/conformance/report"
 )
 
 // Row is one behaviour of an SDK, with the scenario that checks it.
@@ -80,41 +82,41 @@ type Options struct {
 // Run examines the SDK behind a driver command, and blocks until all rows and their
 // processes have ended. Failed rows are in the report; an error means that ctx ended, or that
 // the driver did not start with a valid hello.
-func Run(ctx context.Context, command []string, rows []Row, o Options) (Report, error) {
+func Run(ctx context.Context, command []string, rows []Row, o Options) (report.Report, error) {
 	if len(command) == 0 {
-		return Report{}, errors.New("the driver's command is empty: give a program and its arguments")
+		return report.Report{}, errors.New("the driver's command is empty: give a program and its arguments")
 	}
 	o.Timeout = cmp.Or(o.Timeout, time.Minute)
-	var report Report
+	var all report.Report
 	var skips map[string]string
 	err := newScene(ctx, o.Timeout, 1).play(command, func(x *scene) {
-		report.SDK, skips = x.driver.hello.SDK, x.driver.hello.Skips
-		x.check(report.SDK != "", "hello has no sdk")
+		all.SDK, skips = x.driver.hello.SDK, x.driver.hello.Skips
+		x.check(all.SDK != "", "hello has no sdk")
 		for name, why := range skips {
 			optional := slices.ContainsFunc(allRows, func(r Row) bool { return r.Name == name && r.traits&may != 0 })
 			x.check(optional && why != "", "hello skips %q: only a may row can be skipped, and it needs a reason", name)
 		}
 	})
 	if err != nil {
-		return Report{}, fmt.Errorf("driver %q: %w", command, err)
+		return report.Report{}, fmt.Errorf("driver %q: %w", command, err)
 	}
-	report.Results = make([]Result, len(rows))
+	all.Results = make([]report.Result, len(rows))
 	var running errgroup.Group
 	running.SetLimit(cmp.Or(o.Parallel, 4))
 	for i, r := range rows {
 		if why, skipped := skips[r.Name]; skipped {
-			report.Results[i] = Result{Row: r, Verdict: Skipped, Detail: why}
+			all.Results[i] = report.Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: report.Skipped, Detail: why}
 			continue
 		}
 		running.Go(func() error {
-			report.Results[i] = r.run(ctx, command, o)
+			all.Results[i] = r.run(ctx, command, o)
 			return ctx.Err()
 		})
 	}
-	return report, running.Wait()
+	return all, running.Wait()
 }
 
-func (r Row) run(ctx context.Context, command []string, o Options) Result {
+func (r Row) run(ctx context.Context, command []string, o Options) report.Result {
 	began := time.Now()
 	var err error
 	for _, stretch := range []int64{1, 3, 7} {
@@ -122,15 +124,15 @@ func (r Row) run(ctx context.Context, command []string, o Options) Result {
 			break
 		}
 	}
-	result := Result{Row: r, Verdict: Passed, Took: time.Since(began)}
+	result := report.Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: report.Passed, Took: time.Since(began)}
 	known := slices.ContainsFunc(o.Known, func(k Row) bool { return k.Name == r.Name })
 	switch {
 	case err != nil && known:
-		result.Verdict = Known
+		result.Verdict = report.Known
 	case err != nil:
-		result.Verdict, result.Detail = Failed, err.Error()
+		result.Verdict, result.Detail = report.Failed, err.Error()
 	case known:
-		result.Verdict, result.Detail = Failed, "the row passes: remove it from the known failures"
+		result.Verdict, result.Detail = report.Failed, "the row passes: remove it from the known failures"
 	}
 	return result
 }

@@ -14,6 +14,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/conformance/godriver"
+	"reparto/internal/cli/conformance/report"
 	"reparto/internal/test/testkit"
 )
 
@@ -40,9 +41,9 @@ func printing(lines ...string) []string { return append([]string{os.Args[0], "pr
 
 func TestExam_GoSDK_PassesEveryRow(t *testing.T) {
 	testkit.Slow(t)
-	report, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{Parallel: 8})
-	if err != nil || report.Count(Passed) != len(allRows) {
-		t.Fatalf("%v\n%s", err, report.Text())
+	exam, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{Parallel: 8})
+	if err != nil || exam.Count(report.Passed) != len(allRows) {
+		t.Fatalf("%v\n%s", err, exam.Text())
 	}
 }
 
@@ -72,16 +73,16 @@ func TestRun_EachKindOfRow_GetsItsVerdict(t *testing.T) {
 		{"enqueue/batch", "", may, waits}, {"known", "", must, waits}, {"mended", "", must, func(*scene) {}},
 	}
 	driver := printing(`{"ev":"hello","sdk":"X","skips":{"enqueue/batch":"one per call"}}`)
-	report, err := Run(t.Context(), driver, rows, Options{Known: rows[4:]})
+	exam, err := Run(t.Context(), driver, rows, Options{Known: rows[4:]})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []Verdict{Failed, Passed, Failed, Skipped, Known, Failed} {
-		if got := report.Results[i]; got.Verdict != want {
+	for i, want := range []report.Verdict{report.Failed, report.Passed, report.Failed, report.Skipped, report.Known, report.Failed} {
+		if got := exam.Results[i]; got.Verdict != want {
 			t.Errorf("%s: got %s, want %s", got.Name, got.Verdict, want)
 		}
 	}
-	output := report.Text() + Markdown([]Report{report})
+	output := exam.Text() + report.Markdown([]report.Report{exam})
 	for _, want := range []string{"waited 1ms for a Work stream", `"ev":"hello"`, "| `waits` | must |  | FAIL |", "- X, `enqueue/batch`: one per call"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("%q is not in\n%s", want, output)

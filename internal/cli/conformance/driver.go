@@ -1,7 +1,6 @@
 package conformance
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -36,11 +35,11 @@ const queued = 1024
 func (x *scene) launch(command []string) {
 	cmd := exec.CommandContext(x.ctx, command[0], command[1:]...)
 	cmd.WaitDelay = 5 * time.Second // a child of the driver may keep its output open
-	cmd.Stdout = &lineWriter{x: x, handle: x.handleEvent}
-	cmd.Stderr = &lineWriter{x: x, handle: func(line string) {
+	cmd.Stdout = x.lines(x.handleEvent)
+	cmd.Stderr = x.lines(func(line string) {
 		x.note("stderr", line)
 		x.driver.log = append(x.driver.log, line)
-	}}
+	})
 	stdin, err := cmd.StdinPipe()
 	x.ok(err)
 	x.ok(cmd.Start())
@@ -66,23 +65,9 @@ func (x *scene) launch(command []string) {
 	x.until("the driver's hello", func() bool { return x.driver.hello != nil })
 }
 
-// lineWriter posts each line of a process's output.
-type lineWriter struct {
-	x      *scene
-	handle func(string)
-	rest   []byte
-}
-
-func (w *lineWriter) Write(p []byte) (int, error) {
-	for part := range bytes.Lines(p) {
-		w.rest = append(w.rest, part...)
-		if part[len(part)-1] == '\n' || len(w.rest) > script.MaxLine {
-			line := string(bytes.TrimRight(w.rest, "\r\n"))
-			w.rest = w.rest[:0]
-			w.x.post(func() { w.handle(line) })
-		}
-	}
-	return len(p), nil
+// lines returns a writer that posts each line to handle.
+func (x *scene) lines(handle func(string)) *script.LineWriter {
+	return &script.LineWriter{Handle: func(line string) { x.post(func() { handle(line) }) }}
 }
 
 // handleEvent records an event, and checks the rules that hold in every row.

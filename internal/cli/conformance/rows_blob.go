@@ -13,6 +13,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
+	"reparto/internal/cli/conformance/standin"
 )
 
 var blobRows = []Row{
@@ -33,7 +34,7 @@ var blobRows = []Row{
 		sum := sha256.Sum256(payload)
 		for i, path := range []string{"/intact", "/damaged", "/missing"} {
 			tasks[i].Payload = nil
-			tasks[i].PayloadDownload = &pb.Download{Url: url + path, Headers: signature, SizeBytes: int64(len(payload)), Sha256: sum[:]}
+			tasks[i].PayloadDownload = &pb.Download{Url: url + path, Headers: standin.Signature, SizeBytes: int64(len(payload)), Sha256: sum[:]}
 		}
 		s.assign(tasks...)
 		s.succeeded(tasks[0])
@@ -58,7 +59,7 @@ var blobRows = []Row{
 		x.check(q.Result && q.TaskId == t.TaskId && q.Function == function && q.SizeBytes == size && bytes.Equal(q.Sha256, sum[:]),
 			"PrepareUpload does not describe the result: {%v}", q)
 		upload.send(&pb.PrepareUploadResponse{Ref: "ref", TaskId: t.TaskId, Parts: []*pb.UploadPart{
-			{Url: url + "/result", Headers: signature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
+			{Url: url + "/result", Headers: standin.Signature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
 		}})
 		completion := next(x, "CompleteUpload", &x.balancer.completions)
 		equal(x, "the completed ref", completion.request.Ref, "ref")
@@ -68,20 +69,11 @@ var blobRows = []Row{
 	}},
 }
 
-// signature has the headers that blobStore demands.
-var signature = map[string]string{"X-Signature": "signed"}
-
 // blobStore starts an HTTP server and returns its URL.
 func (x *scene) blobStore(serve http.HandlerFunc) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	x.ok(err)
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Signature") != signature["X-Signature"] {
-			http.Error(w, "the signed headers are missing", http.StatusForbidden)
-			return
-		}
-		serve(w, r)
-	})}
+	server := standin.BlobStore(serve)
 	x.running.Go(func() { _ = server.Serve(l) }) // it ends by Close
 	x.cleanup(func() { _ = server.Close() })
 	return "http://" + l.Addr().String()

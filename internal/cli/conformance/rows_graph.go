@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
+	"reparto/internal/cli/conformance/standin"
 )
 
 var echoInputs = script.Action{Do: "echo_inputs"}
@@ -38,7 +38,7 @@ var graphRows = []Row{
 		})
 		sum := sha256.Sum256([]byte("right"))
 		for i, content := range []string{"right", "wrong"} {
-			from := &pb.Download{Url: url + "/" + content, Headers: signature, SizeBytes: 5, Sha256: sum[:]}
+			from := &pb.Download{Url: url + "/" + content, Headers: standin.Signature, SizeBytes: 5, Sha256: sum[:]}
 			tasks[i].Inputs = []*pb.Input{{TaskId: "a", State: pb.TaskState_TASK_STATE_SUCCEEDED, ResultDownload: from}}
 		}
 		s.assign(tasks...)
@@ -112,15 +112,4 @@ func (x *scene) storeGraph(n int) (tasks []*pb.EnqueueTask) {
 	}
 	equal(x, "the last id", tasks[len(tasks)-1].GetTaskId(), "g")
 	return tasks
-}
-
-// announcer is the AdminService of a balancer with features.
-type announcer struct {
-	pb.UnimplementedAdminServiceServer
-	features []string
-}
-
-// GetServerInfo announces the features.
-func (a announcer) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
-	return &pb.GetServerInfoResponse{Features: a.features}, nil
 }

@@ -1,14 +1,13 @@
 package conformance
 
 import (
-	"context"
 	"slices"
 
 	"google.golang.org/grpc/codes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/cli/conformance/standin"
 )
 
 // watch is a call of WatchTasks.
@@ -23,7 +22,7 @@ func (s services) WatchTasks(q *pb.WatchTasksRequest, call pb.TaskService_WatchT
 	if !x.balancer.hasWatches {
 		return status.Error(codes.Unimplemented, "unknown method WatchTasks for service reparto.v1.TaskService")
 	}
-	w := &watch{responder: responder[pb.WatchTasksResponse]{x, authorization(ctx), make(chan reply[pb.WatchTasksResponse], queued)}, ids: q.TaskIds}
+	w := &watch{responder: responder[pb.WatchTasksResponse]{x, standin.Authorization(ctx), make(chan reply[pb.WatchTasksResponse], queued)}, ids: q.TaskIds}
 	x.post(func() {
 		x.note("sdk", q)
 		x.balancer.watches = append(x.balancer.watches, w)
@@ -37,18 +36,4 @@ func (w *watch) report(t *pb.Task) {
 	if !w.over && slices.Contains(w.ids, t.TaskId) {
 		w.send(&pb.WatchTasksResponse{Seq: 1, Task: t})
 	}
-}
-
-// health answers every check with SERVING, as a proxy does that has another balancer.
-type health struct {
-	healthpb.UnimplementedHealthServer
-	x *scene
-}
-
-func (h health) Check(context.Context, *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
-	h.x.post(func() {
-		h.x.note("sdk", "checks the health")
-		h.x.balancer.checks++
-	})
-	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
 }

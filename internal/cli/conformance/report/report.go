@@ -1,4 +1,5 @@
-package conformance
+// Package report has the results of the exam for SDKs, and formats them.
+package report
 
 import (
 	"fmt"
@@ -19,8 +20,9 @@ const (
 
 // Result is the result of one row for one SDK.
 type Result struct {
-	Row
-	Verdict Verdict
+	// Name and Rule are those of the row, and Level is must or may.
+	Name, Level, Rule string
+	Verdict           Verdict
 	// Detail is why the row was skipped, or why it failed, with the last messages.
 	Detail string
 	Took   time.Duration
@@ -46,7 +48,7 @@ func (r Report) Count(v Verdict) (n int) {
 func (r Report) Text() string {
 	var table, failures strings.Builder
 	for _, row := range r.Results {
-		fmt.Fprintf(&table, "%-42s %-4s %5.1fs  %s\n", row.Name, row.level(), row.Took.Seconds(), row.Verdict)
+		fmt.Fprintf(&table, "%-42s %-4s %5.1fs  %s\n", row.Name, row.Level, row.Took.Seconds(), row.Verdict)
 		if row.Verdict == Failed {
 			fmt.Fprintf(&failures, "\n--- %s: %s\n%s\n", row.Name, row.Rule, row.Detail)
 		}
@@ -73,7 +75,7 @@ func Markdown(reports []Report) string {
 	}
 	fmt.Fprintf(&page, "\n|%s\n", strings.Repeat("---|", 3+len(reports)))
 	for i, row := range reports[0].Results {
-		fmt.Fprintf(&page, "| `%s` | %s | %s |", row.Name, row.level(), row.Rule)
+		fmt.Fprintf(&page, "| `%s` | %s | %s |", row.Name, row.Level, row.Rule)
 		for _, r := range reports {
 			result := r.Results[i]
 			fmt.Fprintf(&page, " %s |", result.Verdict)

@@ -17,10 +17,11 @@ import (
 
 	"reparto/client"
 	"reparto/repartotest"
+	"reparto/typed"
 	"reparto/worker"
 )
 
-// This file has the code of docs/guides/go.md.
+// This file has the code of docs/guides/go.md and output.md.
 
 func add(ctx context.Context, t worker.Task, numbers []int) (total int, err error) {
 	if len(numbers) == 0 {
@@ -102,6 +103,63 @@ func TestGuide_WorkerAndClient_PrintWhatTheCommentsSay(t *testing.T) {
 	}
 }
 
+var Add = typed.Define[[]int, int]("add")
+
+func TestGuide_DefinitionWithPolicy_Runs(t *testing.T) {
+	b := repartotest.Start(t)
+	ctx, c := t.Context(), b.Client()
+	handlers := Add.Handlers(add)
+	policy := worker.RetryPolicy{On: []error{os.ErrDeadlineExceeded}, Backoff: time.Second, MaxBackoff: time.Minute}
+	handlers = handlers.With(policy.Wrap)
+	b.Work(handlers, worker.Options{})
+	total, err := Add.Run(ctx, c, []int{1, 2, 3}, client.DurableTask{Priority: 1})
+	if total != 6 || err != nil {
+		t.Errorf("got %d, %v", total, err)
+	}
+}
+
+func words(ctx context.Context, t worker.Task) ([]byte, error) {
+	words := strings.Fields(string(t.Payload))
+	worker.Logger(ctx).Info("split", "words", len(words))
+	for i, word := range words {
+		if err := worker.Emit(ctx, []byte(word)); err != nil {
+			return nil, err
+		}
+		worker.ReportProgress(ctx, float64(100*(i+1)/len(words)), word)
+	}
+	return nil, nil
+}
+
+func readText(ctx context.Context, c *client.Client, id string, text *strings.Builder) error {
+	for item, err := range c.Output(ctx, id, client.OutputOptions{Follow: true}) {
+		if err != nil {
+			return err
+		}
+		if item.Restarted {
+			text.Reset()
+		}
+		text.Write(item.Data) // empty for other kinds
+	}
+	return nil
+}
+
+func TestGuide_Output_HasOnlyTheLastAttempt(t *testing.T) {
+	b := repartotest.Start(t)
+	policy := worker.RetryPolicy{Backoff: time.Millisecond}
+	b.Work(worker.Handlers{"words": policy.Wrap(func(ctx context.Context, t worker.Task) ([]byte, error) {
+		if t.Attempt == 1 {
+			return nil, errors.Join(worker.Emit(ctx, []byte("false start")), io.EOF)
+		}
+		return words(ctx, t)
+	})}, worker.Options{Log: slog.New(slog.DiscardHandler)})
+	c := b.Client()
+	id, err := c.Enqueue(t.Context(), client.DurableTask{Function: "words", Payload: []byte("a b c")})
+	var text strings.Builder
+	if err = errors.Join(err, readText(t.Context(), c, id, &text)); err != nil || text.String() != "abc" {
+		t.Errorf("got %q, %v", &text, err)
+	}
+}
+
 func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 	read := func(name string) string {
 		content, err := os.ReadFile(name)
@@ -111,7 +169,7 @@ func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 		return strings.ReplaceAll(string(content), "\t", "")
 	}
 	source := read("guide_test.go")
-	blocks := regexp.MustCompile("(?s)```go(\n.*?)```").FindAllStringSubmatch(read("../docs/guides/go.md"), -1)
+	blocks := regexp.MustCompile("(?s)```go(\n.*?)```").FindAllStringSubmatch(read("../docs/guides/go.md")+read("../docs/guides/output.md"), -1)
 	if len(blocks) == 0 {
 		t.Error("the guide has no code")
 	}

@@ -242,6 +242,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.openBorder()
 	if s.metrics != nil {
 		s.metrics.Watch(s.dispatch, s.services)
+		s.metrics.WatchOutput(s.dispatch.Outputs().Stats)
 	}
 	s.border.Store(s.rpc)
 	return nil

@@ -42,6 +42,12 @@ func inEachPlace(t *testing.T, o Options, test func(s *outputScene)) {
 			all := sharing(t, 2, o)
 			return all[0], all[1], all[0]
 		},
+		"link": func(t *testing.T) (_, _, _ *linked) {
+			o := o
+			o.Link.URL = servers.SharedRabbitMQ(t).URL("")
+			owner := namedBalancer(t, "a", o)
+			return owner, owner, namedBalancer(t, "b", o)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -459,6 +459,7 @@ func (w *writer) hintOfLinkAssign(m *linkpb.Assign) int {
 	if m.Bids != nil {
 		n += 4 + w.hintOfLinkBids(m.Bids)
 	}
+	n += 2 * baseHint * len(m.OutputAcks)
 	return n
 }
 
@@ -493,6 +494,9 @@ func (w *writer) writeLinkAssign(m *linkpb.Assign) {
 		w.writeLinkBids(m.Bids)
 		w.close(at, hint)
 	}
+	for _, e := range m.OutputAcks {
+		w.flat(9, e)
+	}
 }
 
 func (d *decoder) readLinkAssign(m *linkpb.Assign) {
@@ -523,6 +527,10 @@ func (d *decoder) readLinkAssign(m *linkpb.Assign) {
 			m.Answer = n != 0
 		case 8<<3 | bytes:
 			d.readLinkBids(orNew(&m.Bids), v)
+		case 9<<3 | bytes:
+			var e *linkpb.OutputAck
+			d.flat(orNew(&e), v)
+			m.OutputAcks = append(m.OutputAcks, e)
 		default:
 			d.useLibrary = true
 			return
@@ -540,6 +548,9 @@ func (w *writer) hintOfLinkResults(m *linkpb.Results) int {
 	n += 2 * baseHint * len(m.Progress)
 	for _, e := range m.Slots {
 		n += taskHint + w.hintOfLinkSlots(e)
+	}
+	for _, e := range m.Output {
+		n += taskHint + w.hintOfLinkOutput(e)
 	}
 	return n
 }
@@ -573,6 +584,12 @@ func (w *writer) writeLinkResults(m *linkpb.Results) {
 		hint := w.hintOfLinkSlots(e)
 		at := w.open(8, hint)
 		w.writeLinkSlots(e)
+		w.close(at, hint)
+	}
+	for _, e := range m.Output {
+		hint := w.hintOfLinkOutput(e)
+		at := w.open(9, hint)
+		w.writeLinkOutput(e)
 		w.close(at, hint)
 	}
 }
@@ -611,6 +628,10 @@ func (d *decoder) readLinkResults(m *linkpb.Results) {
 			var e *linkpb.Slots
 			d.readLinkSlots(orNew(&e), v)
 			m.Slots = append(m.Slots, e)
+		case 9<<3 | bytes:
+			var e *linkpb.Output
+			d.readLinkOutput(orNew(&e), v)
+			m.Output = append(m.Output, e)
 		default:
 			d.useLibrary = true
 			return
@@ -1215,7 +1236,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 31
+	n := 32
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1271,6 +1292,9 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	if m.TakesBlob {
 		w.varint(13, protowire.EncodeBool(m.TakesBlob))
 	}
+	if m.TakesOutput {
+		w.varint(14, protowire.EncodeBool(m.TakesOutput))
+	}
 	if len(m.Key) > 0 {
 		w.string(30, m.Key)
 	}
@@ -1313,6 +1337,8 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			d.flat(orNew(&m.PayloadBlob), v)
 		case 13<<3 | varint:
 			m.TakesBlob = n != 0
+		case 14<<3 | varint:
+			m.TakesOutput = n != 0
 		case 30<<3 | bytes:
 			m.Key = d.string(v)
 		case 40<<3 | bytes:
@@ -1377,7 +1403,7 @@ func (d *decoder) readLinkBids(m *linkpb.Bids, b []byte) {
 }
 
 func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
-	n := 17
+	n := 21
 	n += len(m.TaskId)
 	n += len(m.WorkerId)
 	n += len(m.Output)
@@ -1416,6 +1442,9 @@ func (w *writer) writeLinkResult(m *linkpb.Result) {
 	if m.OutputBlob != nil {
 		w.flat(8, m.OutputBlob)
 	}
+	if m.OutputItems != 0 {
+		w.varint(9, m.OutputItems)
+	}
 	if len(m.Metadata) > 0 {
 		w.entries(35, m.Metadata)
 	}
@@ -1442,6 +1471,8 @@ func (d *decoder) readLinkResult(m *linkpb.Result, b []byte) {
 			d.flat(orNew(&m.Failure), v)
 		case 8<<3 | bytes:
 			d.flat(orNew(&m.OutputBlob), v)
+		case 9<<3 | varint:
+			m.OutputItems = n
 		case 35<<3 | bytes:
 			d.entry(&m.Metadata, v)
 		default:
@@ -1484,6 +1515,47 @@ func (d *decoder) readLinkSlots(m *linkpb.Slots, b []byte) {
 			m.Running = int32(n)
 		case 4<<3 | varint:
 			m.Reserved = int32(n)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfLinkOutput(m *linkpb.Output) int {
+	n := 10
+	n += 2 * baseHint * len(m.Items)
+	return n
+}
+
+func (w *writer) writeLinkOutput(m *linkpb.Output) {
+	if m.Token != 0 {
+		w.fixed64(1, m.Token)
+	}
+	if m.Offer != 0 {
+		w.varint(2, uint64(m.Offer))
+	}
+	for _, e := range m.Items {
+		w.flat(3, e)
+	}
+}
+
+func (d *decoder) readLinkOutput(m *linkpb.Output, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | fixed64:
+			m.Token = n
+		case 2<<3 | varint:
+			m.Offer = uint32(n)
+		case 3<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.OutputItem
+			d.flat(orNew(&e), v)
+			m.Items = append(m.Items, e)
 		default:
 			d.useLibrary = true
 			return

@@ -43,12 +43,13 @@ func (s *State) AcceptOutputEnd(r *Result) (OutputSource, bool) {
 	return OutputSource{TaskID: e.task.ID, Attempt: int32(last.Number), First: first}, true
 }
 
-// ForeignOutput returns the waiter of a running foreign task whose owner takes its output.
-func (s *State) ForeignOutput(ses *Session, token uint64) (Waiter, bool) {
+// ForeignOutput returns the waiter of a running foreign task whose owner takes its output. For any
+// other token, it returns the zero Waiter.
+func (s *State) ForeignOutput(ses *Session, token uint64) Waiter {
 	if e := s.running(ses, token); e != nil && e.foreign() && e.task.HasOutput {
-		return e.waiter, true
+		return e.waiter
 	}
-	return Waiter{}, false
+	return Waiter{}
 }
 
 // HasOutput returns task.Task.HasOutput, or false if the task is not in the tables.

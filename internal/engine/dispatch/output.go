@@ -36,14 +36,8 @@ func (s *session) Output(all []Output) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, o := range all {
-		if len(o.Items) == 0 {
+		if len(o.Items) == 0 || s.relayOutput(o) {
 			continue
-		}
-		if to, ok := d.state.ForeignOutput(s.core, o.Token); ok {
-			if w, ok := to.Receiver.(OutputWaiter); ok {
-				w.Output(to.Number, o, &s.outbox)
-				continue
-			}
 		}
 		if from, ok := s.acceptOutput(o.Token); ok {
 			d.outputs.Append(from, o.Items)
@@ -52,6 +46,16 @@ func (s *session) Output(all []Output) {
 		}
 	}
 	d.settle()
+}
+
+// relayOutput passes output on if it is of a foreign task, and reports that. The caller holds d.mu.
+func (s *session) relayOutput(o Output) bool {
+	to := s.d.state.ForeignOutput(s.core, o.Token)
+	w, ok := to.Receiver.(OutputWaiter)
+	if ok {
+		w.Output(to.Number, o, &s.outbox)
+	}
+	return ok
 }
 
 // acceptOutput returns the source for the output of an assignment, unless that is not stored. The
@@ -63,12 +67,19 @@ func (s *session) acceptOutput(token uint64) (output.Source, bool) {
 
 // keepProgress stores a progress report with a durable task. The caller holds d.mu.
 func (s *session) keepProgress(token uint64, p Progress) {
-	if !s.d.opt.TakesOutput() {
+	if p.Percent == 0 && p.Message == "" || !s.d.opt.TakesOutput() { // a peer also reports just the worker
 		return
 	}
 	if from, ok := s.acceptOutput(token); ok {
 		s.d.outputs.SetProgress(from, output.NewProgress(p.Percent, p.Message))
 		s.d.settle()
+	}
+}
+
+// endOutput is like Dispatcher.endOutput, also for foreign tasks.
+func (s *session) endOutput(r *Result) {
+	if r.OutputItems > 0 && !s.relayOutput(Output{r.Token, []output.Item{{Position: output.Position{Number: r.OutputItems}}}}) {
+		s.d.endOutput(r)
 	}
 }
 

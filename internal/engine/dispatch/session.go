@@ -262,7 +262,7 @@ func (s *session) Results(results []Result) {
 			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure})
 		}
 		foreign := s.d.opt.Forward != nil && s.d.state.Unknown(s.core, r)
-		s.d.endOutput(r)
+		s.endOutput(r)
 		if s.d.state.Result(now, s.core, r) {
 			g := s.d.committer.join()
 			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})

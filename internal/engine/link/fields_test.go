@@ -25,8 +25,8 @@ func (r *recorder) Submit(w dispatch.Waiter, batch []dispatch.Submission) {
 }
 
 func TestHandover_EveryField_ReachesThePeer(t *testing.T) {
-	// Only the owner of a task reads these. Blobs and inputs have tests of their own.
-	ownersOnly := []string{"OwnID", "FreshID", "FailFast", "AtMostOnce", "Foreign", "ForeignInputs", "MaxAttempts", "Fingerprint", "Durable", "Blob", "TakesBlob"}
+	// Only the owner of a task reads these. Blobs, inputs and output have tests of their own.
+	ownersOnly := []string{"OwnID", "FreshID", "FailFast", "AtMostOnce", "Foreign", "ForeignInputs", "MaxAttempts", "Fingerprint", "Durable", "Blob", "TakesBlob", "HasOutput"}
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		a := start(t, n, "a", dispatch.Options{}, Options{})

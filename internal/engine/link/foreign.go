@@ -7,6 +7,7 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 )
 
 // foreign is a task of another balancer that runs here, or has run. Link.mu guards it.
@@ -21,6 +22,7 @@ type foreign struct {
 	number   uint64 // in Link.running; 0: it has ended
 	ticket   dispatch.Ticket
 	progress dispatch.Progress // as the owner knows it
+	relay    *output.Relay     // nil until it has output
 
 	// How it has ended; result and lost are nil if it was returned.
 	result *linkpb.Result // points to answer
@@ -49,6 +51,7 @@ func (o *owner) acknowledged(tokens []uint64) {
 		if f == nil || f.number != 0 {
 			continue
 		}
+		f.dropOutput()
 		delete(o.tasks, token)
 		if len(o.ended) == 0 && len(o.l.unused) < maxUnusedTasks { // o.ended may refer to it
 			*f = foreign{}
@@ -84,7 +87,7 @@ func (o *owner) run(m *linkpb.Assign) {
 		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Task: task.Task{
 			ForeignInputs: int32(dispatch.InputBytes(inputs)),
 			ID:            t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
-			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, Metadata: t.Metadata,
+			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
 		t.Payload, t.Metadata, t.Inputs = nil, nil, nil // l.reader keeps the message
@@ -127,6 +130,9 @@ func (f *foreign) end(r *linkpb.Result) {
 	f.share.running--
 	if f.result = r; r != nil {
 		r.Attempt, r.Token, r.Offer = f.attempt, f.token, f.share.offer.Id
+		if f.relay != nil {
+			r.OutputItems = f.relay.Last()
+		}
 	}
 	f.owner.ended = append(f.owner.ended, f)
 }
@@ -137,6 +143,7 @@ type outcomes struct {
 	mu       sync.Mutex
 	finished []dispatch.Finished
 	taken    []dispatch.Finished // reused by take
+	emitted  []emitted
 }
 
 // Done implements dispatch.Waiter.
@@ -150,19 +157,21 @@ func (o *outcomes) Done(finished []dispatch.Finished) {
 	}
 }
 
-// take returns the outcomes since the last call. The slice is valid until the next one.
-func (o *outcomes) take() []dispatch.Finished {
+// take returns the output and the outcomes since the last call. They are valid until the next one.
+func (o *outcomes) take() (out []emitted, _ []dispatch.Finished) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.finished, o.taken = o.taken[:0], o.finished
-	return o.taken
+	out, o.emitted = o.emitted, nil
+	return out, o.taken
 }
 
 // finish sends the outcomes of foreign tasks to their owners.
 func (l *Link) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	finished := l.outcomes.take()
+	out, finished := l.outcomes.take()
+	l.relay(out)
 	for i := range finished {
 		if f := l.running.Find(finished[i].Number); f != nil {
 			(*f).finish(&finished[i].Outcome)
@@ -172,6 +181,8 @@ func (l *Link) finish() {
 	for _, o := range l.owners {
 		if len(o.ended) > 0 {
 			o.answer()
+		} else if o.reachable() {
+			o.sendOutput()
 		}
 	}
 }
@@ -199,9 +210,11 @@ func (f *foreign) finish(o *task.Outcome) {
 	}
 }
 
-// answer sends Results: what has ended, and the free slots.
+func (o *owner) reachable() bool { return o.conversation != 0 && !o.l.up.IsZero() }
+
+// answer sends Results: output, what has ended, and the free slots.
 func (o *owner) answer(progress ...*linkpb.Progress) {
-	if o.conversation == 0 || o.l.up.IsZero() {
+	if !o.reachable() || !o.sendOutput() {
 		return
 	}
 	for last := false; !last; {
@@ -232,6 +245,7 @@ func (o *owner) answer(progress ...*linkpb.Progress) {
 		progress = nil
 		for _, f := range o.ended[:n] {
 			if f.result == nil { // the owner need not acknowledge it
+				f.dropOutput()
 				delete(o.tasks, f.token)
 			}
 		}

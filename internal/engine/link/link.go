@@ -17,6 +17,7 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 	"reparto/internal/wire"
 	"reparto/internal/wire/table"
 )
@@ -33,6 +34,7 @@ type Backend interface {
 	SetBids(b dispatch.Bidder, bids []dispatch.Bid, released map[string]int)
 	DropBids(b dispatch.Bidder)
 	BidsChanged() <-chan struct{}
+	Outputs() *output.Streams
 	Limits() dispatch.Limits
 	Info() dispatch.Info
 }

@@ -19,10 +19,11 @@ type owner struct {
 	seen, sent   uint64 // the numbers of the last Assign and of the last Results
 	broken       bool   // an Assign is missing
 
-	tasks  map[uint64]*foreign // by token; also those with a result that is not acknowledged
-	shares map[uint32]*share   // by offer
-	ended  []*foreign          // what became of these must be sent
-	active bool                // it has had tasks since it last got the free slots
+	tasks    map[uint64]*foreign // by token; also those with a result that is not acknowledged
+	shares   map[uint32]*share   // by offer
+	ended    []*foreign          // what became of these must be sent
+	emitting map[uint64]struct{} // the tokens of tasks that may have unsent output
+	active   bool                // it has had tasks since it last got the free slots
 
 	bidder    dispatch.Bidder
 	announced int // the reserved slots that it knows of
@@ -58,6 +59,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	o.ended = o.ended[:0]
 	for _, f := range o.tasks {
 		f.claimed = true
+		f.resendOutput()
 		m.Tasks = append(m.Tasks, &linkpb.RunningTask{TaskId: f.id, Attempt: f.attempt, Token: f.token, Offer: f.share.offer.Id, Finished: f.result != nil})
 		if !slices.Contains(m.Offers, f.share.offer) {
 			m.Offers = append(m.Offers, f.share.offer)
@@ -113,6 +115,7 @@ func (l *Link) heardAssign(from string, m *linkpb.Assign) {
 		return
 	}
 	o.seen = m.Number
+	o.outputAcknowledged(m.OutputAcks)
 	o.acknowledged(m.Acked)
 	o.run(m)
 	if m.Bids != nil {
@@ -179,7 +182,7 @@ func (o *owner) reportProgress() {
 			}
 		}
 	}
-	if len(changed) > 0 || len(o.ended) > 0 || o.active {
+	if len(changed) > 0 || len(o.ended)+len(o.emitting) > 0 || o.active {
 		o.answer(changed...)
 	}
 }
@@ -195,6 +198,7 @@ func (o *owner) forget(which func(*foreign) bool) {
 			tickets = append(tickets, f.ticket)
 			o.l.running.Remove(f.number)
 		}
+		f.dropOutput()
 		o.remove(f)
 	}
 	o.removed()

@@ -25,6 +25,7 @@ type remote struct {
 	wire     []*linkpb.Task // reused, since a message is encoded when it is sent
 
 	// Collected from one Results:
+	output   []dispatch.Output
 	results  []dispatch.Result
 	lost     []dispatch.Loss
 	returned []uint64
@@ -55,12 +56,12 @@ const maxWaitingAcks = 2 * dispatch.MaxLinkTasks
 func (r *remote) write() {
 	var f dispatch.Frame
 	for r.ses.Next(&f) == nil {
-		if len(f.Assign)+len(f.Cancel)+len(f.Acked) == 0 {
+		if len(f.Assign)+len(f.Cancel)+len(f.Acked)+len(f.OutputAcks) == 0 {
 			continue
 		}
 		r.p.l.mu.Lock()
 		r.acked = append(r.acked, f.Acked...)
-		if len(f.Assign)+len(f.Cancel) > 0 || len(r.acked) >= maxWaitingAcks || r.received >= dispatch.MaxFrameBytes {
+		if len(f.Assign)+len(f.Cancel)+len(f.OutputAcks) > 0 || len(r.acked) >= maxWaitingAcks || r.received >= dispatch.MaxFrameBytes {
 			r.send(&f)
 		} // otherwise the next message or peer.check does it
 		r.p.l.mu.Unlock()
@@ -71,7 +72,7 @@ func (r *remote) write() {
 func (r *remote) send(f *dispatch.Frame) {
 	p, l := r.p, r.p.l
 	if p.sessions[r.offer] == r && p.open {
-		m := &linkpb.Assign{Conversation: p.conversation, Number: p.sent + 1, Offer: r.offer, Acked: r.acked}
+		m := &linkpb.Assign{Conversation: p.conversation, Number: p.sent + 1, Offer: r.offer, Acked: r.acked, OutputAcks: outputAcksToWire(f.OutputAcks)}
 		r.fill(m, f.Assign)
 		for _, c := range f.Cancel {
 			m.Cancels = append(m.Cancels, &linkpb.Cancel{Token: c.Token, Reason: c.Reason})
@@ -115,6 +116,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TaskId, t.Attempt, t.Token = a.TaskID, int32(a.Attempt), a.Token
 		t.Function, t.Payload, t.Metadata = a.Function, a.Payload, a.Metadata
 		t.PayloadBlob, t.TakesBlob, t.Inputs = nil, a.TakesBlob, inputsToWire(a.Inputs)
+		t.TakesOutput = a.TakesOutput
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
 		}
@@ -167,6 +169,11 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 		}
 		return r != nil
 	}
+	for _, x := range m.Output {
+		if find(x.Offer) {
+			r.output = append(r.output, outputFromWire(x))
+		}
+	}
 	worker := ""
 	for _, x := range m.Results {
 		if x.WorkerId != "" || x.Failure != nil {
@@ -176,7 +183,7 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.received += len(x.Output)
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
-				Metadata: x.Metadata,
+				Metadata: x.Metadata, OutputItems: x.OutputItems,
 			})
 			x.Output = nil // l.reader keeps the message
 		}
@@ -206,6 +213,10 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 
 // apply passes the collected parts on to the dispatcher.
 func (r *remote) apply() {
+	if len(r.output) > 0 {
+		r.ses.Output(r.output)
+		r.output = nil
+	}
 	if len(r.results) > 0 {
 		r.ses.Results(r.results)
 	}

@@ -105,13 +105,7 @@ func (s *Streams) add(st *stream, it Item) {
 		w.progress = it
 		w.progressSeq++
 	}
-	if it.Kind != Mark {
-		s.stats.Items++
-		if s.stats.Bytes+len(it.Body) > s.opt.MaxMemory || w.unwritten > maxUnwritten {
-			it.Kind, it.Body = Mark, nil
-			s.stats.Dropped++
-		}
-	}
+	it = s.admit(it, w.unwritten)
 	if n := len(st.tail); n > 0 && it.Kind == Mark {
 		if last := &st.tail[n-1]; last.Kind == Mark && last.Attempt == it.Attempt && w.taken.Before(last.Position) {
 			last.Number = it.Number
@@ -121,6 +115,20 @@ func (s *Streams) add(st *stream, it Item) {
 	st.tail = append(st.tail, it)
 	w.unwritten += it.storedBytes()
 	s.stats.Bytes += len(it.Body) + memoryOverhead
+}
+
+// admit counts an item of a task with this many unwritten bytes. It returns a Mark in its place if
+// there is no room. The caller holds s.mu.
+func (s *Streams) admit(it Item, unwritten int) Item {
+	if it.Kind == Mark {
+		return it
+	}
+	s.stats.Items++
+	if s.stats.Bytes+len(it.Body) > s.opt.MaxMemory || unwritten > maxUnwritten {
+		s.stats.Dropped++
+		return Item{Position: it.Position}
+	}
+	return it
 }
 
 // End reports the number of an attempt's last item, which its result names. Call it before the

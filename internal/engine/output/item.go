@@ -101,7 +101,10 @@ func (it *Item) Progress() (percent float64, message string) {
 	if len(it.Body) < percentBytes {
 		return 0, ""
 	}
-	return math.Float64frombits(binary.LittleEndian.Uint64(it.Body)), string(it.Body[percentBytes:])
+	if p := math.Float64frombits(binary.LittleEndian.Uint64(it.Body)); p > 0 { // not NaN, whatever a peer has sent
+		percent = min(p, 100)
+	}
+	return percent, string(it.Body[percentBytes:])
 }
 
 // The bytes that an item takes beside its Body: in a note, at most, and in memory.

@@ -19,6 +19,10 @@
 // tasks in Bids. If one of them goes before the peer's own next task, the peer reserves the next
 // free slot for the owner, and says so in Slots. The owner sends a task, or releases the slot.
 //
+// OUTPUT. For a task with `takes_output`, the peer passes on what its worker sends, before the
+// result. It acknowledges items to the worker only when the owner has, and sends the others again
+// in each new conversation. An older peer sends none.
+//
 // REPAIR. Any message may be lost. When a number is missing, the receiver ignores the rest
 // of the conversation, and the owner opens a new one with a higher number. What Running
 // does not list never arrived, or has been forgotten, so the owner takes those tasks back.
@@ -634,7 +638,8 @@ type Assign struct {
 	// The peer must answer at once, even if it has no results.
 	Answer bool `protobuf:"varint,7,opt,name=answer,proto3" json:"answer,omitempty"`
 	// If set, it replaces the earlier bids of this conversation, for all offers.
-	Bids          *Bids `protobuf:"bytes,8,opt,name=bids,proto3" json:"bids,omitempty"`
+	Bids          *Bids        `protobuf:"bytes,8,opt,name=bids,proto3" json:"bids,omitempty"`
+	OutputAcks    []*OutputAck `protobuf:"bytes,9,rep,name=output_acks,json=outputAcks,proto3" json:"output_acks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -721,6 +726,13 @@ func (x *Assign) GetAnswer() bool {
 func (x *Assign) GetBids() *Bids {
 	if x != nil {
 		return x.Bids
+	}
+	return nil
+}
+
+func (x *Assign) GetOutputAcks() []*OutputAck {
+	if x != nil {
+		return x.OutputAcks
 	}
 	return nil
 }
@@ -917,6 +929,8 @@ type Task struct {
 	PayloadBlob *Blob `protobuf:"bytes,12,opt,name=payload_blob,json=payloadBlob,proto3" json:"payload_blob,omitempty"`
 	// The worker may put the result there.
 	TakesBlob bool `protobuf:"varint,13,opt,name=takes_blob,json=takesBlob,proto3" json:"takes_blob,omitempty"`
+	// The owner stores the task's output.
+	TakesOutput bool `protobuf:"varint,14,opt,name=takes_output,json=takesOutput,proto3" json:"takes_output,omitempty"`
 	// The key of the task. Only the owner applies limits to it.
 	Key string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	// The outcomes of the task's dependencies. Only for an offer with `notes`.
@@ -1042,6 +1056,13 @@ func (x *Task) GetPayloadBlob() *Blob {
 func (x *Task) GetTakesBlob() bool {
 	if x != nil {
 		return x.TakesBlob
+	}
+	return false
+}
+
+func (x *Task) GetTakesOutput() bool {
+	if x != nil {
+		return x.TakesOutput
 	}
 	return false
 }
@@ -1279,10 +1300,12 @@ type Results struct {
 	Seen    uint64    `protobuf:"varint,3,opt,name=seen,proto3" json:"seen,omitempty"`
 	Results []*Result `protobuf:"bytes,4,rep,name=results,proto3" json:"results,omitempty"`
 	// Tasks that the peer could not start, because it had no free slot after all.
-	Returned      []*Returned `protobuf:"bytes,5,rep,name=returned,proto3" json:"returned,omitempty"`
-	Lost          []*Lost     `protobuf:"bytes,6,rep,name=lost,proto3" json:"lost,omitempty"`
-	Progress      []*Progress `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Slots         []*Slots    `protobuf:"bytes,8,rep,name=slots,proto3" json:"slots,omitempty"`
+	Returned []*Returned `protobuf:"bytes,5,rep,name=returned,proto3" json:"returned,omitempty"`
+	Lost     []*Lost     `protobuf:"bytes,6,rep,name=lost,proto3" json:"lost,omitempty"`
+	Progress []*Progress `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
+	Slots    []*Slots    `protobuf:"bytes,8,rep,name=slots,proto3" json:"slots,omitempty"`
+	// Handled before `results`. At most 4096 items, and about 1 MiB of them.
+	Output        []*Output `protobuf:"bytes,9,rep,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1373,6 +1396,190 @@ func (x *Results) GetSlots() []*Slots {
 	return nil
 }
 
+func (x *Results) GetOutput() []*Output {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+// Output is consecutive items of one task.
+type Output struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Offer         uint32                 `protobuf:"varint,2,opt,name=offer,proto3" json:"offer,omitempty"`
+	Items         []*OutputItem          `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Output) Reset() {
+	*x = Output{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Output) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Output) ProtoMessage() {}
+
+func (x *Output) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Output.ProtoReflect.Descriptor instead.
+func (*Output) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Output) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Output) GetOffer() uint32 {
+	if x != nil {
+		return x.Offer
+	}
+	return 0
+}
+
+func (x *Output) GetItems() []*OutputItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// OutputItem is as reparto.v1.OutputItem.
+type OutputItem struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// 1: data; 2: a log line; 3: progress; 0: the items up to this number are missing.
+	Kind uint32 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Progress is the percentage as a little-endian double, and then the message.
+	Body          []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputItem) Reset() {
+	*x = OutputItem{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputItem) ProtoMessage() {}
+
+func (x *OutputItem) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
+func (*OutputItem) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *OutputItem) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *OutputItem) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *OutputItem) GetBody() []byte {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+// OutputAck says that the owner has stored the items of a task up to `number`, or has dropped them.
+type OutputAck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputAck) Reset() {
+	*x = OutputAck{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputAck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputAck) ProtoMessage() {}
+
+func (x *OutputAck) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputAck.ProtoReflect.Descriptor instead.
+func (*OutputAck) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *OutputAck) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *OutputAck) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 // Result is the outcome of a task. The peer keeps it until the owner acknowledges it.
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1389,6 +1596,8 @@ type Result struct {
 	Failure *Failure `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The output, if it is in the blob store.
 	OutputBlob *Blob `protobuf:"bytes,8,opt,name=output_blob,json=outputBlob,proto3" json:"output_blob,omitempty"`
+	// As reparto.v1.TaskResult.output_items.
+	OutputItems uint64 `protobuf:"varint,9,opt,name=output_items,json=outputItems,proto3" json:"output_items,omitempty"`
 	// As reparto.v1.TaskResult.result_metadata.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -1397,7 +1606,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1618,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1631,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Result) GetTaskId() string {
@@ -1481,6 +1690,13 @@ func (x *Result) GetOutputBlob() *Blob {
 	return nil
 }
 
+func (x *Result) GetOutputItems() uint64 {
+	if x != nil {
+		return x.OutputItems
+	}
+	return 0
+}
+
 func (x *Result) GetMetadata() map[string]string {
 	if x != nil {
 		return x.Metadata
@@ -1504,7 +1720,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1732,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1745,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Failure) GetReason() string {
@@ -1585,7 +1801,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1813,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1826,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -1641,7 +1857,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1869,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1882,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -1711,7 +1927,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1939,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1952,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -1789,7 +2005,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +2017,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +2030,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -1855,7 +2071,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2083,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2096,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -1899,7 +2115,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2127,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2140,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
 }
 
 // Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
@@ -1939,7 +2155,7 @@ type Descriptions struct {
 
 func (x *Descriptions) Reset() {
 	*x = Descriptions{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2167,7 @@ func (x *Descriptions) String() string {
 func (*Descriptions) ProtoMessage() {}
 
 func (x *Descriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2180,7 @@ func (x *Descriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
 func (*Descriptions) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Descriptions) GetVersion() uint64 {
@@ -1993,7 +2209,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2221,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2234,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Description) GetDescriptors() []byte {
@@ -2086,7 +2302,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x04 \x01(\rR\x05offer\x12\x1a\n" +
-	"\bfinished\x18\x05 \x01(\bR\bfinished\"\x93\x02\n" +
+	"\bfinished\x18\x05 \x01(\bR\bfinished\"\xd0\x02\n" +
 	"\x06Assign\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
@@ -2095,7 +2311,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\acancels\x18\x05 \x03(\v2\x17.reparto.link.v1.CancelR\acancels\x12\x14\n" +
 	"\x05acked\x18\x06 \x03(\x06R\x05acked\x12\x16\n" +
 	"\x06answer\x18\a \x01(\bR\x06answer\x12)\n" +
-	"\x04bids\x18\b \x01(\v2\x15.reparto.link.v1.BidsR\x04bids\"d\n" +
+	"\x04bids\x18\b \x01(\v2\x15.reparto.link.v1.BidsR\x04bids\x12;\n" +
+	"\voutput_acks\x18\t \x03(\v2\x1a.reparto.link.v1.OutputAckR\n" +
+	"outputAcks\"d\n" +
 	"\x04Bids\x12(\n" +
 	"\x04bids\x18\x01 \x03(\v2\x14.reparto.link.v1.BidR\x04bids\x122\n" +
 	"\breleased\x18\x02 \x03(\v2\x16.reparto.link.v1.SlotsR\breleased\"\x82\x02\n" +
@@ -2110,7 +2328,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xc7\x04\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xea\x04\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2126,7 +2344,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\ajournal\x18\v \x01(\rR\ajournal\x128\n" +
 	"\fpayload_blob\x18\f \x01(\v2\x15.reparto.link.v1.BlobR\vpayloadBlob\x12\x1d\n" +
 	"\n" +
-	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12\x10\n" +
+	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12!\n" +
+	"\ftakes_output\x18\x0e \x01(\bR\vtakesOutput\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x12.\n" +
 	"\x06inputs\x18( \x03(\v2\x16.reparto.link.v1.InputR\x06inputs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
@@ -2152,7 +2371,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06sha256\x18\x03 \x01(\fR\x06sha256\"6\n" +
 	"\x06Cancel\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xd3\x02\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x84\x03\n" +
 	"\aResults\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -2161,7 +2380,20 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\breturned\x18\x05 \x03(\v2\x19.reparto.link.v1.ReturnedR\breturned\x12)\n" +
 	"\x04lost\x18\x06 \x03(\v2\x15.reparto.link.v1.LostR\x04lost\x125\n" +
 	"\bprogress\x18\a \x03(\v2\x19.reparto.link.v1.ProgressR\bprogress\x12,\n" +
-	"\x05slots\x18\b \x03(\v2\x16.reparto.link.v1.SlotsR\x05slots\"\x88\x03\n" +
+	"\x05slots\x18\b \x03(\v2\x16.reparto.link.v1.SlotsR\x05slots\x12/\n" +
+	"\x06output\x18\t \x03(\v2\x17.reparto.link.v1.OutputR\x06output\"g\n" +
+	"\x06Output\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
+	"\x05offer\x18\x02 \x01(\rR\x05offer\x121\n" +
+	"\x05items\x18\x03 \x03(\v2\x1b.reparto.link.v1.OutputItemR\x05items\"L\n" +
+	"\n" +
+	"OutputItem\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
+	"\x04body\x18\x03 \x01(\fR\x04body\"9\n" +
+	"\tOutputAck\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xab\x03\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2171,7 +2403,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06output\x18\x06 \x01(\fR\x06output\x122\n" +
 	"\afailure\x18\a \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x126\n" +
 	"\voutput_blob\x18\b \x01(\v2\x15.reparto.link.v1.BlobR\n" +
-	"outputBlob\x12A\n" +
+	"outputBlob\x12!\n" +
+	"\foutput_items\x18\t \x01(\x04R\voutputItems\x12A\n" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2225,7 +2458,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),      // 0: reparto.link.v1.Message
 	(*Report)(nil),       // 1: reparto.link.v1.Report
@@ -2242,19 +2475,22 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Blob)(nil),         // 12: reparto.link.v1.Blob
 	(*Cancel)(nil),       // 13: reparto.link.v1.Cancel
 	(*Results)(nil),      // 14: reparto.link.v1.Results
-	(*Result)(nil),       // 15: reparto.link.v1.Result
-	(*Failure)(nil),      // 16: reparto.link.v1.Failure
-	(*Returned)(nil),     // 17: reparto.link.v1.Returned
-	(*Lost)(nil),         // 18: reparto.link.v1.Lost
-	(*Progress)(nil),     // 19: reparto.link.v1.Progress
-	(*Slots)(nil),        // 20: reparto.link.v1.Slots
-	(*Resume)(nil),       // 21: reparto.link.v1.Resume
-	(*Describe)(nil),     // 22: reparto.link.v1.Describe
-	(*Descriptions)(nil), // 23: reparto.link.v1.Descriptions
-	(*Description)(nil),  // 24: reparto.link.v1.Description
-	nil,                  // 25: reparto.link.v1.Task.MetadataEntry
-	nil,                  // 26: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                  // 27: reparto.link.v1.Result.MetadataEntry
+	(*Output)(nil),       // 15: reparto.link.v1.Output
+	(*OutputItem)(nil),   // 16: reparto.link.v1.OutputItem
+	(*OutputAck)(nil),    // 17: reparto.link.v1.OutputAck
+	(*Result)(nil),       // 18: reparto.link.v1.Result
+	(*Failure)(nil),      // 19: reparto.link.v1.Failure
+	(*Returned)(nil),     // 20: reparto.link.v1.Returned
+	(*Lost)(nil),         // 21: reparto.link.v1.Lost
+	(*Progress)(nil),     // 22: reparto.link.v1.Progress
+	(*Slots)(nil),        // 23: reparto.link.v1.Slots
+	(*Resume)(nil),       // 24: reparto.link.v1.Resume
+	(*Describe)(nil),     // 25: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 26: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 27: reparto.link.v1.Description
+	nil,                  // 28: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 29: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 30: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
@@ -2262,9 +2498,9 @@ var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
 	14, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	21, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	22, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
-	23, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	24, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	25, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	26, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
 	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
 	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
 	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
@@ -2272,28 +2508,31 @@ var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	10, // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
 	13, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
 	8,  // 14: reparto.link.v1.Assign.bids:type_name -> reparto.link.v1.Bids
-	9,  // 15: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
-	20, // 16: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
-	25, // 17: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	12, // 18: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	11, // 19: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
-	12, // 20: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	26, // 21: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	16, // 22: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
-	15, // 23: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	17, // 24: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	18, // 25: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	19, // 26: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	20, // 27: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	16, // 28: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	12, // 29: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	27, // 30: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	24, // 31: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	17, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
+	9,  // 16: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
+	23, // 17: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
+	28, // 18: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	12, // 19: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	11, // 20: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	12, // 21: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	29, // 22: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	19, // 23: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	18, // 24: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	20, // 25: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	21, // 26: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	22, // 27: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	23, // 28: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	15, // 29: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
+	16, // 30: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
+	19, // 31: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	12, // 32: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	30, // 33: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	27, // 34: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -2307,7 +2546,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

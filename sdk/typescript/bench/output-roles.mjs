@@ -6,16 +6,22 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createClient, Worker } from "../dist/node.js";
 
 const { role, balancer, redis: connection, tasks, rate, seconds } = JSON.parse(process.argv[2]);
-/** BullMQ trims its stream of events, so its reader may miss the ends of jobs too. */
+/** The reader reports after so long without an item. It can't count on all: BullMQ trims its events. */
 const QUIET_MS = 5000;
 const HELLO = "0";
 
 /** Microseconds on a clock that all processes share. */
 const now = () => Number(process.hrtime.bigint() / 1000n);
 
+function cpu() {
+  const { user, system } = process.cpuUsage();
+  return user + system;
+}
+
 /** Returns the body of all handlers. One that falls behind stops on time, so that every run takes equally long. */
 function sender() {
-  const go = once(process, "message").then(() => performance.now());
+  let cpuBefore;
+  const go = once(process, "message").then(() => ((cpuBefore = cpu()), performance.now()));
   const interval = 1000 / rate;
   let [begun, ended, sent] = [0, 0, 0];
   return async (send) => {
@@ -27,21 +33,23 @@ function sender() {
       if (wait > 0) await sleep(wait);
       await send(`${now()}`);
     }
-    if (++ended === tasks) process.send({ sent });
+    if (++ended === tasks) process.send({ sent, cpu: cpu() - cpuBefore });
+    await new Promise(() => {}); // the ends of tasks are not what is measured
   };
 }
 
 function receiver() {
   const latencies = createHistogram();
-  let [hellos, heardAt] = [0, 0];
+  let [hellos, heardAt, cpuBefore] = [0, 0, 0];
   const ms = (percentile) => Number((latencies.percentile(percentile) / 1000).toFixed(1));
   const timer = setInterval(() => {
     if (!heardAt || performance.now() - heardAt < QUIET_MS) return;
     clearInterval(timer);
-    process.send({ delivered: latencies.count, p50: ms(50), p99: ms(99) });
+    process.send({ delivered: latencies.count, p50: ms(50), p99: ms(99), cpu: cpu() - cpuBefore });
   }, 250);
   return (item) => {
     if (item === HELLO) return ++hellos === tasks && process.send("ready");
+    cpuBefore ||= cpu();
     latencies.record(Math.max(now() - Number(item), 1));
     heardAt = performance.now();
   };

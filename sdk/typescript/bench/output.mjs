@@ -31,10 +31,17 @@ async function measure(name) {
   const [worker, reader] = [start(`${name}Worker`), start(`${name}Reader`)];
   await reader.next();
   worker.child.send("go");
-  const [{ sent }, { delivered, p50, p99 }] = await Promise.all([worker.next(), reader.next()]);
+  const [sending, reading] = await Promise.all([worker.next(), reader.next()]);
   for (const { child } of [worker, reader]) child.kill();
-  const planned = tasks * rate * seconds;
-  return { planned, sent, delivered, "items/s": Math.round(sent / seconds), "p50 ms": p50, "p99 ms": p99 };
+  return {
+    planned: tasks * rate * seconds,
+    sent: sending.sent,
+    delivered: reading.delivered,
+    "p50 ms": reading.p50,
+    "p99 ms": reading.p99,
+    "worker CPU µs": Math.round(sending.cpu / sending.sent),
+    "reader CPU µs": Math.round(reading.cpu / reading.delivered),
+  };
 }
 
 const results = { Reparto: await measure("sdk"), BullMQ: await measure("bull") };

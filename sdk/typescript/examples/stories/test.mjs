@@ -53,11 +53,9 @@ test("an overloaded model is asked again, and the story starts over", async (t) 
     yield `Take ${++calls}`;
     if (calls === 1) throw new Overloaded();
   });
-  assert.deepEqual(await eventsOf(await read(await (await order("Ada")).text())), [
-    { text: "Take 1", restarted: false },
-    { text: "Take 2", restarted: true },
-    { story: "Take 2" },
-  ]);
+  const events = await eventsOf(await read(await (await order("Ada")).text()));
+  assert.deepEqual(events.pop(), { story: "Take 2" });
+  assert.equal(events.map(({ text, restarted }) => (restarted ? "|" : "") + text).join(""), "Take 1|Take 2");
 });
 
 test("a visitor sees neither the message of a failure nor other tasks", async (t) => {

@@ -1,0 +1,92 @@
+package dispatch
+
+import (
+	"time"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// Assignment is a task for a worker.
+type Assignment struct {
+	TaskID   string
+	Attempt  int
+	Token    uint64
+	Function string
+	Key      string
+	Payload  []byte
+	// Blob is set if the payload is in the blob store. Download then says where the worker
+	// gets it; it is nil for a worker that can't download: that one gets the Payload.
+	Blob     *task.Blob
+	Download *Download
+	// Inputs are the outcomes of the task's dependencies, if the worker takes them.
+	Inputs []Input
+	// TakesBlob means that the worker may upload the result to the blob store.
+	TakesBlob bool
+	// TakesOutput means that the worker may send output.
+	TakesOutput bool
+	Priority    uint8 // 1 to 5
+	Metadata    map[string]string
+	Deadline    time.Time
+	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
+	AttemptMargin time.Duration
+	// Fetched means that payload and metadata were read from the store for this attempt.
+	Fetched bool
+	// Origin is set if the worker is another balancer. Do not modify it.
+	Origin *Origin
+}
+
+// Cancel asks a worker to stop an assignment.
+type Cancel struct {
+	TaskID string
+	Token  uint64
+	Reason string
+}
+
+// assign puts a task into its session's outbox, or first has its payload read from the
+// store. The caller holds d.mu.
+func (d *Dispatcher) assign(e *balance.Effect) {
+	ses := e.Session.Owner.(*session)
+	if !d.sessions.has(ses) && e.Durable {
+		return // the worker left during the write, and the task waits again
+	}
+	if d.logTasks {
+		d.log.Debug("task assigned", "task_id", e.TaskID, "worker_id", ses.workerID, "attempt", e.Attempt)
+	}
+	metadata, carry := e.Task.Metadata, map[string]string(nil)
+	if d.trails != nil && !e.Foreign {
+		metadata, carry = d.trails.assigned(ses, e)
+	}
+	a := Assignment{
+		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token,
+		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
+		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
+		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
+	}
+	if e.Ref == d.delivery.foreign.task {
+		a.Inputs = d.delivery.foreign.inputs
+	}
+	switch after := neededNotes(e); {
+	case e.Task.Absent || after != nil:
+		if after != nil || !d.sendPaged(ses, a, carry) {
+			d.fetch(&fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after})
+		}
+	case a.Blob != nil:
+		if !e.Durable {
+			ses.reserve()
+		}
+		d.fetchBlob(ses, a)
+	case e.Durable:
+		d.putDurable(ses, a)
+	default:
+		d.delivery.addAssignment(ses, a)
+	}
+}
+
+// putDurable puts a durable task into its session's outbox, where it was reserved. The
+// caller holds d.mu.
+func (d *Dispatcher) putDurable(ses *session, a Assignment) {
+	d.state.Posted(d.now(), ses.core, a.Token)
+	ses.stagedReserved++
+	d.delivery.addAssignment(ses, a)
+}

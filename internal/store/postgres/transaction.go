@@ -1,0 +1,271 @@
+package postgres
+
+import (
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/postgres/pgarray"
+	"reparto/internal/store/postgres/pgcold"
+	"reparto/internal/store/postgres/pgnotes"
+)
+
+// transaction collects the statements for some entries.
+type transaction struct {
+	s        *Store
+	batch    pgx.Batch
+	journals []int32
+	epochs   []int64
+	counts   pgcold.Counts
+	notes    pgnotes.Alone
+
+	deleted, unfinished []string
+	unfinishedSeqs      []int64
+	finished            []string // to delete if they are in finishedStates
+	finishedStates      []int16
+	settings            []*task.Change
+	swaps               []*entry
+	*sortedTasks
+}
+
+// sort adds the entries to the columns.
+func (t *transaction) sort(entries []*entry) error {
+	for _, e := range entries {
+		e.verdict = task.Verdict{} // of an attempt that was rolled back
+		if e.change.Swap != nil {
+			t.swaps = append(t.swaps, e)
+			continue
+		}
+		switch e.forget {
+		case always:
+			t.deleted = append(t.deleted, e.id)
+		case unfinished:
+			t.unfinished, t.unfinishedSeqs = append(t.unfinished, e.id), append(t.unfinishedSeqs, int64(e.seq))
+			if t.s.upgraded.Load() {
+				t.counts.AddUnknown(e.id)
+			}
+		}
+		for _, state := range e.forgetIn {
+			t.finished, t.finishedStates = append(t.finished, e.id), append(t.finishedStates, int16(state))
+		}
+		c := &e.change
+		if c.Setting != nil {
+			t.settings = append(t.settings, c)
+		}
+		if (c.NotesOf != "" || c.New && c.Record.HasNotes()) && !t.s.HasNotes() {
+			e.verdict = noNotes
+			continue
+		}
+		if c.NotesOf != "" {
+			t.notes.Add(c)
+		}
+		if c.Record == nil {
+			continue
+		}
+		journal, held := t.journalOf(c)
+		if !held {
+			return task.ErrFenced
+		}
+		state := c.Record.State
+		switch ends := state.Terminal(); {
+		case c.New && ends:
+			t.fresh.add(e, journal, task.None)
+			t.bornFinished.add(e, journal, state)
+		case c.New:
+			t.fresh.add(e, journal, state)
+		case c.Was.Terminal() && ends:
+			t.changedOutcomes.add(e, journal, state)
+		case c.Was.Terminal():
+			t.revived.add(e, journal, state)
+		case ends:
+			t.ended.add(e, journal, state)
+		default:
+			t.moved.add(e, journal, state)
+		}
+	}
+	return nil
+}
+
+// journalOf returns the journal of a record. New and revived tasks belong to this balancer,
+// whatever journal they had elsewhere.
+func (t *transaction) journalOf(c *task.Change) (id int32, held bool) {
+	id = int32(c.Record.Journal.ID)
+	for _, j := range t.journals {
+		if j == id {
+			return id, true
+		}
+	}
+	return int32(t.s.own), id == 0 || c.New || c.Was.Terminal()
+}
+
+func (t *transaction) begin() {
+	t.batch.Queue("SELECT reparto.fence($1, $2)", t.journals, t.epochs)
+	t.counts.QueueBefore(&t.batch, t.journals)
+}
+
+func (t *transaction) queueDeletions() {
+	if len(t.deleted) > 0 {
+		t.queueSparingCold(deleteTasks, pgcold.IsWarm, []any{t.deleted})
+		t.batch.Queue(deleteOutcomes, t.deleted)
+	}
+	if len(t.finished) > 0 {
+		t.batch.Queue(deleteInState, t.finished, t.finishedStates)
+	}
+	if len(t.unfinished) > 0 {
+		t.queueSparingCold(deleteUnfinished, pgcold.IsWarmOrOfSeq, []any{t.unfinished, t.journals}, t.unfinishedSeqs)
+	}
+	if t.s.upgraded.Load() {
+		pgnotes.QueueDeletion(&t.batch, slices.Concat(t.deleted, t.unfinished))
+	}
+}
+
+func (t *transaction) queueSettings() {
+	for _, c := range t.settings {
+		if c.Unset {
+			t.batch.Queue(deleteSetting, int16(c.Setting.Kind), []byte(c.Setting.Name))
+		} else {
+			t.batch.Queue(setSetting, int16(c.Setting.Kind), []byte(c.Setting.Name), append([]byte{}, c.Setting.Body...))
+		}
+	}
+	if len(t.settings) > 0 {
+		t.batch.Queue(notify, t.s.notification(settingsChanged))
+	}
+}
+
+// queueNew stores new tasks. With conflicts, it sets the verdicts of those whose ID is in
+// use by an unfinished task, instead of failing.
+func (t *transaction) queueNew(conflicts bool) {
+	c := &t.fresh
+	if len(c.entries) == 0 {
+		return
+	}
+	conflict := func(e *entry) { e.verdict = task.Verdict{Code: task.Conflict, Reason: conflictNew} }
+	args := []any{&c.ids, &c.journals, &c.functions, &c.owners, &c.states, &c.records, &c.messages, &c.payloads, &c.metadata}
+	insert := insertTasks
+	if t.s.upgraded.Load() {
+		insert, args = insertTasks3, append(args, &c.enqueued)
+	}
+	if c.marks.Used {
+		insert, args = pgcold.Insert, c.marks.Args(args...)
+	}
+	if conflicts {
+		t.batch.Queue(insert+skipKnown, args...).Query(eachOf(c, nil, conflict))
+	} else {
+		t.batch.Queue(insert, args...)
+	}
+	var used []string
+	recent := map[time.Time]*pgarray.Array{} // by the day on which an outcome of now is forgotten
+	now := time.Now()
+	for _, e := range c.entries {
+		switch r := &e.change.Record.Task; {
+		case mayBeUsed(r, now):
+			used = append(used, e.id)
+		case r.OwnID && r.Durable != nil:
+			usual, failed := forgetDay(now, r.Durable.Retention), forgetDay(now, r.Durable.KeptFor(task.Failed, t.s.o.FailedRetention))
+			for _, day := range slices.Compact([]time.Time{usual, failed}) {
+				if recent[day] == nil {
+					recent[day] = &pgarray.Array{}
+				}
+				recent[day].AddString(e.id)
+			}
+		}
+	}
+	if len(used) > 0 {
+		t.batch.Queue(takeBack, used).Query(eachOf(c, conflict, nil))
+	}
+	for day, ids := range recent {
+		t.batch.Queue(takeBackRecent(day, now), ids).Query(eachOf(c, conflict, nil))
+	}
+	if c := &t.bornFinished; len(c.entries) > 0 {
+		t.queueFinish(c, true)
+	}
+}
+
+func forgetDay(now time.Time, retention time.Duration) time.Time {
+	return now.Add(min(retention, partitionDays*24*time.Hour)).Truncate(24 * time.Hour)
+}
+
+// queueFinish moves tasks to the outcomes; see finishTasks.
+func (t *transaction) queueFinish(c *columns, born bool) *pgx.QueuedQuery {
+	if t.s.upgraded.Load() {
+		return t.batch.Queue(finishTasks3, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, born, &c.finished)
+	}
+	return t.batch.Queue(finishTasks, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, born)
+}
+
+// newest is the age up to which an ID counts as just made.
+const newest = 5 * time.Minute
+
+// mayBeUsed reports whether a task that finished at any time may have the ID of a new one.
+// Looking for it in all partitions takes as long as storing the new one, so IDs that a
+// balancer or a client has just made are left out. But a client that got no answer may have
+// repeated the call at another balancer, where the task has finished since.
+func mayBeUsed(t *task.Task, now time.Time) bool {
+	if t.OwnID && !t.FreshID {
+		return true
+	}
+	id, err := uuid.Parse(t.ID)
+	if err != nil || id.Version() != 7 {
+		return true
+	}
+	seconds, nanos := id.Time().UnixTime()
+	return now.Sub(time.Unix(seconds, nanos)).Abs() > newest
+}
+
+// queueKnown stores later changes of unfinished tasks. missing is set if a task is not
+// there.
+func (t *transaction) queueKnown() (missing *bool) {
+	missing = new(bool)
+	check := func(c *columns) func(pgconn.CommandTag) error {
+		return func(tag pgconn.CommandTag) error {
+			*missing = *missing || tag.RowsAffected() < int64(len(c.entries))
+			return nil
+		}
+	}
+	if c := &t.moved; len(c.entries) > 0 {
+		t.queueUpdate(c, "").Exec(check(c))
+	}
+	if c := &t.ended; len(c.entries) > 0 {
+		t.queueFinish(c, false).Exec(check(c))
+	}
+	return missing
+}
+
+// queueUnsure stores later changes of tasks that may be unfinished or finished in the
+// database.
+func (t *transaction) queueUnsure(moved, ended *columns) {
+	conflicts := func(e *entry) { e.verdict = task.Verdict{Code: task.Conflict, Reason: conflictLater} }
+	if c := moved; len(c.entries) > 0 {
+		t.batch.Queue(reviveTasks, &c.ids, &c.journals, &c.was, &c.states, &c.records, &c.messages)
+		t.queueUpdate(c, " RETURNING t.id").Query(eachOf(c, nil, conflicts))
+	}
+	if c := ended; len(c.entries) > 0 {
+		t.queueFinish(c, false)
+		t.batch.Queue(updateOutcomes, &c.ids, &c.journals, &c.was, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results).Query(eachOf(c, nil, conflicts))
+	}
+}
+
+// eachOf returns a function that reads the IDs that a statement returns. It calls returned
+// for these tasks and absent for the others; both may be nil.
+func eachOf(c *columns, returned, absent func(*entry)) func(pgx.Rows) error {
+	return func(rows pgx.Rows) error {
+		ids := map[string]bool{}
+		var id string
+		if _, err := pgx.ForEachRow(rows, []any{&id}, func() error { ids[id] = true; return nil }); err != nil {
+			return err
+		}
+		for _, e := range c.entries {
+			if f := absent; f != nil && !ids[e.id] {
+				f(e)
+			}
+			if f := returned; f != nil && ids[e.id] {
+				f(e)
+			}
+		}
+		return nil
+	}
+}

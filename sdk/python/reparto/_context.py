@@ -254,7 +254,7 @@ class Context:
 
     def _lent(self) -> HandlerClients:
         if not self._clients:
-            raise RuntimeError("this context has no client: pass address= to reparto.testing.call")
+            raise RuntimeError("this context has no client: pass client= to reparto.testing.call")
         return self._clients
 
     def _cancel(self, reason: str) -> None:

@@ -143,6 +143,8 @@ class Target:
     name: str
     returns: Any = bytes
     codec: Codec[Any] | None = None  # for the payload
+    takes: Any = bytes
+    defined: bool = False  # a handler has these types from a Function
 
     def encode(self, payload: object) -> _codecs.Content:
         return _codecs.encode(self.codec.dumps(payload) if self.codec else payload)
@@ -171,7 +173,8 @@ def target_of(function: AnyFunction) -> Target:
     if isinstance(function, Function):
         takes = get_args(getattr(function, "__orig_class__", None))[:1]
         codec = None if takes == (type(None),) else function.codec
-        return Target(function.name, function._types()[1], codec)
+        declared, returns = function._types()
+        return Target(function.name, returns, codec, declared)
     targets = _targets_of(function)
     if len(targets) > 1:
         raise TypeError(f"the handler serves {quote(sorted(targets))}: give the name of one")
@@ -181,6 +184,12 @@ def target_of(function: AnyFunction) -> Target:
             "or a handler that has the decorator @worker.task"
         )
     return next(iter(targets.values()))
+
+
+def declared_for(handler: object) -> Target | None:
+    """Return the `Function` that a handler serves, if it has only one."""
+    targets = list(_targets_of(handler).values())
+    return targets[0] if len(targets) == 1 and targets[0].defined else None
 
 
 def _targets_of(handler: object) -> dict[str, Target]:

@@ -68,6 +68,7 @@ class Handler:
             takes = takes_declared or self._resolve(payload.annotation, body)
         #: The codec for payloads that a client sends to this handler.
         self.payload_codec = codec if payload or convention.hidden else None
+        self.takes = takes
         self.takes_file = _codecs.is_file(takes)
         #: Whether `decode` returns its argument.
         self.takes_bytes = takes is bytes and not convention.hidden

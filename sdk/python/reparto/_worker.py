@@ -214,7 +214,8 @@ class Worker:
 
         def add(handler: F) -> F:
             self._add(name, added := Handler(handler, codec, threads, policy, declared))
-            register(handler, Target(name, added.returns, added.payload_codec))
+            formats = added.returns, added.payload_codec, added.takes
+            register(handler, Target(name, *formats, defined=bool(declared)))
             return handler
 
         return add

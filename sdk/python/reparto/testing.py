@@ -1,4 +1,4 @@
-"""Test handlers without a network, and programs with a real balancer."""
+"""Test handlers and programs without a network, or with a real balancer."""
 
 from __future__ import annotations
 
@@ -15,13 +15,17 @@ from pathlib import Path
 from typing import Any, Callable, Iterator, Mapping, Sequence
 
 from . import _codecs, _keywords
+from ._base import _Base
 from ._context import Context, current
 from ._errors import Fail
+from ._fake.attempts import LentClients
+from ._fake.clients import FakeClient, FakeSyncClient, RecordedTask
+from ._function import declared_for
 from ._handler import Handler
 from ._handler_clients import HandlerClients
 from .v1 import task_pb2, worker_pb2
 
-__all__ = ["Balancer", "acall", "balancer", "call"]
+__all__ = ["Balancer", "FakeClient", "FakeSyncClient", "RecordedTask", "acall", "balancer", "call"]
 
 
 def call(handler: Callable[..., Any], payload: object = b"", **options: Any) -> Any:
@@ -42,6 +46,11 @@ async def acall(
     codec: _codecs.Codec[Any] | None = None,
     inputs: Sequence[object] = (),
     address: str | None = None,
+    client: FakeClient | FakeSyncClient | None = None,
+    key: str = "",
+    priority: int = 3,
+    on_emit: Callable[[bytes], object] = lambda data: None,
+    on_log: Callable[[str], object] = lambda line: None,
 ) -> Any:
     """Call a handler as a worker would, and return its result as its annotated type.
 
@@ -51,18 +60,25 @@ async def acall(
     Args:
         handler: An `async def` or a plain `def`; it need not belong to a worker.
         payload: As in `Client.submit`.
-        task_id, attempt, metadata, cancelled: What the handler's `Context` reports.
+        task_id, attempt, metadata, key, priority, cancelled: What the handler's `Context` reports.
         on_progress: Called for each `Context.progress`.
+        on_emit, on_log: Called with the bytes of each `Context.emit`, and each line of `log`.
         codec: As in `Worker.task`.
         inputs: The results of the task's dependencies; a `Fail` stands for one that has failed.
         address: The balancer of `Context.client`, such as that of `balancer`. Default: none.
+        client: Instead, the fake behind `Context.client`. Default: one that intercepts.
     """
-    target = Handler(handler, codec)
+    known = None if codec else declared_for(handler)
+    codec = known.codec if known else codec
+    declared = (known.takes, known.returns) if known else ()
+    target = Handler(handler, codec, declared=declared)
     task = worker_pb2.AssignTask(
         task_id=task_id,
         function=target.name,
         attempt=attempt,
         metadata=metadata,
+        key=key,
+        priority=priority,
         time_remaining_ms=300_000,
         inputs=[_input(f"{task_id}.{i}", value) for i, value in enumerate(inputs, 1)],
     )
@@ -70,11 +86,12 @@ async def acall(
     def report(progress: worker_pb2.Progress) -> None:
         on_progress(progress.percent, progress.message)
 
-    clients = HandlerClients(address, {}) if address else None
-    ctx = Context(task, time.monotonic(), report, clients)
+    fake = client._fake if client else _Base._stand_in
+    clients = HandlerClients(address, {}) if address else LentClients(fake) if fake else None
+    ctx = Context(task, time.monotonic(), report, clients, _Callbacks(on_emit, on_log))
     if cancelled:
         ctx._cancel("CANCELLED")
-    content = _codecs.encode(payload)
+    content = known.encode(payload) if known else _codecs.encode(payload)
     value = target.decode(content if isinstance(content, bytes) else content.read())
     before = current.set(ctx)
     try:
@@ -90,6 +107,17 @@ async def acall(
         with result as file:
             result = file.read()
     return _codecs.decoder(target.returns)(result)
+
+
+class _Callbacks:
+    def __init__(self, emit: Callable[[bytes], object], log: Callable[[str], object]) -> None:
+        self._emit, self._log = emit, log
+
+    def emit(self, ctx: Context, data: bytes) -> None:
+        self._emit(data)
+
+    def log(self, ctx: Context, line: str) -> None:
+        self._log(line)
 
 
 def _input(task_id: str, value: object) -> task_pb2.Input:

@@ -1,0 +1,1 @@
+"""A web application that counts the words of an uploaded text with many tasks."""

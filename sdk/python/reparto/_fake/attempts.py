@@ -1,0 +1,167 @@
+"""Runs an attempt at a fake's task with the code of a real worker."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import sys
+import time
+from typing import TYPE_CHECKING, Any, cast
+
+from .. import _capture
+from .._answers import Answers
+from .._client import Client
+from .._context import Context, current
+from .._executor import Executor
+from .._failure import failure_of
+from .._handler_clients import HandlerClients
+from .._sync import SyncClient
+from .._transport import Transport
+from ..v1 import task_pb2 as pb
+from ..v1 import worker_pb2
+from .tasks import Record, Tasks, wake
+
+if TYPE_CHECKING:
+    from .._worker import Worker
+
+WORKER_ID = "fake"
+
+_TIME_TO_LIVE_MS = 7 * 86_400_000
+
+
+class LentClients(HandlerClients):
+    """The clients of a handler, which reach the fake."""
+
+    def __init__(self, transport: Transport) -> None:
+        super().__init__("localhost:9090", {})
+        self._transport = transport
+
+    def client(self) -> Client:
+        (client := super().client())._stand_in = self._transport
+        return client
+
+    def sync(self) -> SyncClient:
+        (client := super().sync())._client._stand_in = self._transport
+        return client
+
+
+class Attempt:
+    """Begins at once, in an asyncio task of its own: a caller that leaves does not cancel it."""
+
+    def __init__(self, tasks: Tasks, record: Record, worker: Worker, transport: Transport) -> None:
+        self._tasks, self._record, self._settings = tasks, record, worker._settings
+        self._handler = worker._handlers[record.task.function]
+        self._clients = LentClients(transport)
+        self._items = 0
+        task = record.task
+        self._entry = task.attempts.add(attempt=len(task.attempts) + 1, worker_id=WORKER_ID)
+        self._entry.start_time.GetCurrentTime()
+        self._ctx = Context(
+            _assignment(record), time.monotonic(), self._report, self._clients, self
+        )
+        task.state, record.ctx, record.delayed = pb.TASK_STATE_RUNNING, self._ctx, False
+        task.ClearField("progress")
+        tasks.changed(record)
+        # As in a worker, the handler does not see the context variables of the caller.
+        self._ctx._task = contextvars.Context().run(lambda: asyncio.create_task(self._run()))
+
+    def emit(self, ctx: Context, data: bytes) -> None:
+        self._append(data=data)
+
+    def log(self, ctx: Context, line: str) -> None:
+        self._append(log=line)
+
+    def _report(self, report: worker_pb2.Progress) -> None:
+        self._append(progress=pb.TaskProgress(percent=report.percent, message=report.message))
+
+    def _append(self, **content: Any) -> None:
+        with self._tasks.lock:
+            if (record := self._record).ctx is self._ctx and not record.done:
+                self._items += 1
+                item = pb.OutputItem(attempt=self._ctx.attempt, number=self._items, **content)
+                record.items.append(item)
+                if item.HasField("progress"):
+                    record.task.progress.CopyFrom(item.progress)
+                wake(record.waiters)
+
+    async def _run(self) -> None:
+        ctx, outcome = self._ctx, cast(bytes | pb.Failure, b"")
+        current.set(ctx)
+        try:
+            outcome = await self._call()
+        except BaseException as error:
+            outcome = failure_of(error, ctx, self._handler)
+            if not ctx.cancelled:
+                await self._settings.hooks.report(ctx, error)
+            if isinstance(error, KeyboardInterrupt):
+                raise
+        finally:
+            ctx._task = None
+            try:
+                await self._clients.close()
+            finally:
+                with self._tasks.lock:
+                    self._conclude(outcome)
+
+    async def _call(self) -> bytes:
+        ctx, limits = self._ctx, Answers()
+        limits.max_result = sys.maxsize
+        with contextlib.ExitStack() as stack:
+            executor = Executor(self._settings, {ctx.function: self._handler}, limits)
+            stack.callback(executor.close)
+            if self._settings.capture_logs:
+                stack.enter_context(_capture.captured(self))
+            loop, stop = asyncio.get_running_loop(), self._record.stop
+            stack.callback(loop.call_later(ctx.time_remaining, stop, ctx._timeout_reason()).cancel)
+            ctx._interruptible = True
+            ctx.raise_if_cancelled()
+            return cast(bytes, await executor.run(self._handler, ctx))
+
+    def _conclude(self, outcome: bytes | pb.Failure) -> None:
+        tasks, record, task = self._tasks, self._record, self._record.task
+        record.ctx = None
+        self._entry.end_time.GetCurrentTime()
+        if isinstance(outcome, pb.Failure):
+            self._entry.failure.CopyFrom(outcome)
+        if record.done:
+            tasks.changed(record)
+        elif isinstance(outcome, bytes):
+            task.result = outcome
+            tasks.finish(record, pb.TASK_STATE_SUCCEEDED)
+        elif self._ctx.cancel_reason in ("TASK_CANCELLED", "WORKER_STOPPING"):
+            tasks.queue(record)  # it was retried meanwhile, or the fake is closed
+        elif self._ctx.cancel_reason == "DEADLINE":
+            tasks.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
+        else:
+            task.failed_attempts += 1
+            if outcome.retry and task.failed_attempts < task.max_attempts:
+                tasks.queue(record)
+                return
+            task.no_retry = (
+                pb.NO_RETRY_ATTEMPTS_USED if outcome.retry else pb.NO_RETRY_NOT_REQUESTED
+            )
+            tasks.finish(record, pb.TASK_STATE_FAILED, outcome)
+
+
+def _assignment(record: Record) -> worker_pb2.AssignTask:
+    task, request = record.task, record.request
+    assignment = worker_pb2.AssignTask(
+        task_id=task.task_id,
+        function=task.function,
+        payload=record.dependencies[0].task.result if request.after.pipe else request.payload,
+        attempt=len(task.attempts),
+        metadata=dict(task.metadata),
+        key=task.key,
+        priority=task.priority,
+        time_remaining_ms=request.time_to_live.ToMilliseconds() or _TIME_TO_LIVE_MS,
+        attempt_remaining_ms=request.attempt_timeout.ToMilliseconds(),
+        takes_output=not record.submitted,
+    )
+    for dependency in () if request.after.pipe else record.dependencies:
+        done = dependency.task
+        result = b"" if request.after.omit_results else done.result
+        assignment.inputs.add(
+            task_id=done.task_id, state=done.state, result=result, failure=done.failure
+        )
+    return assignment

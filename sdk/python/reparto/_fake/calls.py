@@ -1,0 +1,133 @@
+"""A fake's answers to the unary calls of TaskService, under their names in the contract."""
+
+from collections.abc import Callable
+from typing import Any
+
+from .._errors import Code, NoVerdict
+from .._info import State
+from ..v1 import task_pb2 as pb
+from .tasks import RETRYABLE, Record, Tasks, invalid
+
+
+class TaskService:
+    def __init__(self, tasks: Tasks) -> None:
+        self._tasks = tasks
+
+    def GetTask(self, request: pb.GetTaskRequest) -> pb.GetTaskResponse:
+        return pb.GetTaskResponse(task=self._tasks.find(request.task_id).task)
+
+    def CancelTask(self, request: pb.CancelTaskRequest) -> pb.CancelTaskResponse:
+        self._tasks.cancel(record := self._tasks.find(request.task_id))
+        return pb.CancelTaskResponse(task=record.task)
+
+    def RetryTask(self, request: pb.RetryTaskRequest) -> pb.RetryTaskResponse:
+        if (record := self._tasks.find(request.task_id)).task.state not in RETRYABLE:
+            raise _wrong_state(record)
+        self._tasks.retry(record)
+        return pb.RetryTaskResponse(task=record.task)
+
+    def DeleteTask(self, request: pb.DeleteTaskRequest) -> pb.DeleteTaskResponse:
+        if not (record := self._tasks.find(request.task_id)).done:
+            raise _wrong_state(record)
+        self._delete(record)
+        return pb.DeleteTaskResponse()
+
+    def ListTasks(self, request: pb.ListTasksRequest) -> pb.ListTasksResponse:
+        conditions = pb.TaskFilter(state=request.state, function=request.function)
+        conditions.MergeFrom(request.filter)
+        tasks = [record.task for record in self._select(conditions)]
+        if request.order == pb.TASK_ORDER_ENQUEUED:
+            tasks.sort(key=lambda task: -int(task.enqueue_time.ToNanoseconds()))
+        if request.order == pb.TASK_ORDER_FINISHED:
+            tasks = [task for task in tasks if task.HasField("finish_time")]
+            tasks.sort(key=lambda task: -int(task.finish_time.ToNanoseconds()))
+        response = pb.ListTasksResponse(tasks=tasks)
+        for task in response.tasks:
+            for name in "metadata", "attempts", "progress":
+                task.ClearField(name)
+        return response
+
+    def CancelTasks(self, request: pb.CancelTasksRequest) -> pb.CancelTasksResponse:
+        counts = self._bulk(request, lambda record: not record.done, self._tasks.cancel)
+        return pb.CancelTasksResponse(**counts)
+
+    def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
+        counts = self._bulk(request, lambda r: r.task.state in RETRYABLE, self._tasks.retry)
+        return pb.RetryTasksResponse(**counts)
+
+    def DeleteTasks(self, request: pb.DeleteTasksRequest) -> pb.DeleteTasksResponse:
+        return pb.DeleteTasksResponse(**self._bulk(request, lambda r: r.done, self._delete))
+
+    def ListFailureReasons(
+        self, request: pb.ListFailureReasonsRequest
+    ) -> pb.ListFailureReasonsResponse:
+        """Return a group for each task, since the client adds up equal groups."""
+        if request.filter.state not in (0, pb.TASK_STATE_FAILED):
+            raise invalid("FILTER", "invalid state: give FAILED, or none")
+        response = pb.ListFailureReasonsResponse()
+        for task in (record.task for record in self._select(request.filter)):
+            if task.state == pb.TASK_STATE_FAILED:
+                response.reasons.add(
+                    function=task.function,
+                    reason=task.failure.reason,
+                    tasks=1,
+                    last_time=task.finish_time,
+                    last_task_id=task.task_id,
+                    last_message=task.failure.message,
+                )
+        return response
+
+    def ExplainTask(self, request: pb.ExplainTaskRequest) -> pb.ExplainTaskResponse:
+        task = (record := self._tasks.find(request.task_id)).task
+        waiting = [each.task.task_id for each in record.dependencies if each in record.open]
+        hint = "." if record.done or record.ctx else "; the fake runs it in wait or drain."
+        return pb.ExplainTaskResponse(
+            task_id=task.task_id,
+            state=task.state,
+            explanation=f"The task is {State(task.state).name}{hint}",
+            run_at=task.run_at if record.delayed else None,
+            waiting=None if record.done else pb.Waiting(open=len(waiting), task_ids=waiting[:100]),
+            cause=task.cause,
+        )
+
+    def _delete(self, record: Record) -> None:
+        del self._tasks.stored[record.task.task_id]
+
+    def _select(self, conditions: pb.TaskFilter) -> list[Record]:
+        found = [r for r in self._tasks.stored.values() if _matches(r.task, conditions)]
+        return sorted(found, key=lambda record: record.task.task_id, reverse=True)
+
+    def _bulk(
+        self, request: Any, applies: Callable[[Record], bool], change: Callable[[Record], None]
+    ) -> dict[str, Any]:
+        if not request.filter.ByteSize():
+            raise invalid("FILTER", "the filter is empty: give at least one condition")
+        matched, changed = list(filter(applies, self._select(request.filter))), 0
+        for record in () if request.dry_run else matched:
+            if applies(record):  # the change of another task may have reached it
+                change(record)
+                changed += 1
+        return {"matched": len(matched), "changed": changed}
+
+
+def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
+    enqueued = task.enqueue_time.ToNanoseconds()
+    return (
+        wanted.state in (0, task.state)
+        and wanted.function in ("", task.function)
+        and wanted.key in ("", task.key)
+        and wanted.owner in ("", task.owner)
+        and wanted.reason in ("", task.failure.reason)
+        and wanted.worker_id in ("", *(attempt.worker_id for attempt in task.attempts[-1:]))
+        and task.task_id.startswith(wanted.id_prefix)
+        and enqueued >= wanted.enqueued_from.ToNanoseconds()
+        and enqueued < (wanted.enqueued_before.ToNanoseconds() or enqueued + 1)
+        and dict(wanted.metadata).items() <= dict(task.metadata).items()
+        and (task.waiting.open > 0 or not wanted.waiting)
+    )
+
+
+def _wrong_state(record: Record) -> NoVerdict:
+    id, state = record.task.task_id, State(record.task.state).name
+    message = f"the task {id} is {state}"
+    return NoVerdict(Code.FAILED_PRECONDITION, "TASK_NOT_FINISHED", message, task_id=id)

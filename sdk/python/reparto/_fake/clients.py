@@ -1,0 +1,150 @@
+"""The public fakes."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, TypeVar, overload
+
+from .. import _codecs
+from .._base import _Base
+from .._client import Client
+from .._function import Plain, Returns, target_of
+from .._info import State, time_of
+from .._sync import SyncClient
+from .._sync_queries import _SyncQueries
+from .._text import quote
+from .._worker import Worker
+from .transport import FakeTransport
+
+P = TypeVar("P")
+
+
+@dataclass(frozen=True)
+class RecordedTask:
+    """A task that a fake has received. `payloads` decodes payloads, and `get` has the rest.
+
+    Attributes:
+        submitted: It came from `submit`, so it is not stored.
+    """
+
+    id: str
+    function: str
+    payload: bytes
+    state: State
+    submitted: bool
+    key: str
+    priority: int
+    metadata: dict[str, str]
+    run_at: datetime | None
+    after: tuple[str, ...]
+
+
+class _Recorder:
+    _fake: FakeTransport
+
+    @property
+    def tasks(self) -> list[RecordedTask]:
+        """All tasks that it has received, also from handlers, in order and in today's state."""
+        with self._fake.tasks.lock:
+            return [
+                RecordedTask(
+                    id=record.task.task_id,
+                    function=record.task.function,
+                    payload=record.request.payload,
+                    state=State(record.task.state),
+                    submitted=record.submitted,
+                    key=record.task.key,
+                    priority=record.task.priority,
+                    metadata=dict(record.task.metadata),
+                    run_at=time_of(record.task.run_at),
+                    after=tuple(record.task.after.task_ids),
+                )
+                for record in self._fake.tasks.history
+            ]
+
+    @overload
+    def payloads(self, function: Plain[P, Any]) -> list[P]:
+        ...
+
+    @overload
+    def payloads(self, function: str) -> list[bytes]:
+        ...
+
+    @overload
+    def payloads(self, function: str, kind: Returns[P]) -> list[P]:
+        ...
+
+    def payloads(self, function: Any, kind: Any = None) -> list[Any]:
+        """Return the payloads of a function's tasks, as the type that it declares or as `kind`."""
+        target = target_of(function)
+        decode = _codecs.decoder(kind or target.takes)
+        return [decode(task.payload) for task in self.tasks if task.function == target.name]
+
+    @contextlib.contextmanager
+    def intercept(self) -> Iterator[None]:
+        """Send the calls of all real clients in this process to the fake, during the block."""
+        before, _Base._stand_in = _Base._stand_in, self._fake
+        try:
+            yield
+        finally:
+            _Base._stand_in = before
+
+
+class FakeClient(Client, _Recorder):
+    """A `Client` without a balancer: it records tasks, and runs them in this process.
+
+    A task runs only in `drain`, or when you wait for it or for one that depends on it: in
+    `submit`, `run`, the waits, `output`, and `watch` with IDs. It then runs as in a worker, with
+    middleware and retries, but without delay and backoff. Its handler's client is this fake.
+
+    There are no limits, rights or retention. Schedules run only by `trigger`, which always
+    enqueues. Any event loop may use a fake.
+
+    Args:
+        workers: Their handlers run the tasks; don't start them. Waiting for a task without a
+            handler raises `NoVerdict` (NO_WORKER).
+    """
+
+    def __init__(self, *workers: Worker) -> None:
+        for worker in workers:
+            if not isinstance(worker, Worker):
+                raise TypeError(f"invalid worker {quote(worker)}: give a Worker with handlers")
+        super().__init__("localhost:9090")
+        self._stand_in = self._fake = FakeTransport(workers)
+
+    async def drain(self, *, delayed: bool = False) -> None:
+        """Run all tasks that can run, and those that they enqueue. A failure raises nothing.
+
+        Args:
+            delayed: Also run the tasks that wait for their time at this moment.
+        """
+        await self._fake.drain(delayed)
+
+    async def close(self) -> None:
+        """Cancel the running handlers. `tasks` and `payloads` continue to work."""
+        self._fake.close()
+        await super().close()
+
+    async def __aenter__(self) -> FakeClient:
+        return self
+
+
+class FakeSyncClient(SyncClient, _Recorder):
+    """A `FakeClient` whose methods block. Pass workers, or a `FakeClient` to share its tasks."""
+
+    def __init__(self, *workers: Worker | FakeClient) -> None:
+        given: Any = workers
+        shares = len(given) == 1 and isinstance(given[0], FakeClient)
+        self._async: FakeClient = given[0] if shares else FakeClient(*given)
+        self._fake = self._async._fake
+        _SyncQueries.__init__(self, self._async)
+
+    def drain(self, *, delayed: bool = False) -> None:
+        """Run all tasks that can run; see `FakeClient.drain`."""
+        self._block(lambda: self._async.drain(delayed=delayed))
+
+    def __enter__(self) -> FakeSyncClient:
+        return self

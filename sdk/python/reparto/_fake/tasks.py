@@ -1,0 +1,233 @@
+"""The tasks of a fake, and their changes of state. Callers hold `Tasks.lock`."""
+
+import asyncio
+import re
+import threading
+import time
+from dataclasses import dataclass, field
+
+from .. import _options
+from .._context import Context
+from .._errors import Code, NoVerdict
+from .._text import quote
+from .._threads import post, resolve
+from ..v1 import task_pb2 as pb
+
+RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
+
+
+@dataclass(eq=False)
+class Record:
+    request: pb.EnqueueTask
+    task: pb.Task
+    submitted: bool
+    delayed: bool
+    seq: int = 0  # of its last change
+    open: set["Record"] = field(default_factory=set)  # the dependencies without an outcome
+    dependencies: list["Record"] = field(default_factory=list)
+    dependents: list["Record"] = field(default_factory=list)
+    items: list[pb.OutputItem] = field(default_factory=list)
+    ctx: Context | None = None  # of the running attempt
+    waiters: list[asyncio.Future[None]] = field(default_factory=list)
+
+    @property
+    def done(self) -> bool:
+        return bool(self.task.finish_time.seconds)
+
+    @property
+    def ready(self) -> bool:
+        return not (self.done or self.open or self.ctx)
+
+    def stop(self, reason: str) -> None:
+        """Cancel the running attempt, from any thread."""
+        if (ctx := self.ctx) and not ctx.cancelled:
+            ctx._cancel(reason)
+            if ctx._task:
+                post(ctx._task.get_loop(), _interrupt, ctx)
+
+
+def _interrupt(ctx: Context) -> None:
+    if ctx._task and ctx._interruptible:
+        ctx._task.cancel()
+
+
+def invalid(reason: str, message: str) -> NoVerdict:
+    return NoVerdict(Code.INVALID_ARGUMENT, reason, message)
+
+
+def wake(waiters: list[asyncio.Future[None]]) -> None:
+    while waiters:
+        waiter = waiters.pop()
+        post(waiter.get_loop(), resolve, waiter, None)
+
+
+class Tasks:
+    def __init__(self) -> None:
+        self.lock = threading.RLock()
+        self.history: list[Record] = []  # also the submitted and deleted ones
+        self.stored: dict[str, Record] = {}
+        self.changes: list[Record] = []  # the index of a change is its seq, less 2
+        self.waiters: list[asyncio.Future[None]] = []  # for any change
+
+    def find(self, id: str) -> Record:
+        if not (record := self.stored.get(id)):
+            message = f"there is no task {quote(id)}"
+            raise NoVerdict(Code.NOT_FOUND, "TASK_NOT_FOUND", message, task_id=id)
+        return record
+
+    def add(self, request: pb.EnqueueTask, submitted: bool = False) -> Record:
+        request.fresh_id = False
+        check(request)
+        if not submitted and (existing := self.stored.get(request.task_id)):
+            if _content(existing.request) != _content(request):
+                message = f"the task {request.task_id} exists with other content"
+                raise NoVerdict(Code.ALREADY_EXISTS, "TASK_ID_CONFLICT", message)
+            return existing
+        for id in request.after.task_ids:
+            if id not in self.stored:
+                message = f"the dependency {quote(id)} does not exist"
+                raise NoVerdict(Code.FAILED_PRECONDITION, "DEPENDENCY_NOT_FOUND", message)
+        task = _new_task(request)
+        record = Record(request, task, submitted, task.run_at.ToNanoseconds() > time.time_ns())
+        record.dependencies = [self.stored[id] for id in request.after.task_ids]
+        for dependency in record.dependencies:
+            dependency.dependents.append(record)
+        self.history.append(record)
+        if not submitted:
+            self.stored[request.task_id] = record
+        self._enter(record)
+        return record
+
+    def queue(self, record: Record) -> None:
+        waits = record.open or record.delayed
+        record.task.state = pb.TASK_STATE_SCHEDULED if waits else pb.TASK_STATE_QUEUED
+        record.task.waiting.open = len(record.open)
+        self.changed(record)
+
+    def changed(self, record: Record) -> None:
+        self.changes.append(record)
+        record.seq = len(self.changes) + 1
+        wake(record.waiters)
+        wake(self.waiters)
+
+    def finish(self, first: Record, state: pb.TaskState, failure: pb.Failure | None = None) -> None:
+        """Give a task its outcome, and then release or cancel those that depend on it."""
+        self._end(first, state, failure)
+        ended = [first]
+        while ended:
+            record = ended.pop()
+            for dependent in record.dependents:
+                if dependent.done or record not in dependent.open:
+                    continue
+                dependent.open.remove(record)
+                if record.task.state in RETRYABLE and not dependent.request.after.always:
+                    self._end(dependent, pb.TASK_STATE_CANCELLED, _blame(dependent, record))
+                    ended.append(dependent)
+                else:
+                    self.queue(dependent)
+
+    def cancel(self, record: Record) -> None:
+        if not record.done:
+            record.stop("TASK_CANCELLED")
+            failure = pb.Failure(reason="TASK_CANCELLED", message="the task was cancelled")
+            self.finish(record, pb.TASK_STATE_CANCELLED, failure)
+
+    def retry(self, last: Record) -> None:
+        """Queue a task again, and the dependencies because of which it was cancelled."""
+        reopened = [last]
+        for record in reopened:
+            if record.task.failure.reason == "DEPENDENCY_FAILED":
+                failed = (d for d in record.dependencies if d.task.state in RETRYABLE)
+                reopened += failed
+            for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
+                record.task.ClearField(name)
+            record.task.callback_task_id = ""
+            record.task.state, record.delayed = pb.TASK_STATE_QUEUED, False
+        for record in reopened:
+            self._enter(record)
+
+    def _enter(self, record: Record) -> None:
+        record.open = {each for each in record.dependencies if not each.done}
+        failed = next((d for d in record.dependencies if d.task.state in RETRYABLE), None)
+        if failed and not record.request.after.always:
+            self.finish(record, pb.TASK_STATE_CANCELLED, _blame(record, failed))
+        else:
+            self.queue(record)
+
+    def _end(self, record: Record, state: pb.TaskState, failure: pb.Failure | None) -> None:
+        task = record.task
+        task.state = state
+        task.finish_time.GetCurrentTime()
+        task.ClearField("waiting")
+        if failure:
+            task.failure.reason, task.failure.message = failure.reason, failure.message
+        if record.request.HasField("on_finish"):
+            task.callback_task_id = self.add(_callback(record)).task.task_id
+        self.changed(record)
+
+
+def check(task: pb.EnqueueTask) -> None:
+    """Refuse what a balancer refuses whatever its settings are."""
+    after, metadata = task.after, task.metadata
+    size = sum(len(text.encode()) for pair in metadata.items() for text in pair)
+    alone = len(after.task_ids) == 1 and not (after.always or after.omit_results or task.payload)
+    rules = {
+        "FUNCTION": re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", task.function),
+        "TASK_ID": re.fullmatch(r"[A-Za-z0-9._:@-]{1,128}", task.task_id),
+        "PRIORITY": 0 <= task.priority <= 5,
+        "MAX_ATTEMPTS": 0 <= task.max_attempts <= 100,
+        "METADATA": len(metadata) <= 64 and size <= 16 << 10,
+        "KEY": len(task.key.encode()) <= 128 and not re.search(r"[\0-\x1f\x7f]", task.key),
+        "AFTER": len(set(after.task_ids)) == len(after.task_ids) and (alone or not after.pipe),
+    }
+    for reason, valid in rules.items():
+        if not valid:
+            name = reason.lower()
+            raise invalid(reason, f"invalid {name} {quote(getattr(task, name))}")
+
+
+def _content(task: pb.EnqueueTask) -> tuple[object, ...]:
+    return task.function, task.payload, task.key, task.on_finish, task.after
+
+
+def _new_task(request: pb.EnqueueTask) -> pb.Task:
+    task = pb.Task(
+        task_id=request.task_id,
+        function=request.function,
+        key=request.key,
+        priority=request.priority or 3,
+        max_attempts=request.max_attempts or 3,
+        metadata=dict(request.metadata),
+        after=request.after,
+        run_at=request.run_at,
+    )
+    task.enqueue_time.GetCurrentTime()
+    if delay := request.delay.ToNanoseconds():
+        task.run_at.FromNanoseconds(task.enqueue_time.ToNanoseconds() + delay)
+    return task
+
+
+def _blame(record: Record, dependency: Record) -> pb.Failure:
+    cause = record.task.cause.task_id = dependency.task.cause.task_id or dependency.task.task_id
+    return pb.Failure(reason="DEPENDENCY_FAILED", message=f"the task {cause} did not succeed")
+
+
+def _callback(record: Record) -> pb.EnqueueTask:
+    task, callback = record.task, record.request.on_finish
+    finished = {
+        "task-id": task.task_id,
+        "function": task.function,
+        "state": pb.TaskState.Name(task.state).removeprefix("TASK_STATE_"),
+        "reason": task.failure.reason,
+        "message": task.failure.message[:1024],
+        "cause-task-id": task.cause.task_id,
+    }
+    added = {f"finished-{name}": value for name, value in finished.items() if value}
+    return pb.EnqueueTask(
+        task_id=_options.new_id(),
+        function=callback.function,
+        payload=task.result,
+        metadata={**callback.metadata, **added},
+        key=task.key,
+        priority=task.priority,
+    )

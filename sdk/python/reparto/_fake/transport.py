@@ -1,0 +1,240 @@
+"""The `Transport` of a fake. It runs a task when someone waits for it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import heapq
+import re
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from google.protobuf.message import Message
+
+from .. import _options, _status
+from .._codecs import Content
+from .._errors import Code, NoVerdict
+from .._graphs import Graph
+from .._info import result_of
+from .._text import quote
+from ..v1 import task_pb2 as pb
+from .attempts import Attempt
+from .calls import TaskService
+from .schedules import ScheduleService
+from .tasks import Record, Tasks, invalid, wake
+
+if TYPE_CHECKING:
+    from .._worker import Worker
+
+M = TypeVar("M", bound=Message)
+
+_SUBMIT_TIMEOUT_MS = 300_000
+
+
+class FakeTransport:
+    """Any event loop and any thread may use it."""
+
+    def __init__(self, workers: Iterable[Worker]) -> None:
+        self.tasks = Tasks()
+        self.workers = list(workers)
+        self._services = {
+            "TaskService": TaskService(self.tasks),
+            "ScheduleService": ScheduleService(self.tasks),
+        }
+        self._closed = False
+
+    def close(self) -> None:
+        with self.tasks.lock:
+            self._closed = True
+            for record in self.tasks.history:
+                record.stop("WORKER_STOPPING")
+                wake(record.waiters)
+            wake(self.tasks.waiters)
+
+    async def submit(
+        self, function: str, payload: Content, returns: Any, options: _options.SubmitOptions
+    ) -> Any:
+        given = _options.stream_task(function, options)
+        task = pb.EnqueueTask(
+            function=function,
+            task_id=given.task_id or _options.new_id(),
+            metadata=dict(given.metadata),
+            key=given.key,
+            priority=given.priority,
+            max_attempts=given.max_attempts,
+        )
+        task.attempt_timeout.FromMilliseconds(given.attempt_timeout_ms)
+        task.time_to_live.FromMilliseconds(given.timeout_ms or _SUBMIT_TIMEOUT_MS)
+        record = self._add(task, payload, submitted=True)
+        try:
+            await self._complete(record)
+        finally:
+            with self.tasks.lock:
+                self.tasks.cancel(record)
+        return result_of(record.task, returns)
+
+    async def enqueue(self, task: pb.EnqueueTask, payload: Content, has_options: bool) -> str:
+        return self._add(task, payload).task.task_id
+
+    async def enqueue_graph(self, graph: Graph) -> str:
+        return [self._add(task, payload) for task, payload in graph][-1].task.task_id
+
+    async def enqueue_each(self, tasks: Graph) -> list[NoVerdict | None]:
+        errors: list[NoVerdict | None] = [None] * len(tasks)
+        for number, (task, payload) in enumerate(tasks):
+            try:
+                self._add(task, payload)
+            except NoVerdict as error:
+                errors[number] = error
+        return errors
+
+    async def run(self, task: pb.EnqueueTask, payload: Content, returns: Any) -> Any:
+        return await self.wait(self._add(task, payload).task.task_id, returns)
+
+    async def wait(self, task_id: str, returns: Any) -> Any:
+        await self._complete(record := self.tasks.find(task_id))
+        return result_of(record.task, returns)
+
+    async def call(self, method: str, request: Message, response: type[M]) -> M:
+        service, _, name = method.partition("/")
+        if not (answer := getattr(self._services[service], name, None)):
+            message = f"the fake has no {name}: use reparto.testing.balancer"
+            raise NoVerdict(Code.UNIMPLEMENTED, "FEATURE_MISSING", message)
+        with self.tasks.lock:
+            return cast(M, answer(request))
+
+    def stream(self, method: str, request: Any, response: type[M]) -> AsyncGenerator[Any, None]:
+        return self._output(request) if response is pb.ReadOutputResponse else self._watch(request)
+
+    async def drain(self, delayed: bool) -> None:
+        """Run one task after another: the most urgent first, and of those the oldest."""
+        with self.tasks.lock:
+            for record in self.tasks.history if delayed else ():
+                if record.delayed and not record.done:
+                    record.delayed = False
+                    self.tasks.queue(record)
+        due: list[tuple[int, int, Record]] = []
+        seen = 0
+        while True:
+            with self.tasks.lock:
+                for seq, record in enumerate(self.tasks.changes[seen:], seen):
+                    can_run = record.ready and not record.delayed and self._worker_of(record)
+                    if can_run or record.ctx:
+                        heapq.heappush(due, (record.task.priority, seq, record))
+                seen = len(self.tasks.changes)
+            if not due:
+                return
+            if not (record := heapq.heappop(due)[2]).open:
+                await self._complete(record)
+
+    def _add(self, task: pb.EnqueueTask, payload: Content, submitted: bool = False) -> Record:
+        task.payload = payload if isinstance(payload, bytes) else payload.read()
+        try:
+            with self.tasks.lock:
+                return self.tasks.add(task, submitted)
+        except NoVerdict as error:
+            raise _status.for_task(error, task.task_id) from None
+
+    def _worker_of(self, record: Record) -> Worker | None:
+        return next((w for w in self.workers if record.task.function in w._handlers), None)
+
+    def _next(self, waiters: list[asyncio.Future[None]]) -> asyncio.Future[None]:
+        """Return a future for the next change. The caller holds the lock."""
+        if self._closed:
+            raise _status.closed()
+        waiters.append(asyncio.get_running_loop().create_future())
+        return waiters[-1]
+
+    async def _complete(self, last: Record) -> None:
+        """Return when a task has its outcome. Run it and its dependencies, without their delays."""
+        stack = [last]
+        while stack and not last.done:
+            with self.tasks.lock:
+                if (record := stack[-1]).done:
+                    stack.pop()
+                    continue
+                if record.open:
+                    stack += (each for each in reversed(record.dependencies) if each in record.open)
+                    continue
+                if record.ready and not self._closed:
+                    if not (worker := self._worker_of(record)):
+                        raise _no_worker(record)
+                    Attempt(self.tasks, record, worker, self)
+                change = self._next(record.waiters)
+            await change
+
+    @contextlib.asynccontextmanager
+    async def _completing(self, records: list[Record]) -> AsyncIterator[asyncio.Task[None]]:
+        async def complete() -> None:
+            for record in records:
+                await self._complete(record)
+            await asyncio.Future()  # so it ends only with an error
+
+        task = asyncio.create_task(complete())
+        try:
+            yield task
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+    async def _output(self, request: pb.ReadOutputRequest) -> AsyncGenerator[Any, None]:
+        record, sent = self.tasks.find(request.task_id), 0
+        if not (position := re.fullmatch(r"(\d+):(\d+)", request.after or "0:0")):
+            raise invalid("AFTER", f"invalid after {quote(request.after)}: give a position")
+        last = int(position[1]), int(position[2])
+        kinds = {pb.OutputKind.Name(kind).rpartition("_")[2].lower() for kind in request.kinds}
+        async with self._completing([record] if request.follow else []) as completing:
+            while True:
+                with self.tasks.lock:
+                    items, sent = record.items[sent:], len(record.items)
+                    change = (
+                        self._next(record.waiters) if request.follow and not record.done else None
+                    )
+                for item in items:
+                    if (item.attempt, item.number) > last:
+                        restarted, last = 0 < last[0] < item.attempt, (item.attempt, item.number)
+                        wanted = not kinds or item.WhichOneof("content") in kinds
+                        yield pb.ReadOutputResponse(
+                            items=[item] * wanted,
+                            restarted=restarted,
+                            position=f"{last[0]}:{last[1]}",
+                        )
+                if not change:
+                    return
+                await _either(change, completing)
+
+    async def _watch(self, request: pb.WatchTasksRequest) -> AsyncGenerator[Any, None]:
+        tasks = self.tasks
+        with tasks.lock:
+            seq, ids = len(tasks.changes) + 1, request.task_ids
+            chosen = {tasks.stored[id]: None for id in ids if id in tasks.stored}
+            first = [
+                tasks.stored[id].task if id in tasks.stored else pb.Task(task_id=id) for id in ids
+            ]
+            responses = [pb.WatchTasksResponse(seq=seq, task=task) for task in first]
+        seq = request.after_seq if request.all and request.after_seq else seq
+        async with self._completing(list(chosen)) as completing:
+            while True:
+                with tasks.lock:
+                    for record in sorted(set(tasks.changes[seq - 1 :]), key=lambda r: r.seq):
+                        if record in chosen or request.all and not record.submitted:
+                            responses.append(
+                                pb.WatchTasksResponse(seq=record.seq, task=record.task)
+                            )
+                    seq, change = len(tasks.changes) + 1, self._next(tasks.waiters)
+                for response in responses:
+                    response.task.ClearField("metadata")
+                    yield response
+                responses.clear()
+                await _either(change, completing)
+
+
+async def _either(change: asyncio.Future[None], completing: asyncio.Task[None]) -> None:
+    await asyncio.wait([change, completing], return_when=asyncio.FIRST_COMPLETED)
+    if completing.done():
+        completing.result()
+
+
+def _no_worker(record: Record) -> NoVerdict:
+    message = f"the fake has no handler for {record.task.function}: pass it a Worker that has one"
+    return NoVerdict(Code.UNAVAILABLE, "NO_WORKER", message, task_id=record.task.task_id)

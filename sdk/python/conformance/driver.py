@@ -123,7 +123,7 @@ async def read_output(client: reparto.Client, op: Op) -> Op:
         if item.kind != "marker":
             fields = {name: getattr(item, name) for name in ("position", "kind", "text")}
             fields |= {"restarted": item.restarted, "skipped": item.skipped}
-            percent = round(item.progress.percent) if item.progress else 0
+            percent = item.progress.percent if item.progress else 0
             emit("item", call=op["call"], n=percent, **fields)
     return {}
 

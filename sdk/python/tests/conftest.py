@@ -74,10 +74,10 @@ def python():
     """Start Python programs, and end them after the test."""
     started = []
 
-    def start(*args, cwd=SDK, path=SDK):
+    def start(*args, cwd=SDK, path=SDK, **more):
         env, command = os.environ | {"PYTHONPATH": str(path)}, [sys.executable, "-u", *args]
         started.append(
-            subprocess.Popen(command, cwd=cwd, env=env, stdout=subprocess.PIPE, text=True)
+            subprocess.Popen(command, cwd=cwd, env=env, stdout=subprocess.PIPE, text=True, **more)
         )
         return started[-1]
 
@@ -114,7 +114,8 @@ def fake():
         class Methods(grpc.GenericRpcHandler):
             def service(self, details):
                 name = details.method.rpartition("/")[2]
-                kind = {"SubmitStream": "stream_stream", "WatchTasks": "unary_stream"}.get(name)
+                kinds = dict.fromkeys(["ReadOutput", "WatchTasks"], "unary_stream")
+                kind = {"SubmitStream": "stream_stream", **kinds}.get(name)
                 make = getattr(grpc, f"{kind or 'unary_unary'}_rpc_method_handler")
                 return make(methods.get(name, unknown), None, lambda m: m.SerializeToString())
 

@@ -95,7 +95,7 @@ async def flaky(ctx: Context, successful_attempt: int) -> int:
 
 
 def make_worker(address):
-    worker = Worker(address)
+    worker = Worker(address, drain_timeout=1)
     worker.task(grow)(lambda job: Job(job.width + 1))
     worker.task(coded)(lambda numbers: numbers * 2)
     worker.task("echo")(lambda payload: payload)
@@ -220,6 +220,7 @@ async def test_invalid_tasks_are_refused(client):
         ("MAX_ATTEMPTS", "f", {"max_attempts": 101}),
         ("KEY", "f", {"key": "\n"}),
         ("METADATA", "f", {"metadata": {"a": "x" * 20_000}}),
+        ("ON_FINISH_FUNCTION", "f", {"on_finish": Callback("a b")}),
         ("AFTER", "f", {"after": ["a", "a"]}),
         ("DEPENDENCY_NOT_FOUND", "f", {"after": "nobody"}),
     ]:

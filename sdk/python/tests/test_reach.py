@@ -161,7 +161,11 @@ async def test_variables_apply_without_an_address(tmp_path, monkeypatch):
     files = "-addext", "subjectAltName=DNS:balancers.test", "-out", cert, "-keyout", key
     await asyncio.to_thread(subprocess.run, [*command.split(), *files], check=True)
     with testing.balancer("--tls-cert", cert, "--tls-key", key) as secure:
-        variables = {"BALANCER": secure.address, "TLS_CA": cert, "TLS_SERVER_NAME": "balancers.test"}
+        variables = {
+            "BALANCER": secure.address,
+            "TLS_CA": cert,
+            "TLS_SERVER_NAME": "balancers.test",
+        }
         for name, value in variables.items():
             monkeypatch.setenv(f"REPARTO_{name}", value)
         worker = Worker()

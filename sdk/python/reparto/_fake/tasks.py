@@ -15,6 +15,8 @@ from ..v1 import task_pb2 as pb
 
 RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
 
+_FUNCTION = r"(?!_)[A-Za-z0-9._/-]{1,128}"
+
 
 @dataclass(eq=False)
 class Record:
@@ -172,7 +174,7 @@ def check(task: pb.EnqueueTask) -> None:
     size = sum(len(text.encode()) for pair in metadata.items() for text in pair)
     alone = len(after.task_ids) == 1 and not (after.always or after.omit_results or task.payload)
     rules = {
-        "FUNCTION": re.fullmatch(r"(?!_)[A-Za-z0-9._/-]{1,128}", task.function),
+        "FUNCTION": re.fullmatch(_FUNCTION, task.function),
         "TASK_ID": re.fullmatch(r"[A-Za-z0-9._:@-]{1,128}", task.task_id),
         "PRIORITY": 0 <= task.priority <= 5,
         "MAX_ATTEMPTS": 0 <= task.max_attempts <= 100,
@@ -184,6 +186,8 @@ def check(task: pb.EnqueueTask) -> None:
         if not valid:
             name = reason.lower()
             raise invalid(reason, f"invalid {name} {quote(getattr(task, name))}")
+    if task.HasField("on_finish") and not re.fullmatch(_FUNCTION, task.on_finish.function):
+        raise invalid("ON_FINISH_FUNCTION", f"invalid function {quote(task.on_finish.function)}")
 
 
 def _content(task: pb.EnqueueTask) -> tuple[object, ...]:

@@ -161,6 +161,7 @@ class FakeTransport:
                         raise _no_worker(record)
                     Attempt(self.tasks, record, worker, self)
                 change = self._next(record.waiters)
+                last.waiters.append(change)  # it may be cancelled while a dependency runs
             await change
 
     @contextlib.asynccontextmanager

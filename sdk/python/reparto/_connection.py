@@ -213,10 +213,14 @@ class Connection:
         task = await self._waits.finished(task_id)
         if task.content_withheld or not task.HasField("result_blob"):
             return result_of(task, returns)
-        request = payload_pb2.PrepareDownloadRequest(task_id=task_id)
+        return await self.content(task_id, returns)
+
+    async def content(self, task_id: str, returns: Any, *, payload: bool = False) -> Any:
+        """Download a task's result or payload from the blob store."""
+        request = payload_pb2.PrepareDownloadRequest(task_id=task_id, payload=payload)
         method, response = "PayloadService/PrepareDownload", payload_pb2.PrepareDownloadResponse
         for renewals_left in reversed(range(RENEWALS + 1)):
-            prepared = await self.unary.call(method, request, response, forever=True)
+            prepared = await self.unary.call(method, request, response, forever=not payload)
             try:
                 return await self._download(prepared.download, returns)
             except NoVerdict as error:

@@ -1,6 +1,7 @@
 """Joins concurrent calls of `enqueue` into batches."""
 
 import asyncio
+import math
 import time
 from collections import deque
 from dataclasses import dataclass
@@ -50,8 +51,12 @@ class Enqueuer:
     async def enqueue(
         self, task: pb.EnqueueTask, needs: tuple[str, ...], may_be_stored: bool = False
     ) -> None:
-        """Return when the task is stored. It must have an ID, so that it can be sent again."""
-        entry = _Entry(task, asyncio.Future(), time.monotonic(), needs, may_be_stored)
+        """Return when the task is stored. It must have an ID, so that it can be sent again.
+
+        One that `may_be_stored` may be running, so the connect timeout does not apply to it.
+        """
+        since = math.inf if may_be_stored else time.monotonic()
+        entry = _Entry(task, asyncio.Future(), since, needs, may_be_stored)
         self._waiting.append(entry)
         if len(self._senders) < _SENDERS:
             self._add_sender()
@@ -123,7 +128,7 @@ class Enqueuer:
 
     async def _send(self, batch: list[_Entry]) -> None:
         """Repeat the call until each task has its answer or its connect timeout has passed."""
-        waits = backoff(2)
+        waits, began = backoff(2), time.monotonic()
         store = _store_refusals.StoreRefusals(self._unary.connect_timeout.seconds)
         while batch := [entry for entry in batch if not entry.stored.done()]:
             if not (error := await self._try(batch)):
@@ -133,6 +138,8 @@ class Enqueuer:
                 continue
             may_be_stored = _status.may_have_arrived(error)
             wait = self._unary.next_wait(waits, error)
+            if any(entry.since == math.inf for entry in batch):
+                self._unary.log_retry("TaskService/Enqueue", error, began, wait)
             next_try, give_up = time.monotonic() + wait, self._unary.connect_timeout.end
             error = _status.no_connection(self._unary.endpoint.address, error)
             for entry in batch:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
@@ -87,6 +87,7 @@ class TaskInfo:
         lost_attempts: Those whose worker was lost.
         expire_at: When it expires if it has no outcome.
         forget_at: When the balancer deletes it, once it has its outcome.
+        payload: Only from `Client.get` with `payload=True`, and if you may see it.
     """
 
     id: str
@@ -112,6 +113,7 @@ class TaskInfo:
     lost_attempts: int = 0
     expire_at: datetime | None = None
     forget_at: datetime | None = None
+    payload: bytes | None = field(default=None, repr=False)
 
     @property
     def done(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 from collections.abc import AsyncGenerator, Iterable
 from typing import TYPE_CHECKING, Any
 
@@ -24,10 +25,21 @@ _PAGE = 1000
 
 class _Queries(_Base):
     @_keywords.checked
-    async def get(self, id: str) -> TaskInfo:
-        """Return the state of an enqueued task, or raise `NoVerdict` (TASK_NOT_FOUND)."""
-        call, request = self._transport().call, pb.GetTaskRequest(task_id=id, blobs=True)
-        return info_of((await call("TaskService/GetTask", request, pb.GetTaskResponse)).task)
+    async def get(self, id: str, *, payload: bool = False) -> TaskInfo:
+        """Return the state of an enqueued task, or raise `NoVerdict` (TASK_NOT_FOUND).
+
+        Args:
+            payload: Also read its payload into memory, from the blob store too.
+        """
+        view = pb.TASK_VIEW_FULL if payload else pb.TASK_VIEW_UNSPECIFIED
+        call, request = self._transport().call, pb.GetTaskRequest(task_id=id, view=view, blobs=True)
+        task = (await call("TaskService/GetTask", request, pb.GetTaskResponse)).task
+        if not payload or task.content_withheld:
+            return info_of(task)
+        content = task.payload
+        if task.HasField("payload_blob"):
+            content = await self._connect().content(id, bytes, payload=True)
+        return dataclasses.replace(info_of(task), payload=content)
 
     @_keywords.checked
     async def cancel(self, id: str) -> TaskInfo:

@@ -25,9 +25,9 @@ class _SyncQueries:
         self._background = Background(client)
 
     @_keywords.checked
-    def get(self, id: str) -> TaskInfo:
+    def get(self, id: str, *, payload: bool = False) -> TaskInfo:
         """Return the state of an enqueued task; see `Client.get`."""
-        return self._block(lambda: self._client.get(id))
+        return self._block(lambda: self._client.get(id, payload=payload))
 
     @_keywords.checked
     def cancel(self, id: str) -> TaskInfo:

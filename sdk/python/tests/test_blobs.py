@@ -27,7 +27,8 @@ def flags(tmp_path):
 async def test_large_bytes_travel_by_reference(client, worker):
     data = os.urandom(5 << 20)
     async with worker:
-        results = await client.submit("echo", data), await client.run("echo", data)
+        results = await client.submit("echo", data), await client.run("echo", data, id="a")
+    results += ((await client.get("a", payload=True)).payload,)
     assert all(result == data for result in results)
 
 

@@ -161,6 +161,8 @@ async def test_typed_functions_have_typed_results(client):
     id = await client.enqueue(grow, Job(2))
     assert await client.wait(id) == await client.wait(str(id), returns=grow) == Job(3)
     assert await client.wait(str(id)) == await client.wait(id, returns=bytes) == b'{"width":3}'
+    assert (await client.get(id, payload=True)).payload == b'{"width":2}'
+    assert (await client.get(id)).payload is None
     with await client.submit("echo", b"x", returns=BinaryIO) as file:
         assert file.read() == b"x"
     with pytest.raises(TaskFailed, match="INVALID_PAYLOAD"):

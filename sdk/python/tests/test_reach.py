@@ -112,6 +112,22 @@ async def test_run_is_one_call_and_falls_back_to_enqueue(fake):
             assert await client.run("f") == b"x"
 
 
+async def test_run_outlasts_the_connect_timeout_once_its_task_may_be_stored(
+    balancer, proxy, client, worker, caplog
+):
+    proxy.target = balancer.address
+    async with Client(proxy.address, connect_timeout=1) as hasty:
+        running = asyncio.create_task(hasty.run("echo", "x"))
+        while not [task async for task in client.list()] and not running.done():
+            await asyncio.sleep(0.01)
+        proxy.target = None
+        proxy.cut()
+        await until(lambda: "trying again" in caplog.text or running.done())
+        proxy.target = balancer.address
+        async with worker:
+            assert await running == b"x"
+
+
 async def test_calls_continue_over_pages_and_batches(client, fake, monkeypatch):
     ids = await client.enqueue_many(Step("absent", n) for n in range(1001))
     monkeypatch.setattr(_queries, "_PAGE", 400)

@@ -14,7 +14,9 @@ class TaskService:
         self._tasks = tasks
 
     def GetTask(self, request: pb.GetTaskRequest) -> pb.GetTaskResponse:
-        return pb.GetTaskResponse(task=self._tasks.find(request.task_id).task)
+        response = pb.GetTaskResponse(task=(record := self._tasks.find(request.task_id)).task)
+        response.task.payload = record.request.payload
+        return response
 
     def CancelTask(self, request: pb.CancelTaskRequest) -> pb.CancelTaskResponse:
         self._tasks.cancel(record := self._tasks.find(request.task_id))

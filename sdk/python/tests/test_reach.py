@@ -118,8 +118,7 @@ async def test_run_outlasts_the_connect_timeout_once_its_task_may_be_stored(
     proxy.target = balancer.address
     async with Client(proxy.address, connect_timeout=1) as hasty:
         running = asyncio.create_task(hasty.run("echo", "x"))
-        while not [task async for task in client.list()] and not running.done():
-            await asyncio.sleep(0.01)
+        await anext(client.watch(after=1))
         proxy.target = None
         proxy.cut()
         await until(lambda: "trying again" in caplog.text or running.done())

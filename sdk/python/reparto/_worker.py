@@ -14,7 +14,7 @@ from typing import Any, Callable, Iterator, Mapping, TypeVar, overload
 
 from . import _environment, _green, _keywords, _lookup, _reload, _source
 from ._codecs import Codec
-from ._endpoint import TLS, Endpoint, refuse_fork
+from ._endpoint import TLS, refuse_fork
 from ._environment import DEFAULT_ADDRESS
 from ._errors import WorkerError
 from ._function import Function, Implements, Target, register

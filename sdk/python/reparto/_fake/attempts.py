@@ -116,7 +116,8 @@ class Attempt:
             stack.callback(loop.call_later(ctx.time_remaining, stop, ctx._timeout_reason()).cancel)
             ctx._interruptible = True
             ctx.raise_if_cancelled()
-            return cast(bytes, await executor.run(self._handler, ctx))
+            result = await executor.run(self._handler, ctx)
+        return cast(bytes, result)
 
     def _conclude(self, outcome: bytes | pb.Failure) -> None:
         tasks, record, task = self._tasks, self._record, self._record.task

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { startBalancer } from "../dist/testing.js";
 import { balancerBinary, startRedis } from "./harness.mjs";
 
-const [tasks = 1000, rate = 50, seconds = 10] = process.argv.slice(2).map(Number);
+const [tasks = 1000, rate = 50, seconds = 5] = process.argv.slice(2).map(Number);
 const directory = mkdtempSync(join(tmpdir(), "reparto-bench-"));
 const redis = await startRedis("--dir", directory, "--appendonly", "yes");
 const { grpc: balancer, stop } = await startBalancer({

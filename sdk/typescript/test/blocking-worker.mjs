@@ -43,6 +43,9 @@ const endings = {
   segfault: () => process.kill(process.pid, "SIGSEGV"),
   exit: () => (console.error("last words"), process.exit(3)),
   stray: () => new Promise(() => setTimeout(() => JSON.parse("{"))),
+  heap() {
+    for (let i = 0; i < 500; i++) leaked.push(new Array(1 << 17).fill(i + 0.5));
+  },
   buffers() {
     for (let i = 0; i < 64; i++) leaked.push(Buffer.alloc(8 << 20, 1));
     blockUntil("");

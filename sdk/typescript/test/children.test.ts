@@ -64,6 +64,15 @@ test("a crash, an overrun, a cancel and a timeout each end one process and one a
   expect(await neighbour).toMatchObject({ attempt: 1 });
 });
 
+test("a child that fills its heap fails with MEMORY_EXCEEDED, and a stack has a child's last words", async () => {
+  const b = await balancer();
+  const c = client(b.grpc);
+  node("--max-old-space-size=48", PROGRAM, json({ balancer: b.grpc, slots: 1 }));
+  await expect(c.submit("end", "heap")).rejects.toMatchObject({ reason: "MEMORY_EXCEEDED" });
+  await expect(c.run("end", "exit", { id: "exits" })).rejects.toThrow("code 3");
+  expect((await c.get("exits")).attempts).toMatchObject([{ failure: { stack: "last words" } }]);
+});
+
 test("payloads, inputs, middleware and errors work in a child, which maxTasks replaces", async () => {
   const { c, w } = await start({ processes: { maxTasks: 4 } }, `--blobs=file:${directory()}`);
   const first = (await c.submit("pid", "")).text();

@@ -1,9 +1,11 @@
 // The exam covers resending and blocking. These tests cover what it can't know of this SDK.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { Worker } from "@reparto/sdk/node";
 import { call } from "@reparto/sdk/testing";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { scripted } from "./scripted.js";
+import { balancer, client, directory, logger, proxy } from "./setup.js";
 
 const texts = (values: unknown[]) => values.map((value) => Buffer.from(value as Uint8Array).toString());
 
@@ -101,3 +103,35 @@ test("captureConsole copies each line to its own task, and leaves the console as
   await worker.stop();
   expect(console.warn).toBe(printed);
 });
+
+test.each([0, 60_000])(
+  "after a cut and kill -9 of the balancer, no item is lost or repeated (stallTimeout %i)",
+  async (stallTimeout) => {
+    const flags = [`--store=file:${directory()}`, "--claim-window=2m", "--reconnect-window=2m"];
+    const first = await balancer(...flags);
+    const network = await proxy(first.grpc);
+    const troubles = new Map<number, () => unknown>([
+      [300, network.cut],
+      [
+        600,
+        async () => {
+          network.target = "http://127.0.0.1:2"; // another test may get the old port
+          await first.stop("SIGKILL");
+          network.target = (await balancer(...flags)).grpc;
+        },
+      ],
+    ]);
+    await using w = new Worker({ balancer: network.url, logger, stallTimeout, drainTimeout: 1 });
+    w.task("count", async (_, { emit }) => {
+      for (let i = 0; i < 900; i++) {
+        await emit(`${i}`.padEnd(900));
+        await troubles.get(i)?.();
+      }
+    });
+    w.run().catch(() => {}); // the test may end before the result is acknowledged
+    const c = client(network.url);
+    const seen = [];
+    for await (const item of c.output(await c.enqueue("count", ""))) seen.push(item.text().trim());
+    expect(seen).toEqual(Array.from({ length: 900 }, (_, i) => `${i}`));
+  },
+);

@@ -116,7 +116,8 @@ export class Client {
     checkNames.enqueue(options);
     const task = enqueueTask(fn, options);
     const payload = payloadOf(fn, input);
-    await this.#traced([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
+    if (!this.#caller.settings.tracing) await this.#enqueuer.one(task, payload, options.signal);
+    else await this.#traced([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
     return task.taskId;
   }
 

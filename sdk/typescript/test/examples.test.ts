@@ -1,7 +1,8 @@
+import { Retry, type WorkerContext } from "@reparto/sdk/node";
 import { context } from "esbuild";
 import { chromium } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
-import { balancer, client, directory, echo, node, proxy, worker } from "./setup.js";
+import { all, balancer, client, directory, echo, gate, node, proxy, worker } from "./setup.js";
 
 test("the examples for Node work together, and end by themselves", async () => {
   const b = await balancer();
@@ -60,5 +61,55 @@ test(
     expect(size).toBe(4e6);
     const stranger = await fetch(`${b.http}/blobs/x`, { headers: { Origin: "http://other.example" } });
     expect(stranger.headers.get("Access-Control-Allow-Origin")).toBeNull();
+  },
+);
+
+test(
+  "in Chromium, text streams into the page, and goes on after a reload, a cut and a retry",
+  { timeout: 240_000 },
+  async () => {
+    const origin = await serve();
+    const b = await balancer(`--http-origin=${origin}`);
+    const network = await proxy(b.http);
+    const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    page.setDefaultTimeout(90_000);
+    const shows = (name: string, text: string) =>
+      expect.poll(() => page.textContent(`[name=${name}]`)).toBe(text);
+
+    const [reloaded, cut] = [gate(), gate()];
+    const bytes = Buffer.from("<b>one</b> é two");
+    const scripted = worker(b.grpc, {
+      async dictate(task, context) {
+        const { emit } = context as WorkerContext;
+        if (task.attempt > 1) return emit("anew").then(() => "done");
+        await emit(bytes.subarray(0, 12)); // up to the middle of é
+        await reloaded.handler(task, context);
+        await emit(bytes.subarray(12));
+        await cut.handler(task, context);
+        throw new Retry("once more");
+      },
+    });
+    await page.goto(`${origin}/?port=${new URL(network.url).port}`);
+    await page.click("[name=dictate]");
+    await shows("words", "<b>one</b> ");
+    await page.reload();
+    await shows("words", "<b>one</b> ");
+    network.cut();
+    reloaded.release();
+    await shows("words", "<b>one</b> é two");
+    cut.release();
+    await shows("status", "done");
+    await shows("words", "anew");
+    expect(await all(client(b.grpc).list())).toHaveLength(1);
+
+    await scripted.stop();
+    node("examples/worker.mjs", b.grpc);
+    await page.fill("[name=text]", "uno dos");
+    await page.click("[name=dictate]");
+    await shows("status", "2 words");
+    await shows("words", "uno dos");
+    expect(await page.getAttribute("progress", "value")).toBe("100");
   },
 );

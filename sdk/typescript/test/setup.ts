@@ -41,6 +41,7 @@ export function worker(url: string, handlers: Record<string, Handler>, options: 
   for (const [name, handler] of Object.entries(handlers)) made.task(name, handler);
   made.run().catch(() => {}); // a test may end with unanswered tasks
   onTestFinished(() => made.stop());
+  return made;
 }
 
 export const echo: Handler = (task) => task.bytes();

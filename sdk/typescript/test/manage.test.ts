@@ -164,7 +164,7 @@ test("without an address, the variables of the command line name the balancer, t
   await expect(run()).rejects.toMatchObject({ reason: "BAD_TOKEN" });
 
   for (const [name, value] of Object.entries({
-    BALANCER: "a b",
+    BALANCER: "unix:/run/reparto.sock",
     INSECURE: "maybe",
     TLS_KEY: key,
     TLS_CA: `${cert}.none`,

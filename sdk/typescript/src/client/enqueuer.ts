@@ -87,7 +87,10 @@ export class Enqueuer {
   }
 
   async #parts(graph: Graph, signal?: AbortSignal): Promise<EnqueueTask[][]> {
-    for (const { task, payload } of graph) await this.contents.attach(task, payload, signal);
+    for (const { task, payload } of graph) {
+      await this.storing.before(task, signal);
+      await this.contents.attach(task, payload, signal);
+    }
     return split(graph.map(({ task }) => task));
   }
 }

@@ -14,7 +14,7 @@ import type { TlsOptions } from "./credentials.js";
 export function withVariables<T extends GrpcOptions>(options: T): T {
   if (options.balancer !== undefined) return options;
   const completed = { ...options };
-  completed.balancer = variable("BALANCER")?.replace(/^dns:\/\/\//, "");
+  completed.balancer = address();
   completed.tls ??= tlsOfVariables();
   completed.insecure ??= boolean("INSECURE");
   if (options.token === undefined && options.tokenFile === undefined) {
@@ -22,6 +22,16 @@ export function withVariables<T extends GrpcOptions>(options: T): T {
     if (!completed.tokenFile) completed.token = variable("TOKEN");
   }
   return completed;
+}
+
+function address(): string | undefined {
+  const value = variable("BALANCER");
+  // As a URL, "unix:/run/reparto.sock" would name the host "unix".
+  if (value && /^unix(-abstract)?:(?!\d+$)/.test(value))
+    throw new TypeError(
+      `invalid REPARTO_BALANCER ${quote(value)}: this SDK has no Unix sockets: set HOST:PORT`,
+    );
+  return value?.replace(/^dns:\/\/\//, "");
 }
 
 function tlsOfVariables(): TlsOptions | undefined {

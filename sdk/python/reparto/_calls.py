@@ -16,6 +16,7 @@ from ._function import (
     AnyFunction,
     Async,
     AsyncWithoutPayload,
+    C,
     Plain,
     PlainWithoutPayload,
     Returns,
@@ -58,11 +59,15 @@ class _Calls(_Results, _Queries):
         ...
 
     @overload
-    async def submit(self, function: AsyncWithoutPayload[R], **options: Unpack[SubmitOptions]) -> R:
+    async def submit(
+        self, function: AsyncWithoutPayload[R, C], **options: Unpack[SubmitOptions]
+    ) -> R:
         ...
 
     @overload
-    async def submit(self, function: PlainWithoutPayload[R], **options: Unpack[SubmitOptions]) -> R:
+    async def submit(
+        self, function: PlainWithoutPayload[R, C], **options: Unpack[SubmitOptions]
+    ) -> R:
         ...
 
     @overload
@@ -149,13 +154,13 @@ class _Calls(_Results, _Queries):
 
     @overload
     async def enqueue(
-        self, function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]
+        self, function: AsyncWithoutPayload[R, C], **options: Unpack[EnqueueOptions]
     ) -> TaskId[R]:
         ...
 
     @overload
     async def enqueue(
-        self, function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]
+        self, function: PlainWithoutPayload[R, C], **options: Unpack[EnqueueOptions]
     ) -> TaskId[R]:
         ...
 
@@ -217,11 +222,15 @@ class _Calls(_Results, _Queries):
         ...
 
     @overload
-    async def run(self, function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]) -> R:
+    async def run(
+        self, function: AsyncWithoutPayload[R, C], **options: Unpack[EnqueueOptions]
+    ) -> R:
         ...
 
     @overload
-    async def run(self, function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]) -> R:
+    async def run(
+        self, function: PlainWithoutPayload[R, C], **options: Unpack[EnqueueOptions]
+    ) -> R:
         ...
 
     @overload
@@ -304,7 +313,7 @@ class _Calls(_Results, _Queries):
         self,
         each: Plain[P, Any] | Step[Any] | str,
         items: Iterable[P],
-        join: AsyncWithoutPayload[R],
+        join: AsyncWithoutPayload[R, C],
         *,
         id: str | None = None,
     ) -> TaskId[R]:
@@ -315,7 +324,7 @@ class _Calls(_Results, _Queries):
         self,
         each: Plain[P, Any] | Step[Any] | str,
         items: Iterable[P],
-        join: PlainWithoutPayload[R],
+        join: PlainWithoutPayload[R, C],
         *,
         id: str | None = None,
     ) -> TaskId[R]:

@@ -4,27 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import weakref
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import (
-    TYPE_CHECKING,
-    Any,
-    Generic,
-    Protocol,
-    TypeAlias,
-    TypeVar,
-    Union,
-    cast,
-    get_args,
-    overload,
-)
+from typing import Any, Generic, Protocol, TypeAlias, TypeVar, Union, cast, get_args
 
 from . import _codecs, _keywords
 from ._codecs import Codec
 from ._text import quote
-
-if TYPE_CHECKING:
-    from ._context import Context
 
 P = TypeVar("P")
 R = TypeVar("R")
@@ -69,62 +55,27 @@ class TaskId(str, Generic[R_co]):
     _returns: Any = bytes
 
 
+class _HandlerContext(Protocol):
+    """Tells a `Context` from a payload. That class needs the client, and so this module."""
+
+    def child_id(self, name: str) -> str:
+        ...
+
+
+C = TypeVar("C", bound=_HandlerContext)
+
 # What stands for a typed function. One union for both kinds of handlers is too much for mypy.
 Async: TypeAlias = Union[
-    Function[P, R], Callable[[P], Awaitable[R]], Callable[["Context", P], Awaitable[R]]
+    Function[P, R], Callable[[P], Awaitable[R]], Callable[[Any, P], Awaitable[R]]
 ]
-Plain: TypeAlias = Union[Function[P, R], Callable[[P], R], Callable[["Context", P], R]]
+Plain: TypeAlias = Union[Function[P, R], Callable[[P], R], Callable[[Any, P], R]]
 AsyncWithoutPayload: TypeAlias = Union[
-    Function[None, R], Callable[[], Awaitable[R]], Callable[["Context"], Awaitable[R]]
+    Function[None, R], Callable[[], Awaitable[R]], Callable[[C], Awaitable[R]]
 ]
-PlainWithoutPayload: TypeAlias = Union[Callable[[], R], Callable[["Context"], R]]
+PlainWithoutPayload: TypeAlias = Union[Callable[[], R], Callable[[C], R]]
 AnyFunction: TypeAlias = Union[str, Function[Any, Any], Callable[..., Any]]
 #: The values of `returns=`.
 Returns: TypeAlias = Union[type[R], Codec[R], Function[Any, R]]
-
-
-class Implements(Protocol[P, R]):
-    """The decorator for a handler of a `Function[P, R]`. The first form that fits counts."""
-
-    @overload
-    def __call__(  # type: ignore[misc]
-        self, handler: Callable[[Context, P], Awaitable[R]], /
-    ) -> Callable[[Context, P], Coroutine[None, None, R]]:
-        ...
-
-    @overload
-    def __call__(  # type: ignore[misc]
-        self, handler: Callable[[P], Awaitable[R]], /
-    ) -> Callable[[P], Coroutine[None, None, R]]:
-        ...
-
-    @overload
-    def __call__(  # type: ignore[misc]
-        self, handler: Callable[[Context], Awaitable[R]], /
-    ) -> Callable[[Context], Coroutine[None, None, R]]:
-        ...
-
-    @overload
-    def __call__(  # type: ignore[misc]
-        self, handler: Callable[[], Awaitable[R]], /
-    ) -> Callable[[], Coroutine[None, None, R]]:
-        ...
-
-    @overload
-    def __call__(self, handler: Callable[[Context, P], R], /) -> Callable[[Context, P], R]:
-        ...
-
-    @overload
-    def __call__(self, handler: Callable[[P], R], /) -> Callable[[P], R]:  # type: ignore[misc]
-        ...
-
-    @overload
-    def __call__(self, handler: Callable[[Context], R], /) -> Callable[[Context], R]:
-        ...
-
-    @overload
-    def __call__(self, handler: Callable[[], R], /) -> Callable[[], R]:
-        ...
 
 
 class _Declared:

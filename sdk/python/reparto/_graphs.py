@@ -12,6 +12,7 @@ from ._function import (
     AnyFunction,
     Async,
     AsyncWithoutPayload,
+    C,
     Plain,
     PlainWithoutPayload,
     target_of,
@@ -49,7 +50,7 @@ class Step(Generic[R_co]):
 
     @overload
     def __init__(
-        self, function: AsyncWithoutPayload[R_co], **options: Unpack[EnqueueOptions]
+        self, function: AsyncWithoutPayload[R_co, C], **options: Unpack[EnqueueOptions]
     ) -> None:
         ...
 
@@ -59,7 +60,7 @@ class Step(Generic[R_co]):
 
     @overload
     def __init__(
-        self, function: PlainWithoutPayload[R_co], **options: Unpack[EnqueueOptions]
+        self, function: PlainWithoutPayload[R_co, C], **options: Unpack[EnqueueOptions]
     ) -> None:
         ...
 

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeAlias, Union
 
 from . import _keywords, _options, _schedule_info
-from ._function import AsyncWithoutPayload, PlainWithoutPayload
+from ._function import AsyncWithoutPayload, C, PlainWithoutPayload
 from ._graphs import Step
 from ._schedule_info import Overlap, ScheduleInfo, ScheduleOptions, ScheduleRun, Timing, info_of
 from ._transport import Transport, pages
@@ -16,7 +16,9 @@ from .v1 import schedule_pb2 as pb
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-ScheduledTask: TypeAlias = Union[Step[Any], str, AsyncWithoutPayload[Any], PlainWithoutPayload[Any]]
+ScheduledTask: TypeAlias = Union[
+    Step[Any], str, AsyncWithoutPayload[Any, C], PlainWithoutPayload[Any, C]
+]
 
 
 class Schedules:
@@ -26,7 +28,7 @@ class Schedules:
         self._transport = transport
 
     async def put(
-        self, id: str, task: ScheduledTask, **options: Unpack[ScheduleOptions]
+        self, id: str, task: ScheduledTask[C], **options: Unpack[ScheduleOptions]
     ) -> ScheduleInfo:
         """Create a schedule, or replace its whole definition::
 

@@ -12,6 +12,7 @@ from ._function import (
     DECLARED,
     Async,
     AsyncWithoutPayload,
+    C,
     Plain,
     PlainWithoutPayload,
     Returns,
@@ -55,11 +56,11 @@ class SyncClient(_SyncQueries):
         ...
 
     @overload
-    def submit(self, function: AsyncWithoutPayload[R], **options: Unpack[SubmitOptions]) -> R:
+    def submit(self, function: AsyncWithoutPayload[R, C], **options: Unpack[SubmitOptions]) -> R:
         ...
 
     @overload
-    def submit(self, function: PlainWithoutPayload[R], **options: Unpack[SubmitOptions]) -> R:
+    def submit(self, function: PlainWithoutPayload[R, C], **options: Unpack[SubmitOptions]) -> R:
         ...
 
     @overload
@@ -105,13 +106,13 @@ class SyncClient(_SyncQueries):
 
     @overload
     def enqueue(
-        self, function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]
+        self, function: AsyncWithoutPayload[R, C], **options: Unpack[EnqueueOptions]
     ) -> TaskId[R]:
         ...
 
     @overload
     def enqueue(
-        self, function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]
+        self, function: PlainWithoutPayload[R, C], **options: Unpack[EnqueueOptions]
     ) -> TaskId[R]:
         ...
 
@@ -141,11 +142,11 @@ class SyncClient(_SyncQueries):
         ...
 
     @overload
-    def run(self, function: AsyncWithoutPayload[R], **options: Unpack[EnqueueOptions]) -> R:
+    def run(self, function: AsyncWithoutPayload[R, C], **options: Unpack[EnqueueOptions]) -> R:
         ...
 
     @overload
-    def run(self, function: PlainWithoutPayload[R], **options: Unpack[EnqueueOptions]) -> R:
+    def run(self, function: PlainWithoutPayload[R, C], **options: Unpack[EnqueueOptions]) -> R:
         ...
 
     @overload
@@ -203,7 +204,7 @@ class SyncClient(_SyncQueries):
         self,
         each: Plain[P, Any] | Step[Any] | str,
         items: Iterable[P],
-        join: AsyncWithoutPayload[R],
+        join: AsyncWithoutPayload[R, C],
         *,
         id: str | None = None,
     ) -> TaskId[R]:
@@ -214,7 +215,7 @@ class SyncClient(_SyncQueries):
         self,
         each: Plain[P, Any] | Step[Any] | str,
         items: Iterable[P],
-        join: PlainWithoutPayload[R],
+        join: PlainWithoutPayload[R, C],
         *,
         id: str | None = None,
     ) -> TaskId[R]:

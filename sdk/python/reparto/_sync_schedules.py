@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from . import _keywords
 from ._background import Background
+from ._function import C
 from ._schedule_info import Overlap, ScheduleInfo, ScheduleOptions, ScheduleRun, Timing
 from ._schedules import ScheduledTask, Schedules
 
@@ -22,7 +23,9 @@ class SyncSchedules:
         self._schedules = schedules
         self._background = background
 
-    def put(self, id: str, task: ScheduledTask, **options: Unpack[ScheduleOptions]) -> ScheduleInfo:
+    def put(
+        self, id: str, task: ScheduledTask[C], **options: Unpack[ScheduleOptions]
+    ) -> ScheduleInfo:
         """Create or replace a schedule; see `Schedules.put`."""
         return self._background.block(lambda: self._schedules.put(id, task, **options))
 

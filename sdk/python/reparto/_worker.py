@@ -17,9 +17,10 @@ from ._codecs import Codec
 from ._endpoint import TLS, refuse_fork
 from ._environment import DEFAULT_ADDRESS
 from ._errors import WorkerError
-from ._function import Function, Implements, Target, register
+from ._function import Function, Target, register
 from ._handler import Handler
 from ._hooks import ErrorHook, Hooks, Middleware
+from ._implements import Implements
 from ._options import Backoff, ClientOptions
 from ._processes import limits
 from ._retry_policy import RetryOn, RetryPolicy

@@ -7,7 +7,7 @@ import contextlib
 import contextvars
 import sys
 import time
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from .. import _capture
 from .._answers import Answers
@@ -18,12 +18,10 @@ from .._failure import failure_of
 from .._handler_clients import HandlerClients
 from .._sync import SyncClient
 from .._transport import Transport
+from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
 from .tasks import Record, Tasks, wake
-
-if TYPE_CHECKING:
-    from .._worker import Worker
 
 WORKER_ID = "fake"
 

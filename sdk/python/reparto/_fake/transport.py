@@ -7,7 +7,7 @@ import contextlib
 import heapq
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from google.protobuf.message import Message
 
@@ -17,14 +17,12 @@ from .._errors import Code, NoVerdict
 from .._graphs import Graph
 from .._info import result_of
 from .._text import quote
+from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from .attempts import Attempt
 from .calls import TaskService
 from .schedules import ScheduleService
 from .tasks import Record, Tasks, invalid, wake
-
-if TYPE_CHECKING:
-    from .._worker import Worker
 
 M = TypeVar("M", bound=Message)
 

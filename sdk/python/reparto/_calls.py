@@ -17,6 +17,7 @@ from ._function import (
     Async,
     AsyncWithoutPayload,
     C,
+    Function,
     Plain,
     PlainWithoutPayload,
     Returns,
@@ -118,7 +119,10 @@ class _Calls(_Results, _Queries):
         """
         if type(function) is str:
             content = payload if type(payload) is bytes else _codecs.encode(payload)
-            returns = bytes if returns is DECLARED else result_type(returns, bytes)
+            if returns is DECLARED:
+                returns = bytes
+            elif isinstance(returns, Function):
+                returns = result_type(returns, bytes)
         else:
             target = target_of(function)
             function, content = target.name, target.encode(payload)

@@ -41,6 +41,7 @@ func (t *transaction) sort(entries []*entry) error {
 			continue
 		}
 		switch e.forget {
+		case nothing:
 		case always:
 			t.deleted = append(t.deleted, e.id)
 		case unfinished:

@@ -171,6 +171,7 @@ test("without an address, the variables of the command line name the balancer, t
   })) {
     vi.stubEnv(`REPARTO_${name}`, value);
     expect(() => createClient()).toThrow(`REPARTO_${name}`);
+    vi.stubEnv(`REPARTO_${name}`, "");
   }
 });
 

@@ -8,6 +8,7 @@ needs the packages celery and redis, and redis-server. The two take turns; a rat
 import argparse
 import asyncio
 import contextlib
+import gc
 import os
 import signal
 import subprocess
@@ -116,6 +117,7 @@ def measure(args: argparse.Namespace, steps: int, max_tasks: int | None) -> list
         app = celery_app(f"redis+socket://{socket}")
         stack.enter_context(running(*ours, address=address))
         stack.enter_context(running(*theirs, address=f"redis+socket://{socket}"))
+        stack.callback(gc.collect)  # the finalizers of Celery's results need Redis
         contenders = [
             lambda seconds: asyncio.run(reparto_turn(address, steps, seconds)),
             lambda seconds: celery_turn(app, steps, seconds),

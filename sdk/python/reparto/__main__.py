@@ -17,7 +17,7 @@ def _parser() -> argparse.ArgumentParser:
         prog="python -m reparto",
         description=__doc__,
         epilog="A flag replaces the Worker's argument of that name. A Worker without an address "
-        "or credentials reads REPARTO_BALANCER, REPARTO_TOKEN and the command line's other variables.",
+        "or credentials reads REPARTO_BALANCER, REPARTO_TOKEN and the client's other variables.",
         allow_abbrev=False,
     )
     add = parser.add_argument

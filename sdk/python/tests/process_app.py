@@ -1,4 +1,4 @@
-"""The worker that test_processes.py runs. Its balancer is in the variable BALANCER."""
+"""The worker that test_processes.py runs."""
 
 import asyncio
 import ctypes
@@ -18,7 +18,7 @@ if Path("broken").exists():
         starts.write(".")
     raise ImportError("a bad deploy")
 
-worker = Worker(os.environ["BALANCER"], capture_logs=True)
+worker = Worker(capture_logs=True)
 
 
 def mark(name, pid=None):

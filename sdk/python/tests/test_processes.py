@@ -17,11 +17,13 @@ from reparto.v1 import task_pb2 as pb
 
 
 @pytest.fixture
-def start(balancer, tmp_path):
+def start(balancer, tmp_path, tmp_path_factory):
     """Start Python in a directory with app.py. Its output goes to the file "log" there."""
     shutil.copy(SDK / "tests/process_app.py", tmp_path / "app.py")
     path = os.pathsep.join(filter(None, [str(SDK), os.environ.get("PYTHONPATH")]))
-    env, started = os.environ | {"PYTHONPATH": path, "BALANCER": balancer.address}, []
+    env, started = os.environ | {"PYTHONPATH": path, "REPARTO_BALANCER": balancer.address}, []
+    env.pop("PYTHONDONTWRITEBYTECODE", None)  # each process would compile the SDK again
+    env["PYTHONPYCACHEPREFIX"] = str(tmp_path_factory.getbasetemp() / "compiled")
 
     def start(*args):
         with (tmp_path / "log").open("w") as log:
@@ -102,6 +104,7 @@ async def test_cancel_and_timeout_end_the_process(serve, client, tmp_path):
     grandchild = await marked(tmp_path / "grandchild")
     await until(lambda: is_gone(grandchild))
     assert (tmp_path / "tidied").exists()
+    assert "of stuck has not stopped after CANCELLED" in (tmp_path / "log").read_text()
     with pytest.raises(TaskFailed, match="ATTEMPT_TIMEOUT"):
         await client.run("stuck", attempt_timeout="200ms", max_attempts=1)
     await client.submit("pid")
@@ -186,7 +189,7 @@ async def test_processes_that_no_longer_start_end_the_worker(serve, client, tmp_
 
 SCRIPT = """
 import os, reparto
-worker = reparto.Worker(os.environ["BALANCER"], processes=1)
+worker = reparto.Worker(processes=1)
 worker.task("ask")(lambda: f"one {os.getppid()}")
 """
 
@@ -205,7 +208,7 @@ async def test_script_has_processes(start, client, tmp_path, end):
     [
         ("__import__('asyncio').run(worker.serve())", "the import starts a worker"),
         ("if __name__ == '__main__': worker.task('b')(lambda: 1); worker.run()", "handler for b"),
-        ("if __name__ != '__main__': os.abort()\nworker.run()", "ended by SIGABRT"),
+        ("if __name__ != '__main__': os._exit(7)\nworker.run()", "exited with status 7"),
         ("[worker, (worker := None)][0].run()", "in a variable at the top level"),
     ],
 )
@@ -217,7 +220,7 @@ async def test_script_that_children_cannot_import_is_refused(start, tmp_path, en
 
 @pytest.mark.parametrize("from_code", [False, True])
 async def test_reload_follows_edits_and_outlasts_a_syntax_error(start, client, tmp_path, from_code):
-    text = SCRIPT + "worker.run(reload=True)" if from_code else SCRIPT.replace(", processes=1", "")
+    text = SCRIPT + "worker.run(reload=True)" if from_code else SCRIPT.replace("processes=1", "")
     (script := tmp_path / "script.py").write_text(text)
     worker = start(*(["script.py"] if from_code else ["-m", "reparto", "script", "--reload"]))
     assert (await client.submit("ask")).startswith(b"one")

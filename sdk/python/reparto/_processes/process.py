@@ -24,6 +24,8 @@ from ..v1 import worker_pb2 as pb
 from .pipe import ParentEnd
 from .spawn import describe_exit, interpreter, spawn
 
+log = logging.getLogger("reparto")
+
 _CANCEL_GRACE = 0.5  # seconds for a cancelled handler to clean up; a stopping worker waits for 1
 _EXIT_GRACE = 5.0  # seconds for atexit, where a tracer sends its last spans
 _MEMORY_PERIOD = 0.025
@@ -144,7 +146,9 @@ class Process:
         self._loop.call_later(_CANCEL_GRACE, self._kill_if_busy)
 
     def _kill_if_busy(self) -> None:
-        if self._ctx:
+        if ctx := self._ctx:
+            message = "killing process %d, whose task %s of %s has not stopped after %s"
+            log.warning(message, self.pid, ctx.task_id, ctx.function, ctx.cancel_reason)
             self.kill()
 
     def _receive(self, kind: str, *fields: Any) -> None:

@@ -6,7 +6,7 @@ import logging
 import sys
 from typing import NoReturn
 
-from . import _reload, _source
+from . import _loading, _reload, _source
 from ._errors import WorkerError
 from ._processes import limits
 from ._worker import Worker
@@ -36,7 +36,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _refuse_run(worker: Worker) -> NoReturn:
-    raise _source.LoadError(
+    raise _loading.LoadError(
         'the module runs a worker when it is imported: put that under `if __name__ == "__main__":`'
     )
 
@@ -72,13 +72,13 @@ def main() -> int:
             limits.checked(processes, args.max_tasks, args.max_memory)
         if args.reload and not _reload.is_supervised():
             return _reload.supervise(_reload.directories([source.module]))
-        worker = source.load(on_run=_refuse_run)
+        worker = _loading.load(source, on_run=_refuse_run)
         _configure(worker, source, args)
     except ValueError as error:
         parser.error(_as_flags(error))
-    except _source.LoadError as error:
+    except _loading.LoadError as error:
         print(f"reparto: {error}", file=sys.stderr)
-        return 1 if isinstance(error, _source.ImportFailed) else _reload.USAGE
+        return 1 if isinstance(error, _loading.ImportFailed) else _reload.USAGE
     if not worker._handlers:
         parser.error(f'{args.worker} has no handlers: add one with @worker.task("name")')
     logging.basicConfig(

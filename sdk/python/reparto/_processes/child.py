@@ -17,7 +17,7 @@ import threading
 import traceback
 from typing import Any, NoReturn
 
-from .. import _green, _source
+from .. import _green, _loading, _source
 from .._pool import Pool
 from .._threads import OwnThread, post, resolve
 from .._worker import Worker
@@ -46,8 +46,8 @@ def main() -> None:
         sys.exit()
 
     try:
-        worker = _source.Source(**setup["source"]).load(on_run=serve)
-    except _source.LoadError as error:
+        worker = _loading.load(_source.Source(**setup["source"]), on_run=serve)
+    except _loading.LoadError as error:
         pipe.send("unfit", str(error))
     else:
         serve(worker)

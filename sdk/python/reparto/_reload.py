@@ -1,6 +1,7 @@
 """Runs this program's command again whenever one of its Python files changes."""
 
 import contextlib
+import functools
 import importlib.util
 import os
 import signal
@@ -13,6 +14,9 @@ from ._processes.spawn import STOP_SIGNALS, describe_exit, spawn
 #: The exit status for a mistake in the command, which no change of a file will correct.
 USAGE = 2
 
+#: Seconds in which signals count as one: a terminal and a launcher may both pass on one Ctrl-C.
+SAME_SIGNAL = 0.5
+
 _MARK = "_REPARTO_RELOADED"
 _PERIOD = 0.25
 _SKIPPED = "__pycache__", "node_modules", "site-packages"
@@ -20,8 +24,9 @@ _SKIPPED = "__pycache__", "node_modules", "site-packages"
 _Files = dict[str, tuple[int, int]]
 
 
+@functools.cache
 def is_supervised() -> bool:
-    """Report whether `supervise` has started this process. Only the first call can tell."""
+    """Report whether `supervise` has started this process. Its children don't inherit that."""
     return os.environ.pop(_MARK, None) is not None
 
 
@@ -56,11 +61,14 @@ class _Supervisor:
         self._roots = roots
         self._files = self._scan()
         self._pid = 0  # of the program, while it runs
-        self._stopping = False
+        self._stopping = 0.0  # since when
 
     def stop(self, number: int, frame: object) -> None:
-        self._stopping = True
-        self._signal(number)
+        if not self._stopping:
+            self._stopping = time.monotonic()
+            self._signal(number)
+        elif time.monotonic() - self._stopping > SAME_SIGNAL:
+            self._signal(signal.SIGKILL)
 
     def run(self) -> int:
         first = True

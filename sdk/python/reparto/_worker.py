@@ -39,7 +39,6 @@ M = TypeVar("M", bound=Middleware)
 H = TypeVar("H", bound=ErrorHook)
 
 _SLOTS = 64
-_SAME_SIGNAL = 0.5  # seconds; a terminal and a launcher may both pass on one Ctrl-C
 
 
 class Worker:
@@ -391,7 +390,7 @@ def check_function(function: str) -> None:
 @contextlib.contextmanager
 def _signals(stop: Callable[[], None]) -> Iterator[None]:
     """Handle signals outside the event loop, so that they work while it is blocked."""
-    pid, first = os.getpid(), 0.0
+    pid, first, supervised = os.getpid(), 0.0, _reload.is_supervised()
 
     def handle(number: int, frame: object) -> None:
         nonlocal first
@@ -400,11 +399,13 @@ def _signals(stop: Callable[[], None]) -> Iterator[None]:
         if not first:
             first = time.monotonic()
             stop()
-        elif time.monotonic() - first > _SAME_SIGNAL:
+        elif not supervised and time.monotonic() - first > _reload.SAME_SIGNAL:
             os._exit(128 + number)
 
     with contextlib.ExitStack() as restore:
         if threading.current_thread() is threading.main_thread():
             for number in signal.SIGINT, signal.SIGTERM:
-                restore.callback(signal.signal, number, signal.signal(number, handle))
+                before = signal.signal(number, handle)
+                # A supervisor's copy of a Ctrl-C may come late. It handles a second one itself.
+                restore.callback(signal.signal, number, signal.SIG_IGN if supervised else before)
         yield

@@ -39,6 +39,11 @@ func TestReasons_InTheCode_AreThoseOfTheContract(t *testing.T) {
 			used[strings.ReplaceAll(word, ".", "_")] = true
 		}
 	}
+	// Only workers with child processes send some reasons, and Go has none.
+	processes := read("sdk/python/reparto/_processes/process.py")
+	for _, word := range regexp.MustCompile(`"[A-Z_]+"`).FindAllString(processes, -1) {
+		used[strings.ToLower(word)] = true
+	}
 	constants := reasonConstant.FindAllStringSubmatch(read("gen/reason/reason.go"), -1)
 	if len(constants) == 0 {
 		t.Fatal("gen/reason has no constants")

@@ -7,12 +7,9 @@ import contextlib
 import dataclasses
 import os
 import re
-import signal
-import threading
-import time
-from typing import Any, Callable, Iterator, Mapping, TypeVar, overload
+from typing import Any, Callable, Mapping, TypeVar, overload
 
-from . import _environment, _green, _keywords, _lookup, _reload, _source
+from . import _environment, _green, _keywords, _lookup, _reload, _signals, _source
 from ._codecs import Codec
 from ._endpoint import TLS, refuse_fork
 from ._environment import DEFAULT_ADDRESS
@@ -276,7 +273,7 @@ class Worker:
         if asyncio._get_running_loop():
             raise RuntimeError("run would block the running event loop: use `await worker.serve()`")
         # Not asyncio.run, which would wait for ever for a handler that ignores cancellation.
-        with contextlib.closing(asyncio.new_event_loop()) as loop, _signals(self.stop):
+        with contextlib.closing(asyncio.new_event_loop()) as loop, _signals.handled(self.stop):
             try:
                 loop.run_until_complete(self.serve())
             finally:
@@ -385,27 +382,3 @@ def check_function(function: str) -> None:
             f"invalid function {quote(function)}: give 1 to 128 letters, digits and ._/- "
             "that don't begin with _"
         )
-
-
-@contextlib.contextmanager
-def _signals(stop: Callable[[], None]) -> Iterator[None]:
-    """Handle signals outside the event loop, so that they work while it is blocked."""
-    pid, first, supervised = os.getpid(), 0.0, _reload.is_supervised()
-
-    def handle(number: int, frame: object) -> None:
-        nonlocal first
-        if os.getpid() != pid:  # a forked child has no worker to drain
-            os._exit(128 + number)
-        if not first:
-            first = time.monotonic()
-            stop()
-        elif not supervised and time.monotonic() - first > _reload.SAME_SIGNAL:
-            os._exit(128 + number)
-
-    with contextlib.ExitStack() as restore:
-        if threading.current_thread() is threading.main_thread():
-            for number in signal.SIGINT, signal.SIGTERM:
-                before = signal.signal(number, handle)
-                # A supervisor's copy of a Ctrl-C may come late. It handles a second one itself.
-                restore.callback(signal.signal, number, signal.SIG_IGN if supervised else before)
-        yield

@@ -84,5 +84,5 @@ func answer(function string, payload []byte) ([]byte, *task.Failure) {
 			return []byte(strconv.Itoa(total)), nil
 		}
 	}
-	return nil, &task.Failure{Reason: "NOT_A_NUMBER", Message: "give numbers, with commas between them"}
+	return nil, &task.Failure{Reason: "NOT_A_NUMBER", Message: "give numbers, with commas between them", Stack: "sum.go:7"}
 }

@@ -67,7 +67,8 @@ func TestOverview_RealTrouble_LeadsToTheLineThatFailed(t *testing.T) {
 	w.wants("No problems found.")
 	b.trouble()
 	w.wants(problems...) // the open page has updated itself
-	w.press("Pause updates")
+	w.open("settings")
+	must(w, chromedp.Evaluate[chromedp.Void](`sessionStorage.setItem("paused", "yes")`)) // no page reloads under a click
 	for _, width := range []int64{1200, 390} {
 		must(w, chromedp.EmulateViewport(width, 800))
 		w.open("")

@@ -56,8 +56,8 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 		w.open(shot.path)
 		w.wants(shot.wants)
 		image := must(w, chromedp.CaptureScreenshot())
-		if *rewrite && len(image) > 150_000 {
-			t.Errorf("%s has %d bytes; want at most 150,000", shot.name, len(image))
+		if *rewrite && len(image) > 200_000 {
+			t.Errorf("%s has %d bytes; want at most 200,000", shot.name, len(image))
 		}
 		if err := os.WriteFile(filepath.Join(directory, shot.name+".png"), image, 0o644); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ def complete(address: str, given: ClientOptions) -> tuple[str, ClientOptions]:
     if not given.get("token") and not given.get("token_file"):
         options["token_file"] = _text("TOKEN_FILE")
         options["token"] = None if options["token_file"] else _text("TOKEN")
-    if not isinstance(given.get("tls"), TLS):
+    if given.get("tls") in (None, False, True, ""):  # an invalid value is for Endpoint to refuse
         tls = TLS(_text("TLS_CA"), _text("TLS_CERT"), _text("TLS_KEY"), _text("TLS_SERVER_NAME"))
         options["tls"] = tls if tls != TLS() else given.get("tls") or _flag("TLS")
     options["insecure"] = given.get("insecure") or _flag("INSECURE")

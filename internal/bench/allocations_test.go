@@ -71,16 +71,17 @@ func exceeding(now, limits map[string]allocated) (programs []string) {
 // add to that, so it is the least of some rounds. They end early once all are within the limits.
 func leastAllocations(t *testing.T, kind string, limits map[string]allocated) map[string]allocated {
 	t.Helper()
-	const tasks, rounds = 1000, 12
+	const warmup, tasks, rounds = 50, 500, 8
 	h := startHouse(t, "balancer", "sdk", 1, "")
 	least := map[string]allocated{}
 	for round := 0; round < rounds && (round == 0 || len(exceeding(least, limits)) > 0); round++ {
 		balancer, worker := h.broker.allocated(), h.workers[0].allocated()
-		s := h.measure(t, config{Kind: kind, InFlight: 1, Tasks: tasks})
+		s := h.measure(t, config{Kind: kind, InFlight: 1, Tasks: tasks, WarmupTasks: warmup})
 		for program, a := range map[string]allocated{
-			"client": s.Allocated, "balancer": h.broker.allocated().since(balancer), "worker": h.workers[0].allocated().since(worker),
+			"client":   s.Allocated.per(tasks),
+			"balancer": h.broker.allocated().since(balancer).per(warmup + tasks),
+			"worker":   h.workers[0].allocated().since(worker).per(warmup + tasks),
 		} {
-			a = allocated{math.Round(10*a.Objects/tasks) / 10, math.Round(a.Bytes / tasks)}
 			if before, ok := least[program]; ok {
 				a = allocated{min(a.Objects, before.Objects), min(a.Bytes, before.Bytes)}
 			}
@@ -98,4 +99,9 @@ func (p *process) allocated() (a allocated) {
 	}
 	p.expect("allocated", &a)
 	return a
+}
+
+// per returns the share of one task, rounded.
+func (a allocated) per(tasks float64) allocated {
+	return allocated{math.Round(10*a.Objects/tasks) / 10, math.Round(a.Bytes / tasks)}
 }

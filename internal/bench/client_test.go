@@ -107,6 +107,11 @@ func (l *load) run(ctx context.Context, c config, say func(string, any)) error {
 		goOn()
 		sleep(ctx, time.Duration(c.Warmup)*time.Millisecond)
 	}
+	for range c.WarmupTasks {
+		if _, err := l.do(ctx, 0); err != nil {
+			return err
+		}
+	}
 	say("go", nil)
 	l.measuring.Store(true)
 	before, began := allocatedSoFar(), time.Now()

@@ -44,6 +44,7 @@ type config struct {
 	// Warmup and Window are in milliseconds. If Tasks is set, the client ignores Window
 	// and stops after that number of tasks.
 	Warmup, Window, Tasks int
+	WarmupTasks           int // run before those, one at a time
 	Sessions, PerConn     int
 	Profile               string // path of the profile without its extension; empty: none
 }

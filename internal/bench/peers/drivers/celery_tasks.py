@@ -4,6 +4,7 @@ import json
 import os
 import sys
 import time
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 
 import celery
@@ -42,6 +43,7 @@ task = app.task(echo, name="echo")
 if role == "worker":
     celery.signals.worker_ready.connect(lambda **_: say("ready"), weak=False)
     os.environ["C_FORCE_ROOT"] = "1"
+    warnings.simplefilter("ignore")  # about running as root
     # Tasks run in the worker's own process, which is fastest for such short ones.
     flags = ["--pool=solo", "--prefetch-multiplier=0", "--without-mingle", "--without-gossip"]
     app.worker_main(["--quiet", "worker", "--logfile=/dev/null", *flags])

@@ -315,6 +315,7 @@ func (w *town) calls(theirs string) []row {
 		{"GET /v1/tasks", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks") }},
 		{"GET /v1/tasks/ID", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs) }},
 		{"GET /v1/tasks/ID/events", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs+"/events") }},
+		{"GET /v1/tasks/ID/output", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs+"/output?follow=false") }},
 		{"POST /v1/tasks/ID/cancel", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/cancel") }},
 		{"POST /v1/tasks/ID/retry", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/retry") }},
 		{"GET /v1/openapi.yaml", func(ctx context.Context) error { return w.get(ctx, "/v1/openapi.yaml") }},

@@ -11,10 +11,12 @@ import (
 
 func TestArchive_TasksWithNotes_KeepThem(t *testing.T) {
 	from, imported, copied := memory.New(), memory.New(), memory.New()
+	withOutput := storetest.Small("c", task.Failed)
+	withOutput.HasOutput = true
 	storetest.Write(t, from,
 		storetest.WithNotes(storetest.New(storetest.Noted("a", task.Scheduled)), "n1", "one", "n2", "two"),
 		storetest.New(storetest.Noted("b", task.Queued)),
-		storetest.WithNotes(storetest.New(storetest.Noted("c", task.Failed)), "n1", "other"))
+		storetest.WithNotes(storetest.New(withOutput), "n1", "other"))
 	var file bytes.Buffer
 	if _, err := Export(t.Context(), from, &file, func(Counts) {}); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/store/postgres/pgcold"
+	"reparto/internal/store/postgres/pgnotes"
 )
 
 // partitionDays is for how many days from today on there are partitions: one more than the
@@ -31,6 +32,9 @@ func (s *Store) runMaintenance() {
 		if n%60 == 0 && err == nil {
 			if err = s.partition(s.life, 0); err == nil {
 				err = s.deleteOutcomes(s.life)
+			}
+			if err == nil && s.HasNotes() {
+				err = pgnotes.Sweep(s.life, s.reads)
 			}
 		}
 		if err != nil && !failed && !broken(err) && s.life.Err() == nil { // the dispatcher logs broken connections

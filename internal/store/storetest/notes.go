@@ -75,6 +75,45 @@ func notesRanges(t T, b Backend) {
 	}
 }
 
+// notesAlone: a change with NotesOf needs no record, and leaves no notes without a task.
+func notesAlone(t T, b Backend) {
+	of := func(id string, pairs ...string) task.Change { return WithNotes(task.Change{NotesOf: id}, pairs...) }
+	later := func(state, was task.State) task.Change {
+		r := Small("a", state)
+		r.HasOutput = true
+		return Later(r, was)
+	}
+	Write(t, b, New(Small("a", task.Running)))
+	Write(t, b, of("a", "n1", "one", "n2", "old"), of("unknown", "n1", "one"), later(task.Running, task.Running))
+	Write(t, b, of("a", "n1", "", "n2", "older", "n3", "gone", "n3", ""), of("a", "n2", "two"))
+	WantNotes(t, b, "a", "n2", "two")
+	WantNotes(t, b, "unknown")
+	Write(t, b, of("a", "n4", "four"), later(task.Failed, task.Running))
+	Write(t, b, of("a", "n5", "too late"))
+	if b.Reopen != nil {
+		b.Store = b.Reopen()
+	}
+	WantNotes(t, b, "a", "n2", "two", "n4", "four")
+	Write(t, b, later(task.Running, task.Failed))
+	Write(t, b, of("a", "n2", ""), later(task.Succeeded, task.Running))
+	WantNotes(t, b, "a", "n4", "four")
+	Write(t, b, task.Change{Forget: "a", Was: task.Succeeded})
+	WantNotes(t, b, "a")
+}
+
+// notesPages: a query may begin at another name for each task, and limit their bytes.
+func notesPages(t T, b Backend) {
+	pairs := []string{"a", "111", "b", "222", "c", "333", "d", "444"}
+	Write(t, b, WithNotes(New(Noted("open", task.Queued)), pairs...), WithNotes(New(Noted("done", task.Failed)), pairs...))
+	notes := WithNotes(task.Change{}, pairs...).Notes
+	for bytes, n := range map[int]int{1: 1, 4: 1, 5: 2, 8: 2} {
+		found, err := b.Notes(t.Context(), task.NoteQuery{TaskIDs: []string{"open", "done"}, FromEach: []string{"", "b~"}, From: "b", Bytes: bytes})
+		if want := (map[string][]task.Note{"open": notes[1:][:n], "done": notes[2:][:n]}); err != nil || !reflect.DeepEqual(found, want) {
+			t.Errorf("%d bytes: %q, %v; want %q", bytes, found, err, want)
+		}
+	}
+}
+
 // notesDeleted: notes are deleted with their task, and only then.
 func notesDeleted(t T, b Backend) {
 	for _, c := range []struct {

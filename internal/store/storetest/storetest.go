@@ -98,6 +98,8 @@ var Cases = []Case{
 	{"notes are read by tasks and names", notesRanges},
 	{"notes are deleted with their task", notesDeleted},
 	{"notes are refused with their change", notesRefused},
+	{"notes change without the record of an unfinished task", notesAlone},
+	{"notes are read in pages, from a name for each task", notesPages},
 	{"a listing finds the tasks that wait", listWaiting},
 	{"what is given stays the caller's", ownership},
 	{"a listing descends, page by page", listPages},

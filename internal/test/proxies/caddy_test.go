@@ -24,16 +24,23 @@ func startCaddy(t *testing.T, balancer string) (clients, workers string) {
 // startCaddyWith is startCaddy for two balancers, and for a configuration that rewrite has changed.
 func startCaddyWith(t *testing.T, balancer1, balancer2 string, rewrite func(string) string) (clients, workers string) {
 	t.Helper()
+	p := runCaddy(t, balancer1, balancer2, rewrite)
+	return p.address, p.direct[0]
+}
+
+func runCaddy(t *testing.T, balancer1, balancer2 string, rewrite func(string) string) *proxy {
+	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "caddy", "Caddyfile"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	clients, workers = testkit.FreePort(t), testkit.FreePort(t)
+	clients, workers, web := testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)
 	text := rewrite(string(raw))
 	for _, change := range [][2]string{
 		{"{\n\tservers {\n", "{\n\tadmin off\n\tauto_https off\n\tservers {\n"},
 		{"http://:9090 ", "http://" + clients + " "}, {"http://:9091 ", "http://" + workers + " "}, {"http://:9092 ", "http://" + testkit.FreePort(t) + " "},
 		{"10.0.0.11:9090", balancer1}, {"10.0.0.12:9090", balancer2},
+		{"http://:8080 ", "http://" + web + " "}, {"10.0.0.11:8080", webOf(balancer1)}, {"10.0.0.12:8080", webOf(balancer2)},
 	} {
 		if !strings.Contains(text, change[0]) {
 			t.Fatalf("deploy/caddy/Caddyfile has no %q any more: change the test with it", change[0])
@@ -47,7 +54,7 @@ func startCaddyWith(t *testing.T, balancer1, balancer2 string, rewrite func(stri
 	}
 	cmd := exec.Command(testkit.Program(t, "caddy"), "run", "--config", config, "--adapter", "caddyfile")
 	cmd.Env = append(os.Environ(), "HOME="+dir)
-	testkit.Start(t, cmd)
+	p := &proxy{t: t, program: "caddy", address: clients, web: web, direct: [2]string{workers}, running: testkit.Start(t, cmd)}
 	for _, address := range []string{clients, workers} {
 		testkit.Eventually(t, "Caddy listens", func() bool {
 			c, err := net.DialTimeout("tcp", address, time.Second)
@@ -57,7 +64,7 @@ func startCaddyWith(t *testing.T, balancer1, balancer2 string, rewrite func(stri
 			return err == nil
 		})
 	}
-	return clients, workers
+	return p
 }
 
 func TestCaddy_AllCalls_Pass(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -43,15 +44,16 @@ func (e *Emitter) Connect(conn grpc.ClientConnInterface) {
 	if a := e.Task; a != nil {
 		r.Running = []*pb.RunningTask{{TaskId: a.GetTaskId(), Attempt: a.GetAttempt(), Token: a.GetToken()}}
 	}
-	ctx, cancel := context.WithTimeout(e.t.Context(), Patience)
-	e.t.Cleanup(cancel)
+	ctx, cancel := context.WithCancel(e.t.Context())
 	e.Disconnect = cancel
+	defer time.AfterFunc(Patience, cancel).Stop()
 	e.stream, _ = Register(ctx, e.t, conn, r)
 }
 
 // Await receives frames until one meets a condition.
 func (e *Emitter) Await(what string, meets func(*pb.WorkResponse) bool) {
 	e.t.Helper()
+	defer time.AfterFunc(Patience, e.Disconnect).Stop()
 	for {
 		frame, err := e.stream.Recv()
 		if err != nil {
@@ -134,14 +136,15 @@ type Transcript struct {
 
 	t      testing.TB
 	stream pb.TaskService_ReadOutputClient
+	end    func()
 	lines  []string
 }
 
 // ReadOutput makes the call, and returns once it is open.
 func ReadOutput(t testing.TB, conn grpc.ClientConnInterface, req *pb.ReadOutputRequest) *Transcript {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), Patience)
-	t.Cleanup(cancel)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer time.AfterFunc(Patience, cancel).Stop()
 	stream, err := pb.NewTaskServiceClient(conn).ReadOutput(ctx, req)
 	if err == nil {
 		_, err = stream.Recv()
@@ -149,11 +152,12 @@ func ReadOutput(t testing.TB, conn grpc.ClientConnInterface, req *pb.ReadOutputR
 	if err != nil {
 		t.Fatalf("read the output of %s: %v", req.GetTaskId(), err)
 	}
-	return &Transcript{t: t, stream: stream}
+	return &Transcript{t: t, stream: stream, end: cancel}
 }
 
 // Next returns the next line. An error of the call becomes a line too.
 func (r *Transcript) Next() string {
+	defer time.AfterFunc(Patience, r.end).Stop()
 	for len(r.lines) == 0 {
 		m, err := r.stream.Recv()
 		if errors.Is(err, io.EOF) {

@@ -53,11 +53,13 @@ FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m 
 	SELECT unnest($1::text[]) EXCEPT SELECT id FROM reparto.task WHERE id = ANY($1::text[]) AND length(record) > 0))`
 
 	// read takes the tasks ($1), the lowest name of each ($2), the name above the highest ($3), and
-	// the bytes after which the notes of a task end ($4).
+	// the bytes after which the notes of a task end ($4). NOT EXISTS spares an unfinished task the search
+	// in every partition.
 	read = `SELECT u.id, n.name, n.body FROM unnest($1::text[], $2::text[]) u (id, lowest), LATERAL (
 	SELECT name, body, sum(length(name) + length(body)) OVER (ORDER BY name ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM (
-		SELECT name, body FROM reparto.note WHERE task = ANY(ARRAY[u.id])
-		UNION ALL SELECT unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome WHERE id = ANY(ARRAY[u.id])) a
+		SELECT name, body FROM reparto.note WHERE task = ANY(ARRAY[u.id]) AND name >= u.lowest COLLATE "C"
+		UNION ALL SELECT unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome
+		WHERE id = ANY(ARRAY[u.id]) AND NOT EXISTS (SELECT FROM reparto.task WHERE id = ANY(ARRAY[u.id]) AND length(record) > 0)) a
 	WHERE name >= u.lowest COLLATE "C" AND ($3 = '' OR name < $3)) n
 WHERE $4::bigint = 0 OR coalesce(n.before, 0) < $4`
 )
@@ -154,6 +156,13 @@ func QueueDeletion(b *pgx.Batch, ids []string) {
 	if len(ids) > 0 {
 		b.Queue(deleteOrphans, ids)
 	}
+}
+
+// Sweep deletes the rows of tasks that are not unfinished. A balancer that knows no notes leaves those
+// when it finishes a task with output.
+func Sweep(ctx context.Context, db *pgxpool.Pool) error {
+	_, err := db.Exec(ctx, "DELETE FROM reparto.note n WHERE NOT EXISTS (SELECT FROM reparto.task t WHERE t.id = n.task)")
+	return err
 }
 
 // Read returns the selected notes of each task that has some, in ascending order of their names.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -28,9 +29,9 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 		return err
 	}
 	return s.stream(ctx, func(ctx context.Context) error {
-		o := &outputStream{s: s, id: req.GetTaskId(), send: send, changed: make(taskChanged, 1)}
+		o := &outputStream{s: s, id: req.GetTaskId(), send: send, changed: taskChanged{ready: make(chan struct{}, 1)}}
 		if req.GetFollow() {
-			defer s.backend.Follow(o.changed, dispatch.Followed{IDs: []string{o.id}})()
+			defer s.backend.Follow(&o.changed, dispatch.Followed{IDs: []string{o.id}})()
 		}
 		r, err := seen(ctx, s.backend, o.id)
 		if err != nil {
@@ -39,7 +40,7 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 		if selected.Kinds, err = visibleKinds(admission.From(ctx), r.Owner, selected.Kinds); err != nil {
 			return err
 		}
-		o.reader = s.backend.Outputs().Open(o.id, selected)
+		o.reader, o.owner = s.backend.Outputs().Open(o.id, selected), r.Owner
 		defer o.reader.Close()
 		return o.run(ctx, r, req.GetFollow())
 	})
@@ -82,26 +83,30 @@ func visibleKinds(who *admission.Caller, owner string, asked output.Kinds) (outp
 	return cmp.Or(asked, visible), nil
 }
 
-// taskChanged receives when a followed task has changed.
-type taskChanged chan struct{}
+// taskChanged has the latest change of a followed task.
+type taskChanged struct {
+	latest atomic.Pointer[task.Record]
+	ready  chan struct{}
+}
 
 // Changed implements dispatch.Follower.
-func (c taskChanged) Changed(*task.Record, time.Time) {
+func (c *taskChanged) Changed(r *task.Record, _ time.Time) {
+	c.latest.Store(r)
 	select {
-	case c <- struct{}{}:
+	case c.ready <- struct{}{}:
 	default:
 	}
 }
 
 // outputStream is one call of StreamOutput.
 type outputStream struct {
-	s        *Tasks
-	id       string
-	reader   *output.Reader
-	changed  taskChanged
-	send     func(*pb.ReadOutputResponse) error
-	sent     time.Time // when the last response was sent
-	position string    // that of the last response
+	s         *Tasks
+	id, owner string
+	reader    *output.Reader
+	changed   taskChanged
+	send      func(*pb.ReadOutputResponse) error
+	sent      time.Time // when the last response was sent
+	position  string    // that of the last response
 }
 
 // run sends the output. r is the task's present state.
@@ -156,8 +161,14 @@ func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
 	case <-time.After(left):
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
-	case <-o.changed:
-		r, err := seen(ctx, o.s.backend, o.id)
+	case <-o.changed.ready:
+		if r := o.changed.latest.Swap(nil); r != nil && r.State != task.None && !r.State.Terminal() && r.Owner == o.owner {
+			return r, nil
+		}
+		r, err := o.s.backend.Task(ctx, o.id) // it may have been retried since
+		if err == nil && r.Owner != o.owner { // or deleted, and its ID used again
+			err = dispatch.ErrTaskNotFound
+		}
 		if err != nil {
 			return nil, failed(ctx, o.s.log.log, err)
 		}

@@ -65,6 +65,7 @@ func measureOutput(b *testing.B, holder, door *linked) {
 		}
 		return err
 	})
+	l.round(b, func() { time.Sleep(*outputRound) }) // the first item of a task also writes its record
 	var alone, shares []float64
 	var streamed []time.Duration
 	var items int

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/output"
 )
 
 // committer holds what is on its way to the store, and writes it. Dispatcher.runCommitter drives
@@ -22,6 +23,7 @@ type committer struct {
 	running sync.WaitGroup
 	unsure  unsureCallbacks
 	page    payloadPage
+	outputs *output.Streams // has its own lock
 
 	next           *group                  // the group for the next write; nil if there is none
 	writing        *group                  // the group that is being written

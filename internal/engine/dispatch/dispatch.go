@@ -47,10 +47,9 @@ type Dispatcher struct {
 	logTasks bool // whether lines about single tasks are logged
 	id       string
 	ids      idGenerator
-	methods  methodTable     // has its own lock
-	follows  follows         // has its own lock
-	waits    *waits.Tracker  // has its own lock
-	outputs  *output.Streams // has its own lock
+	methods  methodTable    // has its own lock
+	follows  follows        // has its own lock
+	waits    *waits.Tracker // has its own lock
 
 	notices notices
 
@@ -102,7 +101,7 @@ func Open(o Options) (*Dispatcher, error) {
 		notices: newNotices(),
 	}
 	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, o.Log)
-	d.outputs = output.New(outputHolder{d}, o.Output)
+	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.relay = newRelay(d.reader.ctx, d)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
@@ -116,7 +115,7 @@ func Open(o Options) (*Dispatcher, error) {
 	d.phase.loops.Go(func() { d.clock.run(d.phase.stop, d.tick) })
 	if d.opt.Store != nil {
 		d.reader.goroutines.Go(func() { d.waits.Run(d.reader.ctx) })
-		d.reader.goroutines.Go(func() { d.outputs.Run(d.reader.ctx) })
+		d.reader.goroutines.Go(func() { d.committer.outputs.Run(d.reader.ctx) })
 	}
 	if d.opt.Forward != nil {
 		d.phase.loops.Go(d.runForwarder)

@@ -63,7 +63,6 @@ type outbox struct {
 	leave                    bool
 	leaving                  bool // a drain or leave notice was added: the worker leaves once it has its acks
 	acks                     ackQueue
-	outputAcks               outputAcks
 	sending                  bool      // a frame was taken and has not been sent yet
 	since                    time.Time // when that frame was taken, or the last one was sent
 }
@@ -157,8 +156,9 @@ const (
 // ackQueue holds the acknowledgements of an outbox.
 type ackQueue struct {
 	tokens []uint64
-	bytes  int  // the size of the results that they are about
-	due    bool // they are worth a frame of their own
+	bytes  int        // the size of the results that they are about
+	due    bool       // they are worth a frame of their own
+	output outputAcks // always due
 }
 
 func (q *ackQueue) add(tokens []uint64, bytes int) {
@@ -254,7 +254,7 @@ func (o *outbox) done(now time.Time) {
 func (o *outbox) takeAssigned(f *Frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending || len(o.outputAcks) > 0 {
+	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending || len(o.acks.output) > 0 {
 		o.signal()
 		return false
 	}
@@ -284,13 +284,13 @@ func (o *outbox) takeLocked(f *Frame) bool {
 	if o.drain && o.sent == o.assigned && o.sentLarge == o.assignedLarge && o.reserved == 0 {
 		f.Drain, f.ReconnectAfter, f.Leave, o.drain = true, o.reconnectAfter, o.leave, false
 	}
-	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat && len(o.outputAcks) == 0 {
+	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat && len(o.acks.output) == 0 {
 		return false
 	}
-	if len(o.outputAcks) > 0 {
-		o.outputAcks.take(f)
+	if len(o.acks.output) > 0 {
+		o.acks.output.take(f)
 	}
-	if o.acks.take(f); o.acks.due || len(o.outputAcks) > 0 {
+	if o.acks.take(f); o.acks.due || len(o.acks.output) > 0 {
 		o.signal()
 	}
 	f.Heartbeat, o.heartbeat = o.heartbeat, false

@@ -29,7 +29,7 @@ type OutputWaiter interface {
 }
 
 // Outputs returns the output of the durable tasks.
-func (d *Dispatcher) Outputs() *output.Streams { return d.outputs }
+func (d *Dispatcher) Outputs() *output.Streams { return d.committer.outputs }
 
 func (s *session) Output(all []Output) {
 	d := s.d
@@ -40,7 +40,7 @@ func (s *session) Output(all []Output) {
 			continue
 		}
 		if from, ok := s.acceptOutput(o.Token); ok {
-			d.outputs.Append(from, o.Items)
+			d.committer.outputs.Append(from, o.Items)
 		} else {
 			s.AckOutput(o.Token, o.Items[len(o.Items)-1].Number)
 		}
@@ -71,7 +71,7 @@ func (s *session) keepProgress(token uint64, p Progress) {
 		return
 	}
 	if from, ok := s.acceptOutput(token); ok {
-		s.d.outputs.SetProgress(from, output.NewProgress(p.Percent, p.Message))
+		s.d.committer.outputs.SetProgress(from, output.NewProgress(p.Percent, p.Message))
 		s.d.settle()
 	}
 }
@@ -90,7 +90,7 @@ func (d *Dispatcher) endOutput(r *Result) {
 		return
 	}
 	if from, ok := d.state.AcceptOutputEnd(r); ok {
-		d.outputs.End(output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: r.Token}, r.OutputItems)
+		d.committer.outputs.End(output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: r.Token}, r.OutputItems)
 	}
 }
 
@@ -105,9 +105,9 @@ func (d *Dispatcher) takesOutput(e *balance.Effect) bool {
 // takeOutput returns the output for a write of these changes, or nil. The caller holds d.mu.
 func (d *Dispatcher) takeOutput(changes []task.Change) *output.Write {
 	if len(changes) > 0 {
-		return d.outputs.Take(changes, writeBytes/4)
+		return d.committer.outputs.Take(changes, writeBytes/4)
 	}
-	return d.outputs.Take(nil, writeBytes)
+	return d.committer.outputs.Take(nil, writeBytes)
 }
 
 // writeWithOutput is like write, and also stores w, which may be nil.
@@ -155,11 +155,11 @@ type outputAcks map[uint64]uint64
 // AckOutput implements output.Acker.
 func (o *outbox) AckOutput(token, number uint64) {
 	o.mu.Lock()
-	if o.outputAcks == nil {
-		o.outputAcks = outputAcks{}
+	if o.acks.output == nil {
+		o.acks.output = outputAcks{}
 	}
-	if before, known := o.outputAcks[token]; known || len(o.outputAcks) < maxOutputAcks {
-		o.outputAcks[token] = max(before, number)
+	if before, known := o.acks.output[token]; known || len(o.acks.output) < maxOutputAcks {
+		o.acks.output[token] = max(before, number)
 	}
 	o.mu.Unlock()
 	select { // not signal, which ResultsAndNext suppresses

@@ -39,12 +39,11 @@ func (idleHolder) WriteSoon() {}
 func TestTake_MoreThanTheLimit_LeavesTheRestExceptForChangedTasks(t *testing.T) {
 	s := New(idleHolder{}, Options{})
 	for _, id := range []string{"a", "b", "c", "d"} {
-		s.Append(Source{TaskID: id, Attempt: 1, First: true}, []Item{{Position{Number: 1}, Data, make([]byte, 1000)}})
+		s.Append(Source{TaskID: id, Attempt: 1, First: true}, []Item{{Position{Number: 1}, Data, make([]byte, dueBytes)}})
 	}
-	s.tick()
 	changes := []task.Change{{Record: &task.Record{Task: task.Task{ID: "d", HasOutput: true}, State: task.Running}}}
 	for _, want := range []string{"a d", "b", "c"} {
-		w := s.Take(changes, 1000)
+		w := s.Take(changes, dueBytes)
 		var ids []string
 		for _, c := range w.Changes() {
 			ids = append(ids, c.NotesOf)

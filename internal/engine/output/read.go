@@ -85,7 +85,9 @@ func (r *Reader) Saw(rec *task.Record) {
 	}
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	r.stale = r.stale || rec.HasOutput
+	if w := r.st.w; rec.HasOutput && (w == nil || !w.started || w.ended) { // else all new items pass through here
+		r.stale = true
+	}
 }
 
 // Next returns the next Batch, or false if there is none now. It blocks only for the store.

@@ -4,14 +4,23 @@ import { readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { messageOf } from "../causes.js";
 import { quote } from "../check.js";
-import type { GrpcOptions } from "./connection.js";
+import type { Token } from "../token.js";
 import type { TlsOptions } from "./credentials.js";
+
+/** The options that have variables. */
+interface Access {
+  balancer?: string;
+  token?: Token;
+  tokenFile?: string;
+  tls?: TlsOptions;
+  insecure?: boolean;
+}
 
 /**
  * Completes options without an address from the environment. With an address it reads nothing, so that a token
  * never goes to another balancer than its own.
  */
-export function withVariables<T extends GrpcOptions>(options: T): T {
+export function withVariables<T extends Access>(options: T): T {
   if (options.balancer !== undefined) return options;
   const completed = { ...options };
   completed.balancer = address();

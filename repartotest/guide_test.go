@@ -17,8 +17,8 @@ import (
 
 	"reparto/client"
 	"reparto/repartotest"
-	"reparto/typed"
 	"reparto/worker"
+	"reparto/worker/typed"
 )
 
 // This file has the code of docs/guides/go.md and output.md.

@@ -18,7 +18,7 @@ var floors = [][]string{
 	{"gen"},
 	{"internal/core", "internal/wire", "internal/blob", "internal/host"},
 	{"internal/engine", "internal/store", "client", "worker"},
-	{"internal/api", "typed"},
+	{"internal/api"},
 	{"internal/border"},
 	{"internal/server", "internal/cli", "repartotest"},
 	{"cmd"},
@@ -61,7 +61,7 @@ var restrictions = []restriction{
 		why:   "gRPC and the public contract stop at the api",
 	},
 	{
-		in:       []string{"client/...", "worker/...", "typed"},
+		in:       []string{"client/...", "worker/..."},
 		never:    []string{"./...", "go.opentelemetry.io/otel/sdk/..."},
 		although: []string{"./gen/...", "./internal/wire/...", "./internal/blob", "./internal/blob/transfer", "./client/...", "./worker/..."},
 		why:      "programs outside import the SDKs, and must not link the balancer or a driver",

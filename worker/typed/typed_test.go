@@ -11,8 +11,8 @@ import (
 
 	"reparto/client"
 	"reparto/repartotest"
-	"reparto/typed"
 	"reparto/worker"
+	"reparto/worker/typed"
 )
 
 type (

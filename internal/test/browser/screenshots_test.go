@@ -38,12 +38,12 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 		name, path, colours, wants string
 		width, height              int64
 	}{
-		{"overview", "", "light", "keeps dying", 1200, 1000},
+		{"overview", "", "light", "keeps dying", 1200, 895},
 		{"function", "function?name=sleep", "dark", "Tasks per second", 1200, 760},
-		{"workers", "workers", "light", "shop-1", 1200, 360},
+		{"workers", "workers", "light", "shop-1", 1200, 312},
 		{"tasks", "tasks?state=FAILED", "light", "invoice-", 1200, 540},
-		{"task", "tasks/invoice-7", "light", "index out of range", 1200, 1100},
-		{"running", "tasks/report", "light", "About suppliers", 1200, 560},
+		{"task", "tasks/invoice-7", "light", "index out of range", 1200, 1066},
+		{"running", "tasks/report", "light", "About suppliers", 1200, 548},
 		{"phone", "tasks?state=FAILED", "light", "invoice-", 390, 780},
 		{"failures", "failures", "dark", "Delete", 1200, 260},
 		{"graph", "tasks/invoice", "light", "page-2", 1200, 760},

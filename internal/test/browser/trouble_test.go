@@ -145,6 +145,14 @@ func TestTask_Running_ShowsProgressLogAndOutputAsTheyGrow(t *testing.T) {
 	if !must(w, chromedp.Evaluate[bool](`window.sameLoad === true && !document.querySelector("main img, main script")`)) {
 		t.Error("the page was loaded again, or has taken text for markup")
 	}
+	add(strings.Repeat("stock\n", 40) + "suppliers")
+	w.wants("reading suppliers")
+	if !must(w, chromedp.Evaluate[bool](`{
+		const log = document.querySelector("pre.tail"), box = log.getBoundingClientRect(), text = log.firstChild.getBoundingClientRect();
+		text.top < box.top && text.bottom <= box.bottom;
+	}`)) {
+		t.Error("a long log is not scrolled to its end")
+	}
 	add("end")
 	w.wants(append(grown, "✓ succeeded", "done")...)
 }

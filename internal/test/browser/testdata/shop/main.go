@@ -47,7 +47,7 @@ func buildReport(ctx context.Context, t worker.Task) ([]byte, error) {
 				return []byte("done"), nil
 			}
 			worker.Log(ctx, "reading "+lines[sent])
-			worker.ReportProgress(ctx, float64(10*(sent+1)), fmt.Sprint("chapter ", sent+1))
+			worker.ReportProgress(ctx, min(99, float64(10*(sent+1))), fmt.Sprint("chapter ", sent+1))
 			if err := worker.Emit(ctx, []byte("About "+lines[sent]+". ")); err != nil {
 				return nil, err
 			}

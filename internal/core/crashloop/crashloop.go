@@ -12,8 +12,8 @@ package crashloop
 import (
 	"cmp"
 	"hash/fnv"
-	"net/netip"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -105,9 +105,13 @@ func (d *Detector) makeRoom() {
 	}
 }
 
+// hostOf removes the port from an address, if it has one.
 func hostOf(address string) string {
-	if a, err := netip.ParseAddrPort(address); err == nil {
-		return a.Addr().String()
+	if host, _, found := strings.Cut(address, "]:"); found {
+		return strings.TrimPrefix(host, "[")
+	}
+	if host, port, _ := strings.Cut(address, ":"); !strings.Contains(port, ":") {
+		return host
 	}
 	return address
 }

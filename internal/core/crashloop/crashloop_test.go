@@ -50,3 +50,11 @@ func TestDetector_ManyLosses_AreBoundedAndHideNoLoop(t *testing.T) {
 		t.Errorf("%v among %d workers", got, len(d.workers))
 	}
 }
+
+func TestHostOf_EachForm_HasNoPort(t *testing.T) {
+	for address, want := range map[string]string{"10.0.0.7:1": "10.0.0.7", "[::1]:1": "::1", "::1": "::1", "10.0.0.7": "10.0.0.7", "": ""} {
+		if got := hostOf(address); got != want {
+			t.Errorf("%q: got %q", address, got)
+		}
+	}
+}

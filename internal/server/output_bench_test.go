@@ -102,7 +102,9 @@ func (l *outputLoad) start(b *testing.B, holder, door *linked) {
 	b.Helper()
 	ctx, cancel := context.WithCancel(b.Context())
 	var readers sync.WaitGroup
-	holder.work(worker.Handlers{"emit": func(handling context.Context, _ worker.Task) ([]byte, error) { return nil, l.emit(handling, ctx.Done()) }}, *outputTasks)
+	holder.work(worker.Handlers{"emit": func(handling context.Context, _ worker.Task) ([]byte, error) {
+		return nil, l.emit(handling, ctx.Done())
+	}}, *outputTasks)
 	b.Cleanup(func() { cancel(); readers.Wait() })
 	for i := range *outputTasks {
 		id := fmt.Sprint("t", i)

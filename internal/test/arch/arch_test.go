@@ -18,7 +18,7 @@ var floors = [][]string{
 	{"gen"},
 	{"internal/core", "internal/wire", "internal/blob", "internal/host"},
 	{"internal/engine", "internal/store", "client", "worker"},
-	{"internal/api"},
+	{"internal/api", "worker/typed"},
 	{"internal/border"},
 	{"internal/server", "internal/cli", "repartotest"},
 	{"cmd"},
@@ -75,14 +75,14 @@ var restrictions = []restriction{
 
 // roomOf returns the room of a directory and its floor. An annex is above all floors.
 func roomOf(dir string) (room string, floor int, ok bool) {
-	for floor, rooms := range append(slices.Clone(floors), annexes) {
-		for _, room := range rooms {
-			if matches(dir, []string{room + "/..."}) {
-				return room, floor, true
+	for f, rooms := range append(slices.Clone(floors), annexes) {
+		for _, r := range rooms {
+			if len(r) > len(room) && matches(dir, []string{r + "/..."}) { // the innermost one counts
+				room, floor = r, f
 			}
 		}
 	}
-	return "", 0, false
+	return room, floor, room != ""
 }
 
 // checkImport returns why a non-test file in dir may not have this import; nil if it may.

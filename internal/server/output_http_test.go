@@ -167,6 +167,31 @@ func TestReadOutput_ClientDoesNotRead_IsEndedAndSlowsNoWorker(t *testing.T) {
 	}
 }
 
+func TestWork_TooManyItemsInAFrame_EndsOnlyThatSession(t *testing.T) {
+	s := withHTTP(t, Options{})
+	for _, n := range []int{16385, 1 << 20} { // the second is refused before it is decoded
+		stream, _ := testkit.Register(t.Context(), t, s.at.conn, &pb.Register{Functions: []string{"g"}, Slots: 1})
+		_ = stream.Send(&pb.WorkRequest{Output: []*pb.Output{{Token: 1, Items: slices.Repeat([]*pb.OutputItem{{}}, n)}}})
+		if _, err := stream.Recv(); status.Code(err) != codes.InvalidArgument {
+			t.Errorf("%d items: %v", n, err)
+		}
+	}
+	s.w.Finish(4, nil)
+	s.follow("2:4").Want("SUCCEEDED")
+}
+
+func TestWork_TokenOfAnotherWorker_AddsNoOutput(t *testing.T) {
+	s := withHTTP(t, Options{})
+	stream, _ := testkit.Register(t.Context(), t, s.at.conn, &pb.Register{Functions: []string{"f"}, Slots: 1})
+	item := &pb.OutputItem{Number: 5, Content: &pb.OutputItem_Log{Log: "forged"}}
+	_ = stream.Send(&pb.WorkRequest{Output: []*pb.Output{{Token: s.w.Task.GetToken(), Items: []*pb.OutputItem{item}}}})
+	if frame, err := stream.Recv(); len(frame.GetOutputAcks()) != 1 {
+		t.Fatalf("got %v, %v; want an acknowledgement", frame, err)
+	}
+	s.w.Send(5, "own")
+	s.follow("2:4").Want("2:5 own")
+}
+
 func TestReadOutput_BalancerStops_EndsTheStream(t *testing.T) {
 	s := withHTTP(t, Options{Store: "file:" + t.TempDir()})
 	r := s.follow("2:4")

@@ -55,7 +55,7 @@ func itemFromWire(from *pb.OutputItem) (it output.Item) {
 	case *pb.OutputItem_Log:
 		it.Kind, it.Body = output.Log, []byte(api.Cut(c.Log, output.MaxItem))
 	case *pb.OutputItem_Progress:
-		p := boundProgress(c.Progress.GetPercent(), c.Progress.GetMessage())
+		p := progressFromWire(c.Progress)
 		it = output.NewProgress(p.Percent, p.Message)
 	}
 	it.Number = from.GetNumber()

@@ -157,6 +157,13 @@ func (b *border) addTasks() {
 		}
 		return stream.Recv()
 	}, func() *pb.WatchTasksRequest { return &pb.WatchTasksRequest{} })
+	unary(b, "ReadOutput", func(r *pb.ReadOutputRequest) (*pb.ReadOutputResponse, error) {
+		stream, err := h.tasks.ReadOutput(h.ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		return stream.Recv()
+	}, func() *pb.ReadOutputRequest { return &pb.ReadOutputRequest{TaskId: "a"} })
 }
 
 func (b *border) addLimits() {
@@ -265,6 +272,7 @@ func TestStrings_OverlongInAnyRequest_AreRefused(t *testing.T) {
 	b := newBorder(t)
 	ignored := []string{"ReportTextPeers text_peers.adapter_id"}
 	elsewhere := []string{"Work task_results", "Work progress"} // covered by the next test
+	elsewhere = append(elsewhere, "Work output")                // see TestOutput_OverlongTexts_AreCut
 	elsewhere = append(elsewhere, notKeptOfSchedules...)
 	seen := 0
 	for _, file := range []protoreflect.FileDescriptor{pb.File_reparto_v1_task_proto, pb.File_reparto_v1_worker_proto, pb.File_reparto_v1_admin_proto, pb.File_reparto_v1_payload_proto, pb.File_reparto_v1_schedule_proto} {
@@ -305,7 +313,7 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 	all := stringsOf(m.ProtoReflect(), "")
 	all[n].set()
 	if w, ok := m.(*pb.WorkRequest); ok { // a first frame contains only the registration
-		w.TaskResults, w.Progress, w.Heartbeat, w.Drain = nil, nil, nil, nil
+		w.TaskResults, w.Progress, w.Output, w.Heartbeat, w.Drain = nil, nil, nil, nil, nil
 	}
 	if put, ok := m.(*pb.PutScheduleRequest); ok && !strings.Contains(path, ".after.") { // a schedule's task can't wait for others
 		put.Schedule.Task.After = nil
@@ -374,7 +382,16 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 7 {
-		t.Errorf("%d strings, want 7: look whether the new one is cut", seen)
+	if seen != 10 {
+		t.Errorf("%d strings, want 10: look whether the new one is cut", seen)
+	}
+}
+
+func TestOutput_OverlongTexts_AreCut(t *testing.T) {
+	long := strings.Repeat("x", 1<<20)
+	line := itemFromWire(&pb.OutputItem{Content: &pb.OutputItem_Log{Log: long}})
+	progress := itemFromWire(&pb.OutputItem{Content: &pb.OutputItem_Progress{Progress: &pb.TaskProgress{Message: long}}})
+	if _, message := progress.Progress(); len(line.Body) != 16<<10 || len(message) != maxProgressMessage {
+		t.Errorf("the line has %d bytes, and the message %d", len(line.Body), len(message))
 	}
 }

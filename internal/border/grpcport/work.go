@@ -160,7 +160,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 			}
 		}
 		for _, p := range frame.GetProgress() {
-			ses.Progress(p.GetToken(), boundProgress(p.GetPercent(), p.GetMessage()))
+			ses.Progress(p.GetToken(), progressFromWire(p))
 		}
 		results = results[:0]
 		for _, r := range frame.GetTaskResults() {
@@ -192,11 +192,18 @@ func clearResults(frame *pb.WorkRequest) {
 // maxProgressMessage is the length to which progress messages are cut, in bytes.
 const maxProgressMessage = 1024
 
-func boundProgress(percent float64, message string) dispatch.Progress {
+// progress is a pb.Progress or a pb.TaskProgress.
+type progress interface {
+	GetPercent() float64
+	GetMessage() string
+}
+
+func progressFromWire(p progress) dispatch.Progress {
+	percent := p.GetPercent()
 	if !(percent >= 0) { // also true for NaN
 		percent = 0
 	}
-	return dispatch.Progress{Percent: min(percent, 100), Message: api.Cut(message, maxProgressMessage)}
+	return dispatch.Progress{Percent: min(percent, 100), Message: api.Cut(p.GetMessage(), maxProgressMessage)}
 }
 
 // write sends the frames of the session. Nothing else sends on the stream.

@@ -176,9 +176,6 @@ func (o Options) validate() (Options, error) {
 	if o.StoreFull == nil {
 		o.StoreFull = func() error { return nil }
 	}
-	if o.TakesOutput == nil {
-		o.TakesOutput = func() bool { return true }
-	}
 	if o.OnStore == nil {
 		o.OnStore = func(error) {}
 	}

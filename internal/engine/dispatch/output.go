@@ -67,7 +67,7 @@ func (s *session) acceptOutput(token uint64) (output.Source, bool) {
 
 // keepProgress stores a progress report with a durable task. The caller holds d.mu.
 func (s *session) keepProgress(token uint64, p Progress) {
-	if p.Percent == 0 && p.Message == "" || !s.d.opt.TakesOutput() { // a peer also reports just the worker
+	if p.Percent == 0 && p.Message == "" || !s.d.opt.takesOutput() { // a peer also reports just the worker
 		return
 	}
 	if from, ok := s.acceptOutput(token); ok {
@@ -99,8 +99,10 @@ func (d *Dispatcher) takesOutput(e *balance.Effect) bool {
 	if e.Foreign {
 		return d.state.HasOutput(e.Ref)
 	}
-	return e.Durable && d.opt.TakesOutput()
+	return e.Durable && d.opt.takesOutput()
 }
+
+func (o *Options) takesOutput() bool { return o.TakesOutput == nil || o.TakesOutput() }
 
 // takeOutput returns the output for a write of these changes, or nil. The caller holds d.mu.
 func (d *Dispatcher) takeOutput(changes []task.Change) *output.Write {

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/output"
 	"reparto/internal/engine/payloads"
 	"reparto/internal/engine/scheduler"
 	"reparto/internal/store/memory"
@@ -49,6 +50,7 @@ func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	m.WatchLink(func() Link { return Link{} })
 	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} }, 0)
 	m.WatchBlobs(func() payloads.Counts { return payloads.Counts{} })
+	m.WatchOutput(func() output.Stats { return output.Stats{} })
 	m.HTTPRequest("GET /v1/tasks", 200, time.Second)
 	m.WatchCluster(Cluster{
 		Sharing:     func() dispatch.Sharing { return dispatch.Sharing{Held: []task.Journal{{ID: 1, Epoch: 1}}} },

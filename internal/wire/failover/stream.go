@@ -10,12 +10,14 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-// NewStream opens a stream. A balancer answers SubmitStream and WatchTasks at once: if their first
-// response takes too long, they fail with UNAVAILABLE, so that the caller opens another. The
-// caller must receive from such a stream, and cancel ctx when it is done with it.
+// NewStream opens a stream. A balancer answers SubmitStream, WatchTasks and ReadOutput at once: if
+// their first response takes too long, they fail with UNAVAILABLE, so that the caller opens another.
+// The caller must receive from such a stream, and cancel ctx when it is done with it.
 func (c *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	ctx = c.moves.context(ctx)
-	if method != pb.TaskService_SubmitStream_FullMethodName && method != pb.TaskService_WatchTasks_FullMethodName {
+	switch method {
+	case pb.TaskService_SubmitStream_FullMethodName, pb.TaskService_WatchTasks_FullMethodName, pb.TaskService_ReadOutput_FullMethodName:
+	default:
 		return c.conn.NewStream(ctx, desc, method, opts...)
 	}
 	s := &stream{conn: c, method: method}

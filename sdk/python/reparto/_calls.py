@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import io
 from collections.abc import Iterable, Iterator
+from types import FunctionType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _codecs, _graphs, _keywords, _options
@@ -121,7 +122,7 @@ class _Calls(_Results, _Queries):
             content = payload if type(payload) is bytes else _codecs.encode(payload)
             if returns is DECLARED:
                 returns = bytes
-            elif isinstance(returns, Function):
+            elif isinstance(returns, (Function, FunctionType)):
                 returns = result_type(returns, bytes)
         else:
             target = target_of(function)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any, Generic, Protocol, TypeAlias, TypeVar, Union, cast, get_args
 
@@ -75,7 +75,9 @@ AsyncWithoutPayload: TypeAlias = Union[
 PlainWithoutPayload: TypeAlias = Union[Callable[[], R], Callable[[C], R]]
 AnyFunction: TypeAlias = Union[str, Function[Any, Any], Callable[..., Any]]
 #: The values of `returns=`.
-Returns: TypeAlias = Union[type[R], Codec[R], Function[Any, R]]
+Returns: TypeAlias = Union[type[R], Codec[R], Function[Any, R], Callable[..., R]]
+#: An overload for it must come before that for `Returns`, which would take the coroutine for R.
+AsyncHandler: TypeAlias = Callable[..., Coroutine[Any, Any, R]]
 
 
 class _Declared:
@@ -158,9 +160,13 @@ def result_type(returns: Any, declared: Any) -> Any:
         returns = declared
     elif isinstance(returns, Function):
         returns = returns._types()[1]
+    elif not isinstance(returns, type) and _targets_of(returns):
+        returns = target_of(returns).returns
     _codecs.decoder(returns)
     return returns
 
 
 def declared_by(id: str) -> Any:
+    if not isinstance(id, str):
+        raise TypeError(f"invalid id {quote(id)}: give the ID of a task")
     return id._returns if isinstance(id, TaskId) else bytes

@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar, overload
 
 from . import _keywords
 from ._base import _Base
-from ._function import DECLARED, Returns, TaskId, declared_by, result_type
+from ._function import DECLARED, AsyncHandler, Returns, TaskId, declared_by, result_type
 from ._text import quote, shorten
 from ._time import Duration, seconds
 
@@ -49,6 +49,12 @@ class _Results(_Base):
         ...
 
     @overload
+    async def wait(
+        self, id: str, *, returns: AsyncHandler[R], timeout: Duration | None = None
+    ) -> R:
+        ...
+
+    @overload
     async def wait(self, id: str, *, returns: Returns[R], timeout: Duration | None = None) -> R:
         ...
 
@@ -63,7 +69,7 @@ class _Results(_Base):
         call does not affect the task. The timeout includes the round trip: to poll, use `get`.
 
         The ID that a typed function's task gets knows the type. For one that was stored as text,
-        pass the `Function` as `returns`.
+        pass the `Function` or its handler as `returns`.
 
         Raises:
             TaskFailed: The handler failed, or no attempts are left.
@@ -87,6 +93,12 @@ class _Results(_Base):
     async def wait_many(
         self, ids: Iterable[str], *, timeout: Duration | None = None
     ) -> list[bytes]:
+        ...
+
+    @overload
+    async def wait_many(
+        self, ids: Iterable[str], *, returns: AsyncHandler[R], timeout: Duration | None = None
+    ) -> list[R]:
         ...
 
     @overload
@@ -119,6 +131,12 @@ class _Results(_Base):
     def as_completed(
         self, ids: Iterable[str], *, timeout: Duration | None = None
     ) -> AsyncGenerator[Outcome[bytes], None]:
+        ...
+
+    @overload
+    def as_completed(
+        self, ids: Iterable[str], *, returns: AsyncHandler[R], timeout: Duration | None = None
+    ) -> AsyncGenerator[Outcome[R], None]:
         ...
 
     @overload

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypedDict, get_args
+from zoneinfo import ZoneInfo
 
 from . import _graphs
 from ._graphs import AnyStep
@@ -32,7 +33,7 @@ class Timing(TypedDict, total=False):
     offset: Duration | None
     from_start: bool
     """The first tick of `every` is at `start`. It replaces `offset`."""
-    time_zone: str | None
+    time_zone: str | ZoneInfo | None
     """That of `cron`, such as "America/New_York". Default: UTC."""
     start: datetime | None
     """There are no ticks before this time."""
@@ -133,12 +134,14 @@ class ScheduleInfo:
 
 
 def timing_message(timing: Timing) -> pb.Schedule:
-    cron = timing.get("cron") or ()
+    cron, zone = timing.get("cron") or (), timing.get("time_zone")
+    if zone is not None and not isinstance(zone := getattr(zone, "key", zone), str):
+        raise TypeError(f'invalid time_zone {quote(zone)}: give a name such as "UTC"')
     schedule = pb.Schedule(
         cron=[cron] if isinstance(cron, str) else cron,
         every=duration("every", timing.get("every")),
         offset=duration("offset", timing.get("offset")),
-        time_zone=timing.get("time_zone"),
+        time_zone=zone,
         start_time=timestamp("start", timing.get("start")),
         end_time=timestamp("end", timing.get("end")),
         jitter=duration("jitter", timing.get("jitter")),

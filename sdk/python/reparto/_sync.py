@@ -11,6 +11,7 @@ from ._environment import DEFAULT_ADDRESS
 from ._function import (
     DECLARED,
     Async,
+    AsyncHandler,
     AsyncWithoutPayload,
     C,
     Plain,
@@ -248,6 +249,10 @@ class SyncClient(_SyncQueries):
         ...
 
     @overload
+    def wait(self, id: str, *, returns: AsyncHandler[R], timeout: Duration | None = None) -> R:
+        ...
+
+    @overload
     def wait(self, id: str, *, returns: Returns[R], timeout: Duration | None = None) -> R:
         ...
 
@@ -262,6 +267,12 @@ class SyncClient(_SyncQueries):
 
     @overload
     def wait_many(self, ids: Iterable[str], *, timeout: Duration | None = None) -> list[bytes]:
+        ...
+
+    @overload
+    def wait_many(
+        self, ids: Iterable[str], *, returns: AsyncHandler[R], timeout: Duration | None = None
+    ) -> list[R]:
         ...
 
     @overload
@@ -288,6 +299,12 @@ class SyncClient(_SyncQueries):
     def as_completed(
         self, ids: Iterable[str], *, timeout: Duration | None = None
     ) -> Generator[Outcome[bytes], None, None]:
+        ...
+
+    @overload
+    def as_completed(
+        self, ids: Iterable[str], *, returns: AsyncHandler[R], timeout: Duration | None = None
+    ) -> Generator[Outcome[R], None, None]:
         ...
 
     @overload

@@ -6,6 +6,7 @@ import json
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import BinaryIO
+from zoneinfo import ZoneInfo
 
 import pytest
 from conftest import PATIENCE
@@ -161,6 +162,10 @@ async def test_typed_functions_have_typed_results(client):
     id = await client.enqueue(grow, Job(2))
     assert await client.wait(id) == await client.wait(str(id), returns=grow) == Job(3)
     assert await client.wait(str(id)) == await client.wait(id, returns=bytes) == b'{"width":3}'
+    assert await client.wait(str(await client.enqueue(half, 3)), returns=half) == 1.5
+    assert await client.submit("half", 3, returns=half) == 1.5
+    with pytest.raises(TypeError, match="invalid id None"):
+        await client.wait(None)
     assert (await client.get(id, payload=True)).payload == b'{"width":2}'
     assert (await client.get(id)).payload is None
     with await client.submit("echo", b"x", returns=BinaryIO) as file:
@@ -350,6 +355,14 @@ async def test_output_arrives_while_the_task_runs(client):
         assert (item.text, (await client.get(id)).state) == ("begun", State.RUNNING)
         await client.cancel(id)
     assert (await client.get(id)).state is State.CANCELLED
+
+
+async def test_schedule_takes_a_zone_by_name_or_as_an_object(client):
+    for zone in "Europe/Madrid", ZoneInfo("Europe/Madrid"):
+        put = await client.schedules.put("s", total, cron="0 0 1 1 *", time_zone=zone)
+        assert put.time_zone == "Europe/Madrid"
+    with pytest.raises(TypeError, match="invalid time_zone"):
+        await client.schedules.put("s", total, cron="0 0 1 1 *", time_zone=timezone.utc)
 
 
 async def test_schedule_is_kept_paused_and_triggered(client):

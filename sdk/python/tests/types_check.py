@@ -78,6 +78,8 @@ async def typed(client: Client) -> None:
     assert_type(await client.run(tidy), int)
     assert_type(await client.run(total), int)
     assert_type(await client.run(now), float)
+    assert_type(await client.wait("id", returns=length), int)
+    assert_type(await client.wait_many(["id"], returns=half), list[float])
     assert_type(await client.enqueue(half, 1), TaskId[float])
     assert_type(await client.wait(await client.enqueue(resize, Job(1))), str)
     assert_type(await client.wait("id", returns=resize), str)

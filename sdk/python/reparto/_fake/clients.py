@@ -11,7 +11,8 @@ from typing import Any, TypeVar, overload
 from .. import _codecs
 from .._base import _Base
 from .._client import Client
-from .._function import Plain, Returns, target_of
+from .._codecs import Codec
+from .._function import Plain, target_of
 from .._info import State, time_of
 from .._sync import SyncClient
 from .._sync_queries import _SyncQueries
@@ -74,7 +75,7 @@ class _Recorder:
         ...
 
     @overload
-    def payloads(self, function: str, kind: Returns[P]) -> list[P]:
+    def payloads(self, function: str, kind: type[P] | Codec[P]) -> list[P]:
         ...
 
     def payloads(self, function: Any, kind: Any = None) -> list[Any]:

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from reparto import Client, Context, Function, NoVerdict, State, Step, Worker, testing
+from reparto import Client, Context, Function, NoVerdict, State, Step, TaskFailed, Worker, testing
 
 shout = Function[str, str]("shout")
 
@@ -122,3 +122,14 @@ async def test_long_chain_needs_no_recursion(worker):
     await fake.retry(last)
     with pytest.raises(NoVerdict, match="NO_WORKER"):
         await fake.wait(last)
+
+
+def test_handler_that_raises_keyboard_interrupt_fails_as_in_a_worker(worker):
+    @worker.task("interrupt")
+    def interrupt() -> None:
+        raise KeyboardInterrupt
+
+    with testing.FakeSyncClient(worker) as fake:
+        with pytest.raises(TaskFailed, match="PANIC"):
+            fake.run(interrupt)
+        assert fake.run(shout, "on") == "ON"

@@ -14,6 +14,7 @@ from .._answers import Answers
 from .._client import Client
 from .._context import Context, current
 from .._executor import Executor
+from .._exits import from_signal
 from .._failure import failure_of
 from .._handler_clients import HandlerClients
 from .._sync import SyncClient
@@ -92,7 +93,7 @@ class Attempt:
             outcome = failure_of(error, ctx, self._handler)
             if not ctx.cancelled:
                 await self._settings.hooks.report(ctx, error)
-            if isinstance(error, KeyboardInterrupt):
+            if isinstance(error, KeyboardInterrupt) and from_signal(error):
                 raise
         finally:
             ctx._task = None

@@ -7,6 +7,7 @@ import contextvars
 import hashlib
 import threading
 import time
+from collections.abc import Mapping
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Awaitable, Callable, Generator, Protocol, TypeVar
@@ -17,7 +18,7 @@ from ._codecs import Codec
 from ._handler_clients import HandlerClients
 from ._inputs import Input
 from ._sync import SyncClient
-from ._text import clip
+from ._text import clip, quote
 from .v1 import worker_pb2 as pb
 
 T = TypeVar("T")
@@ -45,6 +46,16 @@ class _Done:
 
 
 _DONE = _Done()
+
+
+def _formatted(message: object, args: tuple[object, ...]) -> str:
+    """Format as `logging` does, where a mistake in a log line does not end the caller either."""
+    text = str(message)
+    try:
+        named = len(args) == 1 and isinstance(args[0], Mapping)
+        return text % (args[0] if named else args) if args else text
+    except (TypeError, ValueError, LookupError, OverflowError):
+        return " ".join([text, *map(quote, args)])
 
 
 def current_context() -> Context | None:
@@ -206,15 +217,18 @@ class Context:
         self._wakeup.wait(seconds)
         self.raise_if_cancelled()
 
-    def progress(self, percent: float, message: str = "") -> None:
+    def progress(self, percent: float, message: object = "") -> None:
         """Report how far the task is: 0 to 100, with a message that is cut at 1 KiB.
 
         It never blocks. The worker sends the latest report five times a second at most. Operators
         see it, and so do the readers of an enqueued task's output, who always get the last one.
         """
-        percent = min(100, max(0, percent))
-        token = self._assignment.token
-        self._report(pb.Progress(token=token, percent=percent, message=clip(message, 1024)))
+        try:
+            percent = min(100, max(0, percent))
+        except TypeError:
+            raise TypeError(f"invalid percent {quote(percent)}: give a number") from None
+        text = "" if message is None else clip(str(message), 1024)
+        self._report(pb.Progress(token=self._assignment.token, percent=percent, message=text))
 
     def emit(self, value: object) -> Awaitable[None]:
         """Add a partial result to the task's output: `await` it, except in a plain `def`.
@@ -245,11 +259,11 @@ class Context:
         """Add `message % args` to the task's log, line by line; each is cut at 16 KiB.
 
         It never blocks: where `emit` would, lines are dropped and counted. It does nothing for a
-        submitted task. For the lines of `logging`, see `capture_logs` of `Worker`.
+        submitted task. Arguments that don't fit the message are appended to it. For the lines of
+        `logging`, see `capture_logs` of `Worker`.
         """
         if self._sink:
-            text = str(message) % args if args else str(message)
-            for line in text.removesuffix("\n").split("\n"):
+            for line in _formatted(message, args).removesuffix("\n").split("\n"):
                 self._sink.log(self, clip(line.removesuffix("\r"), _ITEM_BYTES))
 
     def _lent(self) -> HandlerClients:

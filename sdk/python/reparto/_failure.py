@@ -9,7 +9,7 @@ from ._context import Context
 from ._errors import Fail, ProcessDied, Retry
 from ._exits import from_signal
 from ._handler import Handler
-from ._stack import stack_of
+from ._stack import stack_of, user_frames
 from ._text import clip, shorten
 from ._time import milliseconds
 from .v1.task_pb2 import Failure
@@ -77,12 +77,13 @@ def describe(error: BaseException) -> str:
 def log_error(error: BaseException, message: str, *args: object) -> None:
     """Log an exception with its traceback. Its text may quote a payload of any size."""
     seen: dict[int, str] = {}
+    frames = user_frames(error) or error.__traceback__
     try:
         list(_parts(error, "", seen, implicit=True))
         if sum(map(len, seen.values())) <= _MESSAGE_BYTES and len(seen) < _MOST_ERRORS:
-            log.error(message, *args, exc_info=error)
+            log.error(message, *args, exc_info=(type(error), error, frames))
             return
-        lines = "".join(map(shorten, traceback.format_exception(error)))
+        lines = "".join(map(shorten, traceback.format_exception(type(error), error, frames)))
         log.error(f"{message}\n%s", *args, shorten(lines, 4 * _MESSAGE_BYTES).rstrip())
     except Exception:  # the exception's own code has failed
         log.error(f"{message}: %s", *args, type(error).__name__)

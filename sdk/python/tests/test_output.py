@@ -118,6 +118,33 @@ async def test_items_are_encoded_split_and_limited():
         assert sent == [b'{"n":1}', "50%", "second \\udcff", "é" * 8192]
 
 
+async def test_mistake_in_a_log_line_or_a_message_does_not_fail_the_task():
+    def handler(ctx: Context) -> None:
+        ctx.log("%d pages", "many")
+        ctx.log("pages:", 3)
+        ctx.log("%(n)d pages", {"n": 3})
+        ctx.log("got %s", {"n": 3})
+        ctx.progress(10, None)
+        ctx.progress(20, 7)
+        with pytest.raises(TypeError, match="invalid percent '5'"):
+            ctx.progress("5")
+
+    async with running(handler) as wire:
+        assert not (await wire.answer()).HasField("failure")
+        lines = [item.log for item in wire.items if item.log]
+        assert lines == ["%d pages 'many'", "pages: 3", "3 pages", "got {'n': 3}"]
+        assert wire.items[-1].progress.message == "7"
+
+
+async def test_logged_traceback_begins_at_the_handler(caplog):
+    def handler() -> None:
+        raise ValueError("a bug")
+
+    async with running(handler) as wire:
+        await wire.answer()
+    assert caplog.text.count('File "') == 1 and "in handler" in caplog.text
+
+
 async def test_log_drops_and_counts_lines_and_the_last_progress_arrives():
     def handler(ctx: Context) -> None:
         for i in range(1001):

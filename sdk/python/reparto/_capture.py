@@ -23,11 +23,16 @@ class _TaskLog(logging.Handler):
                 self.handleError(record)
 
 
+def configure() -> None:
+    """Give `logging` a handler and the level INFO, unless the program has configured it."""
+    # Python prints warnings by itself only while there is no handler at all.
+    logging.basicConfig(level=logging.INFO)
+
+
 @contextlib.contextmanager
 def captured(sink: Sink) -> Iterator[None]:
     """Copy the records of the handlers that write to `sink`, during the block."""
-    # Python prints warnings by itself only while there is no handler at all.
-    logging.basicConfig(level=logging.INFO)
+    configure()
     handler = _TaskLog(sink)
     logging.root.addHandler(handler)
     try:

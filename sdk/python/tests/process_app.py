@@ -67,6 +67,12 @@ def stuck() -> None:
     ctypes.PyDLL(None).sleep(300)  # holds the GIL
 
 
+@worker.task("blocking")
+async def blocking() -> None:
+    mark("blocking")
+    ctypes.CDLL(None).sleep(300)
+
+
 @worker.task("crash")
 def crash(ctx: Context, how: str) -> None:
     ctx.log("last words")

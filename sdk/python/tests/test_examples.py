@@ -62,4 +62,4 @@ def test_readme_runs(balancer, python, tmp_path):
     serving = python("-c", worker)
     assert output(python("-c", client)) == "6\n9\n30\n"
     serving.terminate()
-    output(python("-c", "\n".join([worker.replace("worker.run()", ""), *others]), cwd=tmp_path))
+    output(python("-c", "\n".join([worker.replace("worker.run()", "pass"), *others]), cwd=tmp_path))

@@ -84,7 +84,7 @@ async def test_death_fails_only_its_own_attempt(serve, balancer, client, tmp_pat
             await client.run("crash", how, id=how)
         [got] = call(balancer, "GetTask", pb.GetTaskRequest(task_id=how), pb.GetTaskResponse)
         [attempt] = got.task.attempts
-        assert stack in attempt.failure.stack
+        assert stack in attempt.failure.stack and "_threads.py" not in attempt.failure.stack
     assert await client.run("second-time", returns=int) == 2
     (tmp_path / "release").touch()
     assert await client.wait(innocent, returns=int) == neighbour
@@ -108,6 +108,20 @@ async def test_cancel_and_timeout_end_the_process(serve, client, tmp_path):
     with pytest.raises(TaskFailed, match="ATTEMPT_TIMEOUT"):
         await client.run("stuck", attempt_timeout="200ms", max_attempts=1)
     await client.submit("pid")
+
+
+@pytest.mark.parametrize("function", ["stuck", "blocking"])
+async def test_log_shows_where_a_killed_handler_was(serve, client, tmp_path, function):
+    serve("--processes=1")
+    for _ in range(5):  # on a busy machine, the process may be killed before it has written
+        task = await client.enqueue(function)
+        await marked(tmp_path / function)
+        await client.cancel(task)
+        await client.submit("pid")
+        if f" in {function}\n" in (log := (tmp_path / "log").read_text()):
+            break
+        (tmp_path / function).unlink()
+    assert f" in {function}\n" in log and "_threads.py" not in log
 
 
 async def test_slots_match_the_processes_and_max_tasks_replaces_them(serve, client, tmp_path):
@@ -201,6 +215,24 @@ async def test_script_has_processes(start, client, tmp_path, end):
     (tmp_path / "script.py").write_text(SCRIPT + end)
     script = start("script.py")
     assert await client.submit("ask", returns=str) == f"one {script.pid}"
+
+
+@pytest.mark.parametrize(
+    "end, command",
+    [
+        ("worker.run()", "script.py"),
+        ("logging.basicConfig()", "-m reparto script --log-level=info"),
+    ],
+)
+async def test_child_logs_at_the_level_of_its_parent(start, client, tmp_path, end, command):
+    (tmp_path / "script.py").write_text(
+        "import logging, reparto\n"
+        "worker = reparto.Worker(processes=1, capture_logs=True)\n"
+        f"worker.task('say')(lambda: logging.getLogger('shop').info('sold'))\n{end}"
+    )
+    start(*command.split())
+    task = await client.enqueue("say")
+    assert [item.log async for item in client.output(task)] == ["INFO shop: sold"]
 
 
 @pytest.mark.parametrize(

@@ -24,13 +24,14 @@ from .._worker import Worker
 from ..v1 import worker_pb2 as pb
 from .pipe import CRASH_FD, ChildEnd
 from .relay import RelayedOutputs, RelayedRecords
-from .spawn import STOP_SIGNALS
+from .spawn import DUMP_SIGNAL, STOP_SIGNALS
 
 
 def main() -> None:
     _leave_signals_to_parent()
     os.set_inheritable(CRASH_FD, False)
     faulthandler.enable(CRASH_FD, all_threads=False)
+    faulthandler.register(signal.Signals[DUMP_SIGNAL], CRASH_FD, chain=True)
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # a killed process flushes nothing
     pipe = ChildEnd()
@@ -81,7 +82,8 @@ def _difference(worker: Worker, setup: dict[str, Any]) -> str:
 
 def _serve(worker: Worker, pipe: ChildEnd, setup: dict[str, Any]) -> None:
     if not logging.root.handlers:
-        logging.basicConfig(handlers=[RelayedRecords(pipe)], level=setup["level"])
+        logging.basicConfig(handlers=[RelayedRecords(pipe)])
+    logging.root.setLevel(setup["level"])  # it may come from --log-level
     _green.prepare()
     main_thread = OwnThread()
 

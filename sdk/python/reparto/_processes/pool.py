@@ -7,6 +7,7 @@ import logging
 import sys
 from collections.abc import Mapping
 
+from .. import _capture
 from .._answers import Answers
 from .._context import Context
 from .._handler import Handler
@@ -34,6 +35,8 @@ class Processes:
         #: Gets the reason if the worker can't go on, because its processes don't start.
         self.broken: asyncio.Future[str] = loop.create_future()
         self._limits, self._answers = settings.limits, answers
+        if settings.capture_logs:
+            _capture.configure()  # before the first process takes over the level
         self._setup = {
             "argv": sys.argv,
             "source": dataclasses.asdict(settings.source),

@@ -18,15 +18,16 @@ from .._answers import Answers
 from .._context import Context
 from .._errors import ProcessDied
 from .._executor import inputs_prefix
-from .._stack import bounded
+from .._stack import crash_stack, handler_stack
 from .._threads import post, resolve
 from ..v1 import worker_pb2 as pb
 from .pipe import ParentEnd
-from .spawn import describe_exit, interpreter, spawn
+from .spawn import DUMP_SIGNAL, describe_exit, interpreter, spawn
 
 log = logging.getLogger("reparto")
 
 _CANCEL_GRACE = 0.5  # seconds for a cancelled handler to clean up; a stopping worker waits for 1
+_DUMP_GRACE = 0.3  # further seconds to write its stack
 _EXIT_GRACE = 5.0  # seconds for atexit, where a tracer sends its last spans
 _MEMORY_PERIOD = 0.025
 
@@ -45,6 +46,7 @@ class Process:
         self._max_memory = max_memory
         self._memory_at_start = 0
         self._overrun = ""
+        self._stuck: Context | None = None
         self._ctx: Context | None = None
         self._answer: asyncio.Future[bytes | ProcessDied] | None = None
         self._exit: asyncio.Future[str] = self._loop.create_future()
@@ -78,7 +80,12 @@ class Process:
                 self._socket.shutdown(socket.SHUT_RD)
             await self._closed
             self._crash.seek(0)
-            stack = bounded(self._crash.read(1 << 20).decode(errors="replace"))
+            dump = self._crash.read(1 << 20).decode(errors="replace")
+        stack = crash_stack(dump)
+        if ctx := self._stuck:
+            message = "killed process %d, whose task %s of %s has not stopped after %s%s"
+            where = f"\n{handler_stack(dump)}".rstrip()
+            log.warning(message, self.pid, ctx.task_id, ctx.function, ctx.cancel_reason, where)
         resolve(self.started, f"it {how}\n{stack}".rstrip())
         if self._answer:
             self._remove_inputs()
@@ -146,10 +153,11 @@ class Process:
         self._loop.call_later(_CANCEL_GRACE, self._kill_if_busy)
 
     def _kill_if_busy(self) -> None:
-        if ctx := self._ctx:
-            message = "killing process %d, whose task %s of %s has not stopped after %s"
-            log.warning(message, self.pid, ctx.task_id, ctx.function, ctx.cancel_reason)
-            self.kill()
+        if self._ctx and not self._exit.done():
+            self._stuck, self.usable = self._ctx, False
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(self.pid, signal.Signals[DUMP_SIGNAL])
+            self._kill_after(_DUMP_GRACE)
 
     def _receive(self, kind: str, *fields: Any) -> None:
         if kind == "record":

@@ -9,6 +9,9 @@ from collections.abc import Mapping, Sequence
 
 STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 
+#: The name of the signal on which a child writes its stacks and ends. Windows does not have it.
+DUMP_SIGNAL = "SIGVTALRM"
+
 
 def interpreter() -> list[str]:
     """Return the command of this interpreter, with options such as -O and -W."""

@@ -105,12 +105,15 @@ type outputStream struct {
 	reader    *output.Reader
 	changed   taskChanged
 	send      func(*pb.ReadOutputResponse) error
-	sent      time.Time // when the last response was sent
-	position  string    // that of the last response
+	sent      time.Time   // when the last response was sent
+	silence   *time.Timer // for the next empty response
+	position  string      // that of the last response
 }
 
 // run sends the output. r is the task's present state.
 func (o *outputStream) run(ctx context.Context, r *task.Record, follow bool) error {
+	o.silence = time.NewTimer(o.s.silence())
+	defer o.silence.Stop()
 	err := o.put(&pb.ReadOutputResponse{})
 	for err == nil {
 		if r != nil {
@@ -152,13 +155,15 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 
 // wait blocks until there may be further items. It returns the task if that has changed.
 func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
-	left := time.Until(o.sent.Add(o.s.silence()))
-	if left <= 0 {
-		return nil, o.put(&pb.ReadOutputResponse{})
-	}
 	select {
 	case <-o.reader.Ready():
-	case <-time.After(left):
+	case <-o.silence.C: // it is not reset for each item
+		if left := time.Until(o.sent.Add(o.s.silence())); left > 0 {
+			o.silence.Reset(left)
+			break
+		}
+		o.silence.Reset(o.s.silence())
+		return nil, o.put(&pb.ReadOutputResponse{})
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	case <-o.changed.ready:

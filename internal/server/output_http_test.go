@@ -192,6 +192,19 @@ func TestWork_TokenOfAnotherWorker_AddsNoOutput(t *testing.T) {
 	s.follow("2:4").Want("2:5 own")
 }
 
+func TestOutputEvents_NoItemComes_SendSignsOfLife(t *testing.T) {
+	t.Parallel()
+	b := namedBalancer(t, "a", Options{HTTP: HTTP{Address: "127.0.0.1:0"}, Dispatch: dispatch.Options{Heartbeat: 20 * time.Millisecond}})
+	if _, err := pb.NewTaskServiceClient(b.conn).Enqueue(t.Context(), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{TaskId: "t", Function: "f"}}}); err != nil {
+		t.Fatal(err)
+	}
+	_, body := (&outputScene{T: t, door: b}).events("", "")
+	want := strings.Repeat(": still here\n\n", 4)
+	if got, err := io.ReadAll(io.LimitReader(body, int64(len(want)))); string(got) != want {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 func TestReadOutput_BalancerStops_EndsTheStream(t *testing.T) {
 	s := withHTTP(t, Options{Store: "file:" + t.TempDir()})
 	r := s.follow("2:4")

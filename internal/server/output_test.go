@@ -234,3 +234,25 @@ func TestGetTask_WorkerWithoutOutput_ShowsItsProgress(t *testing.T) {
 		s.follow("").Want("SUCCEEDED", "end")
 	})
 }
+
+func TestOutput_WorkerIsLost_NextAttemptRestarts(t *testing.T) {
+	inEachPlace(t, Options{Dispatch: dispatch.Options{ReconnectWindow: -1}}, func(s *outputScene) {
+		r := s.follow("")
+		s.w.Send(1, "a")
+		r.Want("1:1 a")
+		s.w.Disconnect()
+		next := testkit.NewEmitter(s.T, s.at.conn, "next")
+		next.Send(1, "b")
+		next.Finish(1, nil)
+		r.Want("restarted", "2:1 b", "SUCCEEDED")
+	})
+}
+
+func TestOutput_TaskExpires_EndsTheStream(t *testing.T) {
+	t.Parallel()
+	b := namedBalancer(t, "a", Options{})
+	if _, err := b.Enqueue(t.Context(), client.DurableTask{ID: "t", Function: "f", TTL: 200 * time.Millisecond}); err != nil {
+		t.Fatal(err)
+	}
+	(&outputScene{T: t, door: b}).follow("").Want("EXPIRED", "end")
+}

@@ -99,6 +99,14 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 				}
 			}
 			storetest.Write(t, s, changes...)
+			var output []task.Change
+			for j := 2; j < n && !state.Terminal(); j += 2 {
+				output = append(output, storetest.WithNotes(task.Change{NotesOf: ids[j]}, "o1", "", "o2", "items"))
+			}
+			storetest.Write(t, s, output...)
+			if _, err := s.Notes(t.Context(), task.NoteQuery{TaskIDs: ids, From: "o", Bytes: 100}); err != nil {
+				t.Fatal(err)
+			}
 			if _, err := s.GetMany(t.Context(), ids); err != nil {
 				t.Fatal(err)
 			}

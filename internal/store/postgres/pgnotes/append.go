@@ -8,7 +8,7 @@ import (
 
 // held is like changed, for those tasks ($1) that are unfinished in one of some journals ($2).
 const held = `WITH stored AS (SELECT ARRAY(
-	SELECT ARRAY(SELECT t.journal FROM reparto.task t WHERE t.id = ANY(ARRAY[u.id])) && $2::int[]
+	SELECT ARRAY(SELECT t.journal FROM reparto.task t WHERE t.id = ANY(ARRAY[u.id]) AND length(t.record) > 0) && $2::int[]
 	FROM unnest($1::text[]) WITH ORDINALITY u (id, number) ORDER BY number) AS tasks),
 ` + selectChanged
 

@@ -234,9 +234,8 @@ export class Client {
    * }
    * ```
    */
-  async *output(id: string, options: OutputOptions = {}): AsyncIterable<OutputItem> {
-    checkNames.output(options);
-    yield* outputOf(this.#caller, id, options);
+  output(id: string, options: OutputOptions = {}): AsyncIterable<OutputItem> {
+    return outputOf(this.#caller, id, options);
   }
 
   /** Returns an enqueued task with its attempts and its progress, or rejects with TASK_NOT_FOUND. */

@@ -3,9 +3,15 @@
 import { Code } from "@connectrpc/connect";
 import { quote, string } from "../check.js";
 import { fromCall, type NoVerdict } from "../errors.js";
-import { OutputKind, type OutputItem as Item, type ReadOutputResponse } from "../gen/reparto/v1/task_pb.js";
+import {
+  OutputKind,
+  TaskService,
+  type OutputItem as Item,
+  type ReadOutputResponse,
+} from "../gen/reparto/v1/task_pb.js";
 import { Patience } from "../liveness.js";
 import { isStoreFailure, isTemporary, type Caller } from "./caller.js";
+import { checkNames } from "./names.js";
 import type { OutputOptions } from "./options.js";
 import { OutputItem } from "./output-item.js";
 import { responsesOf } from "./streams.js";
@@ -28,6 +34,7 @@ export async function* outputOf(
   id: string,
   options: OutputOptions,
 ): AsyncIterable<OutputItem> {
+  checkNames.output(options);
   const { signal } = options;
   const request = requestOf(id, options);
   let decoder = newDecoder();
@@ -81,7 +88,11 @@ async function* responses(
 ): AsyncIterable<ReadOutputResponse> {
   const { taskId, follow } = request;
   const patience = new Patience(caller.check);
-  const open = (call: { signal: AbortSignal }) => caller.tasks.readOutput({ ...request }, call);
+  // Not by `caller.tasks`, which adds two generators to the way of each response.
+  const open = async (call: { signal: AbortSignal }) => {
+    const [method, input] = [TaskService.method.readOutput, only({ ...request })];
+    return (await caller.transport.stream(method, call.signal, undefined, undefined, input)).message;
+  };
   let failedAt: number | undefined;
   for (let failures = 0; ; failures++) {
     let opened = false;
@@ -109,6 +120,10 @@ async function* responses(
       await caller.pauseAfter(error, failures, signal, left);
     }
   }
+}
+
+async function* only<T>(value: T): AsyncIterable<T> {
+  yield value;
 }
 
 /** Reports whether another call may succeed. That reads the token again. */

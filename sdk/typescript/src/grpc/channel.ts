@@ -45,12 +45,12 @@ export class Channel implements Transport {
 
   readonly stream: Transport["stream"] = async (method, ...rest) => {
     const explain = (error: unknown) => this.#explain(error, method);
-    async function* explained<T>(messages: AsyncIterable<T>): AsyncIterable<T> {
-      try {
-        yield* messages;
-      } catch (error) {
-        throw explain(error);
-      }
+    const rethrow = (error: unknown) => {
+      throw explain(error);
+    };
+    function explained<T>(messages: AsyncIterable<T>): AsyncIterable<T> {
+      const iterator = messages[Symbol.asyncIterator]();
+      return { [Symbol.asyncIterator]: () => ({ next: () => iterator.next().catch(rethrow) }) };
     }
     try {
       const response = await this.#current.transport.stream(method, ...rest);

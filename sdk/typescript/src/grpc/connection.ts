@@ -12,6 +12,7 @@ import { after } from "../time.js";
 import { authorize, requireEncryption, type Token } from "../token.js";
 import type { Addresses } from "./addresses.js";
 import { tlsOf, tokenIn, type TlsOptions } from "./credentials.js";
+import { serverStream } from "./server-stream.js";
 import { withVariables } from "./variables.js";
 
 const WINDOW_BYTES = 1 << 20;
@@ -110,11 +111,14 @@ export class Connection extends Http2SessionManager {
     );
     this.#addresses = addresses;
     this.#onConnect = onConnect;
-    this.transport = createGrpcTransport({
-      baseUrl: url,
-      sessionManager: this,
-      interceptors: [authorize(token)],
-    });
+    const withToken = authorize(token);
+    const connect = createGrpcTransport({ baseUrl: url, sessionManager: this, interceptors: [withToken] });
+    const direct = serverStream(this, url, withToken);
+    this.transport = {
+      unary: (...args) => connect.unary(...args),
+      stream: (method, ...rest) =>
+        method.name === "ReadOutput" ? direct(method, ...rest) : connect.stream(method, ...rest),
+    };
   }
 
   override async request(...args: Parameters<Http2SessionManager["request"]>): Promise<ClientHttp2Stream> {

@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { format } from "node:util";
 import { pause } from "./abort.js";
 import { EMPTY, encode, type Data } from "./content.js";
 import { TaskState } from "./gen/reparto/v1/task_pb.js";
@@ -18,10 +19,13 @@ export type { RecordedTask } from "./fake/recorded.js";
 const START_MS = 60_000;
 
 type Overrides = Partial<
-  Omit<WorkerContext, "emit"> & Pick<Task, "id" | "function" | "attempt" | "metadata" | "key" | "priority">
+  Omit<WorkerContext, "emit" | "log"> &
+    Pick<Task, "id" | "function" | "attempt" | "metadata" | "key" | "priority">
 > & {
   /** Gets what the handler emits. */
   emit?: (value: string | Uint8Array) => unknown;
+  /** Gets the text of each call of `log`. */
+  log?: (text: string) => void;
   /** The results of the task's dependencies; a `Fail` stands for one that has failed. */
   inputs?: readonly (Data | Fail)[];
 };
@@ -58,7 +62,6 @@ export async function call<In, Out>(
     signal = new AbortController().signal,
     deadline = new Date(Date.now() + 300_000),
     progress = () => {},
-    log = () => {},
   } = overrides;
   const inputs = await Promise.all(
     (overrides.inputs ?? []).map((value, i) => inputOf(`${id}.${i + 1}`, value)),
@@ -68,7 +71,7 @@ export async function call<In, Out>(
     signal,
     deadline,
     progress,
-    log,
+    log: (...values) => overrides.log?.(format(...values)),
     async emit(value) {
       dataOf(value);
       signal.throwIfAborted();

@@ -23,6 +23,26 @@ test("a burst of progress sends its first and its last report, also while the ha
   expect(frames.flatMap((frame) => frame.progress).at(-1)).toMatchObject({ percent: 100 });
 });
 
+test("log formats its arguments as the console does", async () => {
+  const { worker, assign } = await scripted();
+  worker.task("f", (_, { log }) => {
+    log("order", { id: 7 }, 2n);
+    log("100%% of %d");
+    log(new RangeError("late"));
+  });
+  const task = assign("f");
+  await task.result();
+  expect(task.contents("log").slice(0, 4)).toEqual([
+    "order { id: 7 } 2n",
+    "100%% of %d",
+    "RangeError: late",
+    expect.stringContaining("emit.test.ts"),
+  ]);
+  const log = vi.fn();
+  await call((_, { log }) => log("order", { id: 7 }), "", { log });
+  expect(log.mock.calls).toEqual([["order { id: 7 }"]]);
+});
+
 test("log splits and cuts lines, and counts those that find no room", async () => {
   const { worker, assign } = await scripted();
   worker.task("f", (_, { log }) => {

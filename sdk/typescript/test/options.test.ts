@@ -1,7 +1,16 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createClient as createHttpClient } from "@reparto/sdk";
-import { createClient, defineFunction, Fail, json, Retry, Worker, type RunOptions } from "@reparto/sdk/node";
+import {
+  createClient,
+  defineFunction,
+  Fail,
+  json,
+  Retry,
+  Schedules,
+  Worker,
+  type RunOptions,
+} from "@reparto/sdk/node";
 import { call, startBalancer } from "@reparto/sdk/testing";
 import { expect, test, vi } from "vitest";
 import { authFile, balancer, client, directory, echo, logger, worker } from "./setup.js";
@@ -17,6 +26,10 @@ test.each<[string, string, (options: never) => unknown]>([
   ["signls", "signals", (o) => new Worker().run(o)],
   ["timeoutMs", "timeout", (o) => offline.submit("f", "", o)],
   ["attempts", "maxAttempts", (o) => offline.enqueue("f", "", o)],
+  ["jobId", "id", (o) => offline.enqueue("f", "", o)],
+  ["data", "input", (o) => offline.enqueueAll([{ function: "f", ...(o as object) }])],
+  ["pattern", "cron", (o) => new Schedules(offline).put(o)],
+  ["tz", "timeZone", (o) => new Schedules(offline).put(o)],
   ["dealy", "delay", (o) => offline.run("f", "", o)],
   ["inital", "initial", (o) => offline.enqueue("f", "", { backoff: o })],
   ["func", "function", (o) => offline.enqueue("f", "", { onFinish: o })],

@@ -60,6 +60,10 @@ const DURABLE_ADVICE = {
   timeout: "pass signal: AbortSignal.timeout(ms) for the call, or timeToLive or attemptTimeout for the task",
   failFast: "use submit",
   ttl: "did you mean timeToLive?",
+  jobId: "did you mean id?",
+  repeat: "use Schedules",
+  removeOnComplete: "pass a time as retention",
+  removeOnFail: "pass a time as failedRetention",
 };
 
 const SUBMIT_ADVICE = Object.fromEntries(Object.keys(DURABLE).map((name) => [name, "use enqueue or run"]));
@@ -114,9 +118,9 @@ export const checkNames = {
   read: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE, DURABLE),
   graph: onlyNames<GraphOptions>("this call", { signal: true, id: true }, GRAPH_ADVICE),
   step: onlyNames<object>(
-    "a step",
+    "a task",
     { ...STEP, function: true, input: true },
-    { payload: "did you mean input?" },
+    { payload: "did you mean input?", data: "did you mean input?", opts: "pass the options beside function" },
   ),
   after: onlyNames<After>("after", { ids: true, always: true, pipe: true, omitResults: true }),
   backoff: onlyNames<NonNullable<EnqueueOptions["backoff"]>>(

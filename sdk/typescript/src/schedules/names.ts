@@ -37,12 +37,22 @@ const STATUS: Names<ScheduleStatus> = {
 
 const SECOND = "pass it in the second argument";
 const IN_TASK = "pass task: { function, input }";
+const ZONE = "did you mean timeZone?";
 const BY_SCHEDULE = "the schedule sets the ID and the time of each task";
 
 export const checkSchedule = /* @__PURE__ */ onlyNames<Timing>(
   "a schedule",
   SCHEDULE,
-  { keepPaused: SECOND, ifVersion: SECOND, function: IN_TASK, input: IN_TASK },
+  {
+    keepPaused: SECOND,
+    ifVersion: SECOND,
+    function: IN_TASK,
+    input: IN_TASK,
+    pattern: "did you mean cron?",
+    tz: ZONE,
+    zone: ZONE,
+    limit: "did you mean runsLeft?",
+  },
   STATUS,
 );
 
@@ -64,6 +74,7 @@ export const checkTask = /* @__PURE__ */ onlyNames<ScheduledTask<unknown>>(
   },
   {
     payload: "did you mean input?",
+    data: "did you mean input?",
     inputOmitted: "its payload would be lost: read the schedule with get, or pass a new task",
     id: BY_SCHEDULE,
     runAt: BY_SCHEDULE,

@@ -115,9 +115,9 @@ export interface WorkerContext extends Context {
   readonly emit: (value: string | Uint8Array) => Promise<void>;
   /**
    * Adds lines to the task's log, and cuts them at 16 KiB. It never waits: while `emit` would, lines are dropped
-   * and counted. A submitted task has no log.
+   * and counted. It formats its arguments as `console.log` does. A submitted task has no log.
    */
-  readonly log: (text: string) => void;
+  readonly log: (...values: unknown[]) => void;
 }
 
 /** A {@link Handler} that may use all of its worker's context. */

@@ -1,3 +1,4 @@
+import { format } from "node:util";
 import type { Client } from "../client/client.js";
 import { EMPTY } from "../content.js";
 import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
@@ -124,8 +125,9 @@ export class JobContext implements WorkerContext {
   }
 
   get log(): WorkerContext["log"] {
-    return (text) => {
-      if (this.#job.assigned.takesOutput) for (const line of linesOf(text)) this.#sink?.log(line);
+    return (...values) => {
+      if (!this.#job.assigned.takesOutput) return;
+      for (const line of linesOf(format(...values))) this.#sink?.log(line);
     };
   }
 

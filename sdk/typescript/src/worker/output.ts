@@ -33,8 +33,8 @@ export function dataOf(value: unknown): Uint8Array {
 }
 
 /** Splits the argument of `log` into lines, and cuts long ones. */
-export function linesOf(text: unknown): string[] {
-  return String(text)
+export function linesOf(text: string): string[] {
+  return text
     .replace(/\r?\n$/, "")
     .split(/\r?\n/)
     .map((line) => cut(line, ITEM_BYTES));

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
+	"unicode"
 
 	"google.golang.org/grpc/codes"
 
@@ -119,7 +121,24 @@ func event(id, name string, line []byte) string {
 	if id != "" {
 		id = "id: " + id + "\n"
 	}
-	return id + "event: " + name + "\ndata: " + string(line) + "\n\n"
+	return id + "event: " + name + "\ndata: " + escapeControls(string(line)) + "\n\n"
+}
+
+// escapeControls escapes the control characters that JSON allows in a string, DEL and U+0080 to
+// U+009F. A terminal that shows the events would obey some of them.
+func escapeControls(line string) string {
+	if !strings.ContainsFunc(line, unicode.IsControl) {
+		return line
+	}
+	var escaped strings.Builder
+	for _, r := range line {
+		if unicode.IsControl(r) {
+			fmt.Fprintf(&escaped, `\u%04x`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return escaped.String()
 }
 
 // write fails if the client has not read earlier events in time.

@@ -57,7 +57,7 @@ func TestRunFollow_EachKindOfTask_SeparatesDataFromTheRest(t *testing.T) {
 			t.Errorf("%q: got %d, %q, %q", payload, code, out, errs)
 		}
 	}
-	b.want(t, cli.OK, `\{"kind":"data","position":"1:1","attempt":1,"text":"a"}\n\{"task_id":[^\n]*"SUCCEEDED"[^\n]*\n`, "run", "--follow", "--output", "json", "speak", "data:a")
+	b.want(t, cli.OK, `\{"kind":"data","position":"1:1","attempt":1,"text":"a"}\n\{"task_id":[^\n]*"SUCCEEDED"[^\n]*\n`, "run", "-f", "--output", "json", "speak", "data:a")
 }
 
 func TestOutput_FinishedTask_PrintsWhatIsSelected(t *testing.T) {

@@ -82,7 +82,7 @@ func newRun() *cobra.Command {
 	f.payloadFlags.addFlags(s)
 	s.DurationVar(&f.wait, "wait", 0, "how long to wait for the outcome (default for ever)")
 	cli.PreferVariable(s, "wait", "REPARTO_RUN_WAIT")
-	s.BoolVar(&f.follows, "follow", false, "print the task's data, log lines and progress while it runs")
+	s.BoolVarP(&f.follows, "follow", "f", false, "print the task's data, log lines and progress while it runs")
 	f.addDurable(s)
 	s.Lookup("id").Usage = "the task's id: the same id with the same content is the same task (default a new one)"
 	withoutVariables(s, "follow", "run-at", "delay", "expire-at", "max-attempts", "attempt-timeout", "backoff", "backoff-multiplier", "backoff-max", "backoff-jitter")

@@ -90,8 +90,10 @@ async function* responses(
   const patience = new Patience(caller.check);
   // Not by `caller.tasks`, which adds two generators to the way of each response.
   const open = async (call: { signal: AbortSignal }) => {
-    const [method, input] = [TaskService.method.readOutput, only({ ...request })];
-    return (await caller.transport.stream(method, call.signal, undefined, undefined, input)).message;
+    const { method } = TaskService;
+    const input = only({ ...request });
+    return (await caller.transport.stream(method.readOutput, call.signal, undefined, undefined, input))
+      .message;
   };
   let failedAt: number | undefined;
   for (let failures = 0; ; failures++) {

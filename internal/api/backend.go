@@ -95,8 +95,9 @@ type DurableTasks interface {
 	// before which every change has been passed on; see dispatch.Dispatcher.
 	Follow(f dispatch.Follower, which dispatch.Followed) (stop func())
 	Position() time.Time
-	// Outputs returns the output of the tasks.
-	Outputs() *output.Streams
+	// OpenOutput and LatestProgress read the output of a task; see output.Streams.
+	OpenOutput(id string, req output.Request) output.Cursor
+	LatestProgress(ctx context.Context, r *task.Record) (_ output.Item, ok bool, _ error)
 }
 
 // Limiter exposes the limits of functions and their use; see dispatch.Dispatcher.

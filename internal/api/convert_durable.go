@@ -45,8 +45,8 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	if d.OnFinish != nil || d.After != nil {
 		t.Durable = new(d) // for the fingerprint
 	}
-	t.FreshID = f.GetFreshId() && f.GetTaskId() != "" && !in.limits.Functions.RetentionChanged(f.GetFunction(), in.now)
 	defaults := in.limits.Functions.Of(f.GetFunction())
+	t.FreshID = f.GetFreshId() && f.GetTaskId() != "" && !defaults.RetentionChanged(in.now)
 	if err := in.limits.content(t, f, f.OptionalText != nil, defaults.MaxAttempts); err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 		if selected.Kinds, err = visibleKinds(admission.From(ctx), r.Owner, selected.Kinds); err != nil {
 			return err
 		}
-		o.reader, o.owner = s.backend.Outputs().Open(o.id, selected), r.Owner
+		o.reader, o.owner = s.backend.OpenOutput(o.id, selected), r.Owner
 		defer o.reader.Close()
 		return o.run(ctx, r, req.GetFollow())
 	})
@@ -102,7 +102,7 @@ func (c *taskChanged) Changed(r *task.Record, _ time.Time) {
 type outputStream struct {
 	s         *Tasks
 	id, owner string
-	reader    *output.Reader
+	reader    output.Cursor
 	changed   taskChanged
 	send      func(*pb.ReadOutputResponse) error
 	sent      time.Time   // when the last response was sent
@@ -201,7 +201,7 @@ func (s *Tasks) addProgress(ctx context.Context, t *pb.Task, r *task.Record) err
 	if !r.HasOutput || t.GetContentWithheld() {
 		return nil
 	}
-	it, ok, err := s.backend.Outputs().LatestProgress(ctx, r)
+	it, ok, err := s.backend.LatestProgress(ctx, r)
 	if ok {
 		t.Progress = progressToWire(&it)
 	}

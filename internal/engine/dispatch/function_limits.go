@@ -30,7 +30,7 @@ var ErrColdBacklog = errors.New("the function has more waiting tasks than are in
 type limitSources struct {
 	file, stored map[string]task.FunctionLimits
 	lined        linedFunctions // by those in force
-	defaults     Defaults
+	defaults     defaultsTable
 }
 
 // applyLimits puts the limits of a function in force. The caller holds d.mu and must settle.

@@ -20,7 +20,7 @@ type Limits struct {
 	// WorkersBy is when Options.WorkerWait ends.
 	WorkersBy time.Time
 	// Functions has the defaults that go before those above. It follows their changes.
-	Functions *Defaults
+	Functions Defaults
 }
 
 // Limits returns the limits in force.
@@ -29,7 +29,7 @@ func (d *Dispatcher) Limits() Limits {
 	defer d.mu.Unlock()
 	o := &d.opt
 	return Limits{
-		MaxPayload: o.MaxPayload, DefaultMaxAttempts: o.DefaultMaxAttempts, Functions: &d.limits.defaults,
+		MaxPayload: o.MaxPayload, DefaultMaxAttempts: o.DefaultMaxAttempts, Functions: d.limits.defaults.find,
 		DefaultTimeout: o.DefaultTimeout, MaxTimeout: o.MaxTimeout, DefaultTTL: o.DefaultTTL, MaxTTL: o.MaxTTL,
 		DefaultRetention: o.DefaultRetention, MaxRetention: o.MaxRetention, Heartbeat: o.Heartbeat, SendLimit: o.SendLimit,
 		ReconnectWindow: o.Balance.ReconnectWindow, ClaimWindow: o.ClaimWindow,

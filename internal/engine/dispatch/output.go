@@ -31,6 +31,16 @@ type OutputWaiter interface {
 // Outputs returns the output of the durable tasks.
 func (d *Dispatcher) Outputs() *output.Streams { return d.committer.outputs }
 
+// OpenOutput opens a reader of a task's output, which the caller must close.
+func (d *Dispatcher) OpenOutput(id string, req output.Request) output.Cursor {
+	return d.Outputs().Open(id, req)
+}
+
+// LatestProgress returns the last progress of a task's last attempt, if it has any.
+func (d *Dispatcher) LatestProgress(ctx context.Context, r *task.Record) (_ output.Item, ok bool, _ error) {
+	return d.Outputs().LatestProgress(ctx, r)
+}
+
 func (s *session) Output(all []Output) {
 	d := s.d
 	d.mu.Lock()

@@ -73,7 +73,7 @@ func (p *outputPrinter) print(item *client.OutputItem) error {
 		p.endLine()
 		p.digest.Reset()
 		p.bar = ""
-		p.printLine(p.c.stderr, "[another attempt begins; the output above is from an earlier one]")
+		p.printLine(p.c.stderr, "[another attempt begins; any output above is from an earlier one]")
 	}
 	if item.Skipped > 0 {
 		p.printLine(p.c.stderr, fmt.Sprintf("[%s missing here]", count(int(min(item.Skipped, 1<<31-1)), "item is", "items are")))

@@ -51,7 +51,7 @@ func TestRunFollow_EachKindOfTask_SeparatesDataFromTheRest(t *testing.T) {
 		"data:a other":                   {cli.OK, "a", "result: other\n"},
 		"data:a fail:broken":             {cli.Failed, "a", "ERROR: broken\n"},
 		"fail:broken":                    {cli.Failed, "ERROR: broken\n", ""},
-		"data:a retry data:b ab":         {cli.OK, "a\nab", "[another attempt begins; the output above is from an earlier one]\n"},
+		"data:a retry data:b ab":         {cli.OK, "a\nab", "[another attempt begins; any output above is from an earlier one]\n"},
 	} {
 		if code, out, errs := b.asked(t, "", "run", "--follow", "speak", payload); code != want.code || out != want.stdout || errs != want.stderr {
 			t.Errorf("%q: got %d, %q, %q", payload, code, out, errs)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/charmbracelet/x/ansi"
+
 	"reparto/client"
 )
 
@@ -51,7 +53,9 @@ func (c *caller) printStacks(attempts []client.Attempt) {
 			first[stack] = a.Number
 			c.printf("\nStack of attempt %d:\n", a.Number)
 			for line := range strings.Lines(stack) {
-				c.printf("    %s\n", stackLine(line))
+				const indent = "    "
+				wrapped := ansi.Hardwrap(stackLine(line), c.width-len(indent), true) // not at all without a terminal
+				c.printf("%s%s\n", indent, strings.ReplaceAll(wrapped, "\n", "\n"+indent))
 			}
 		}
 	}

@@ -104,7 +104,7 @@ const countFailures = `
 // TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce runs the script of docs/guides/browser.md. Its
 // stored task gets a function that the test controls, and ends while the browser is offline.
 func TestConnectWeb_OfflineDuringRunTask_TaskRunsOnce(t *testing.T) {
-	script := regexp.MustCompile("(?s)```js\n(.*?)```").FindStringSubmatch(readFile(t, "../../../docs/guides/browser.md"))[1]
+	script := regexp.MustCompile("(?s)```js\n( *import [^\n]*@connectrpc.*?)```").FindStringSubmatch(readFile(t, "../../../docs/guides/browser.md"))[1]
 	// Chromium's emulation refuses only new requests. A proxy breaks the one that waits.
 	proxy := httptest.NewUnstartedServer(nil)
 	t.Cleanup(proxy.Close)

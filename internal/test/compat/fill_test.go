@@ -124,6 +124,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addWaitingTasks()
 	f.addAttemptedTasks()
 	f.addGraphs()
+	f.addOutput()
 	if !blobs {
 		return
 	}
@@ -231,6 +232,31 @@ func (f *filler) addGraphs() {
 	testkit.Eventually(f.t, "one outcome is copied", func() bool { return len(f.get(waiting).Waiting.GetTaskIds()) == 1 })
 }
 
+// storedOutput returns the output of each task that has any.
+func storedOutput() []*pb.OutputItem {
+	return []*pb.OutputItem{
+		{Attempt: 1, Number: 1, Content: &pb.OutputItem_Data{Data: content("data", 2000)}},
+		{Attempt: 1, Number: 2, Content: &pb.OutputItem_Log{Log: "größe"}},
+		{Attempt: 1, Number: 3, Content: &pb.OutputItem_Progress{Progress: &pb.TaskProgress{Percent: 12.5, Message: "begun"}}},
+	}
+}
+
+// addOutput adds a finished and an unfinished task with output, if the balancer takes that.
+func (f *filler) addOutput() {
+	if info := must(f.admin().GetServerInfo(f.as(operator), &pb.GetServerInfoRequest{}))(f.t); !slices.Contains(info.Features, "output") {
+		return
+	}
+	for state, answer := range map[pb.TaskState]*pb.TaskResult{succeeded: {}, scheduled: failure("later", true)} {
+		w := f.register(f.add(shop, f.detailed("output-"+state.String())).Function)
+		a, items := w.next(), storedOutput()
+		check(f.t, w.stream.Send(&pb.WorkRequest{Output: []*pb.Output{{Token: a.Token, Items: items}}}))
+		answer.OutputItems = uint64(len(items))
+		w.answer(a, answer)
+		f.await(a.TaskId, state)
+		w.leave()
+	}
+}
+
 func (f *filler) awaitNoWorkers() {
 	f.t.Helper()
 	testkit.Eventually(f.t, "the workers have left", func() bool {
@@ -260,6 +286,7 @@ func (f *filler) addSettings() {
 			KeyRateFor:       []*pb.KeyRate{{Pattern: "acme", Rate: &pb.Rate{Count: 7, Per: minute, Burst: 2}}},
 		},
 		"debounced-and-idle": {KeyDebounce: minute},
+		"with-defaults":      {MaxRunning: 1, DefaultMaxAttempts: 5, DefaultAttemptTimeout: minute, DefaultRetention: durationpb.New(time.Hour)},
 	} {
 		f.knows(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))
 	}

@@ -41,6 +41,7 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b = today(t).open(t, location, dir, flags...) // it reads what the upgrade has written
 	b.wantContents(r.contents)
 	b.wantBlobs(r.tasks.Tasks)
+	b.wantOutput(r.tasks.Tasks)
 	b.wantRunningTaskToFinish(r)
 	b.wantQueuedTaskToRun(r.request("early.queued"))
 	b.wantQueuedTaskToRun(r.request("late.queued"))
@@ -120,6 +121,24 @@ func (b *balancer) wantRepeatsToJoin(r *report) {
 					b.t.Errorf("another task with the ID %s is no conflict: %v", task.TaskId, answer)
 				}
 			}
+		}
+	}
+}
+
+// wantOutput reads the output of the tasks that have some, which their progress shows.
+func (b *balancer) wantOutput(tasks []*pb.Task) {
+	b.t.Helper()
+	for _, task := range tasks {
+		if task.Progress == nil {
+			continue
+		}
+		var got []*pb.OutputItem
+		stream := must(b.tasks().ReadOutput(b.as(operator), &pb.ReadOutputRequest{TaskId: task.TaskId}))(b.t)
+		for m, err := stream.Recv(); err == nil; m, err = stream.Recv() {
+			got = append(got, m.Items...)
+		}
+		if !proto.Equal(&pb.Output{Items: got}, &pb.Output{Items: storedOutput()}) {
+			b.t.Errorf("task %s has the output %.600v", task.TaskId, got)
 		}
 	}
 }

@@ -85,7 +85,10 @@ func versions() string {
 	if installed(rabbitServer) {
 		list = append(list, "RabbitMQ "+orUnknown(output("dpkg-query", "-W", "-f", "${Version}", "rabbitmq-server")))
 	}
-	for _, debian := range []string{"postgresql", "redis-server", "python3-celery"} {
+	if words := strings.Fields(output("psql", "--version")); len(words) > 2 {
+		list = append(list, "PostgreSQL "+words[2])
+	}
+	for _, debian := range []string{"redis-server", "python3-celery"} {
 		if version := output("dpkg-query", "-W", "-f", "${source:Upstream-Version}", debian); version != "" {
 			list = append(list, debian+" "+version)
 		}

@@ -146,8 +146,8 @@ func schedules(ctx context.Context, c pb.ScheduleServiceClient, since time.Time)
 	return all
 }
 
-// recentSkip returns the newest skipped run that nobody has asked for, if no task was enqueued
-// between it and since. An entry has only the time of its first run, so the next entry tells how
+// recentSkip returns the newest skipped run that was not intended, if no task was enqueued
+// between it and since. An entry has only the time of its first run, so the next entry shows how
 // long the skipping went on.
 func recentSkip(s *pb.Schedule, since time.Time) *pb.ScheduleRun {
 	for _, r := range s.GetLastRuns() {

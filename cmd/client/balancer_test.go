@@ -38,7 +38,13 @@ func startBalancer(t *testing.T, handlers worker.Handlers) *balancer {
 	all := functions.BuiltIn()
 	maps.Copy(all, handlers)
 	ctx, cancel := context.WithCancel(t.Context())
-	wg.Go(func() { _ = worker.Run(ctx, conn, all, worker.Options{ID: "w1", DrainTimeout: time.Millisecond}) })
+	registered := make(chan struct{})
+	ready := sync.OnceFunc(func() { close(registered) })
+	wg.Go(func() {
+		defer ready()
+		_ = worker.Run(ctx, conn, all, worker.Options{ID: "w1", DrainTimeout: time.Millisecond, OnRegistered: func(worker.Registration) { ready() }})
+	})
+	<-registered // a command that fails fast would find no worker
 	b.stop = sync.OnceFunc(func() {
 		cancel()
 		s.Stop()

@@ -258,7 +258,7 @@ func readAtRandom(t *testing.T, r *rand.Rand, doors *[2]atomic.Pointer[dispatch.
 				at.Number = items
 				break
 			}
-			time.Sleep(time.Duration(r.IntN(pause)) * time.Millisecond)
+			time.Sleep(time.Duration(1+r.IntN(pause)) * time.Millisecond) // never 0, or time would stand still
 		}
 		from.Close()
 	}

@@ -111,3 +111,11 @@ func (k *durableSimulation) checkInputs(e *Effect) {
 		}
 	}
 }
+
+// mayBeAwaited reports whether a task may have a dependent that has not learned its outcome yet.
+func (k *durableSimulation) mayBeAwaited(id string) bool {
+	open := func(in task.Input) bool { return in.TaskID == id && in.State == task.None }
+	return slices.ContainsFunc(k.s.tasks.entries, func(e *entry) bool {
+		return e != nil && e.waitsForTasks() && (e.d.stored == task.None || slices.ContainsFunc(k.inputs(e.task.ID), open))
+	})
+}

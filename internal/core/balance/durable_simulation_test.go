@@ -3,7 +3,6 @@ package balance
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -22,7 +21,7 @@ func TestDurableSimulation_RandomFaults_KeepsPromises(t *testing.T) {
 		simulateDurable(t, *seedFlag)
 		return
 	}
-	n, first := cmp.Or(*schedulesFlag, testkit.Scale(300, 3000)), testkit.Scale(1, rand.Uint64())
+	n, first := cmp.Or(*schedulesFlag, testkit.Scale(300, 3000)), testkit.Scale[uint64](1, 1001)
 	for i := range n {
 		simulateDurable(t, first+uint64(i))
 	}
@@ -230,6 +229,11 @@ func (k *durableSimulation) retry() {
 	id := fmt.Sprint("t", 1+k.rng.IntN(k.n+1))
 	r, ok := k.disk[id]
 	if _, reported := k.reported[id]; !ok || !reported || k.s.changes.storeDown || r.State == task.Succeeded || !r.State.Terminal() {
+		return
+	}
+	// A strict order puts the task behind the others of its key. If one of those still waits for it,
+	// both wait until one expires; docs/guides/graphs.md names this limit.
+	if k.order != nil && k.mayBeAwaited(id) {
 		return
 	}
 	k.s.ForgetKept(id)

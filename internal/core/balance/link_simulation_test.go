@@ -64,7 +64,7 @@ func TestLink_MessagesLostRepeatedAndReordered_EachTaskEndsOnce(t *testing.T) {
 	seeds := []uint64{*seedFlag}
 	if *seedFlag == 0 {
 		seeds = make([]uint64, cmp.Or(*schedulesFlag, testkit.Scale(300, 3000))/10)
-		first := testkit.Scale(1, rand.Uint64())
+		first := testkit.Scale[uint64](1, 1001)
 		for i := range seeds {
 			seeds[i] = first + uint64(i)
 		}

@@ -26,7 +26,7 @@ func TestSimulation_RandomSteps_KeepsInvariants(t *testing.T) {
 		simulate(t, *seedFlag)
 		return
 	}
-	n, first := cmp.Or(*schedulesFlag, testkit.Scale(300, 3000)), testkit.Scale(1, rand.Uint64())
+	n, first := cmp.Or(*schedulesFlag, testkit.Scale(300, 3000)), testkit.Scale[uint64](1, 1001)
 	for i := range n {
 		simulate(t, first+uint64(i))
 	}

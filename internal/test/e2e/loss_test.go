@@ -163,10 +163,12 @@ type pipe struct {
 func startPipe(t *testing.T, address, to string) *pipe {
 	t.Helper()
 	p := &pipe{t: t}
-	var err error
-	if p.listener, err = net.Listen("tcp", address); err != nil {
-		t.Fatal(err)
-	}
+	// A program that another test is starting holds a copy of the last listener for a moment.
+	testkit.Eventually(t, address+" is free", func() bool {
+		var err error
+		p.listener, err = net.Listen("tcp", address)
+		return err == nil
+	})
 	p.running.Go(func() {
 		for {
 			from, err := p.listener.Accept()

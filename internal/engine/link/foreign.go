@@ -113,14 +113,20 @@ func valid(t *linkpb.Task) bool {
 		t.Priority >= 0 && t.Priority <= task.Idle && t.AttemptRemainingUs >= 0 && len(t.Key) <= task.MaxKeyLen
 }
 
-// offer returns the offer with an ID, which may not exist any more.
+// offer returns the offer with an ID, which may have no worker. A share keeps the result, so it
+// must be the value that readOffers updates when a worker returns.
 func (l *Link) offer(id uint32, function string) *linkpb.Offer {
 	for _, o := range l.offers.now {
 		if o.Id == id {
 			return o
 		}
 	}
-	return &linkpb.Offer{Id: id, Functions: []string{function}}
+	for _, o := range l.offers.known {
+		if o.Id == id {
+			return o
+		}
+	}
+	return &linkpb.Offer{Id: id, Functions: []string{function}} // this ID is never used again
 }
 
 // end records that the task has ended with a result, or without one.

@@ -313,7 +313,8 @@ const (
 	DependencyNotFound Reason = "DEPENDENCY_NOT_FOUND"
 	// A failure: a dependency did not succeed, so the task is CANCELLED; see Task.cause.
 	DependencyFailed Reason = "DEPENDENCY_FAILED"
-	// A failure, in Input and Cause: the dependency was deleted before its outcome was copied.
+	// A failure, in Input and Cause: the dependency was deleted before its outcome was copied, or a
+	// retry put it behind the waiting task in a strict order.
 	DependencyMissing Reason = "DEPENDENCY_MISSING"
 	// A failure: payload and inputs together are larger than `max_payload_bytes`.
 	NotesTooLarge Reason = "NOTES_TOO_LARGE"

@@ -338,7 +338,8 @@ const (
 	Reason_DEPENDENCY_NOT_FOUND Reason = 321
 	// A failure: a dependency did not succeed, so the task is CANCELLED; see Task.cause.
 	Reason_DEPENDENCY_FAILED Reason = 322
-	// A failure, in Input and Cause: the dependency was deleted before its outcome was copied.
+	// A failure, in Input and Cause: the dependency was deleted before its outcome was copied, or a
+	// retry put it behind the waiting task in a strict order.
 	Reason_DEPENDENCY_MISSING Reason = 323
 	// A failure: payload and inputs together are larger than `max_payload_bytes`.
 	Reason_NOTES_TOO_LARGE Reason = 324

@@ -79,6 +79,9 @@ func (k *durableSimulation) resolve(oneIn int) {
 		for i, in := range k.inputs(id) {
 			r, stored := k.disk[in.TaskID]
 			switch {
+			case in.State == task.None && k.s.Blocks(ref, in.TaskID):
+				k.note("%s learns that %s stands behind it", id, in.TaskID)
+				k.s.Resolve(k.now, ref, i, task.RetriedEnding(in.TaskID))
 			case in.State != task.None || k.s.tasks.byID[in.TaskID].isUnsettled() || k.rng.IntN(oneIn) > 0:
 			case !stored:
 				k.s.Resolve(k.now, ref, i, task.MissingEnding(in.TaskID))
@@ -112,10 +115,12 @@ func (k *durableSimulation) checkInputs(e *Effect) {
 	}
 }
 
-// mayBeAwaited reports whether a task may have a dependent that has not learned its outcome yet.
-func (k *durableSimulation) mayBeAwaited(id string) bool {
-	open := func(in task.Input) bool { return in.TaskID == id && in.State == task.None }
+// mayBeAwaitedElsewhere reports whether a task may have a dependent in another line that has not
+// learned its outcome yet.
+func (k *durableSimulation) mayBeAwaitedElsewhere(r *task.Record) bool {
+	open := func(in task.Input) bool { return in.TaskID == r.ID && in.State == task.None }
 	return slices.ContainsFunc(k.s.tasks.entries, func(e *entry) bool {
-		return e != nil && e.waitsForTasks() && (e.d.stored == task.None || slices.ContainsFunc(k.inputs(e.task.ID), open))
+		return e != nil && e.waitsForTasks() && (e.task.Function != r.Function || e.task.Owner != r.Owner || e.task.Key != r.Key) &&
+			(e.d.stored == task.None || slices.ContainsFunc(k.inputs(e.task.ID), open))
 	})
 }

@@ -231,9 +231,9 @@ func (k *durableSimulation) retry() {
 	if _, reported := k.reported[id]; !ok || !reported || k.s.changes.storeDown || r.State == task.Succeeded || !r.State.Terminal() {
 		return
 	}
-	// A strict order puts the task behind the others of its key. If one of those still waits for it,
-	// both wait until one expires; docs/guides/graphs.md names this limit.
-	if k.order != nil && k.mayBeAwaited(id) {
+	// A strict order puts the task behind the others of its key. If one of those waits for it
+	// through another line, all wait until one expires; docs/guides/graphs.md names this limit.
+	if k.order != nil && k.mayBeAwaitedElsewhere(&r) {
 		return
 	}
 	k.s.ForgetKept(id)

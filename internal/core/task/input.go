@@ -90,6 +90,12 @@ func MissingEnding(id string) *Ending {
 	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
 }
 
+// RetriedEnding returns the outcome of a dependency that was retried before its failure was copied.
+func RetriedEnding(id string) *Ending {
+	f := &Failure{Reason: string(reason.DependencyMissing), Message: "the task was retried before its failure was copied, and now follows this task of its key"}
+	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
+}
+
 func (in *Input) ending() *Ending {
 	e := &Ending{TaskID: in.TaskID, Note: in.encode(), Bytes: in.Bytes(), ResultBytes: len(in.Result)}
 	if in.Blob != nil {

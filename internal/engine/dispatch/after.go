@@ -175,7 +175,9 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 		h.d.mu.Lock()
 		now := h.d.now()
 		for _, r := range part {
-			h.d.state.Resolve(now, Ticket{Task: r.Key}.ref(), r.Index, r.Ending)
+			if ref := (Ticket{Task: r.Key}).ref(); !r.IfBlocked || h.d.state.Blocks(ref, r.Ending.TaskID) {
+				h.d.state.Resolve(now, ref, r.Index, r.Ending)
+			}
 		}
 		h.d.settle()
 		h.d.mu.Unlock()
@@ -206,7 +208,7 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 	now := h.d.now()
 	for i, id := range ids {
 		if owner, held := h.d.state.Owner(id); held {
-			seen[i] = waits.Sighting{Exists: true, Owner: owner}
+			seen[i] = waits.Sighting{Exists: true, Owner: owner, InLine: h.d.state.InLine(id)}
 		} else if r := h.d.committer.unrecorded[id]; r != nil {
 			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
 		} else if r := h.d.state.KeptSuccess(now, id); r != nil && !h.d.shared() { // another balancer may have deleted it

@@ -1,13 +1,17 @@
 package dispatch
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+	"reparto/internal/store/storetest"
 )
 
 func openOrdered(t *testing.T, o Options) *Dispatcher {
@@ -136,4 +140,45 @@ func TestRetryTask_StrictOrder_GoesToTheEndOfTheLineAlsoAfterARestart(t *testing
 			}
 		}
 	})
+}
+
+func TestRetryTask_EarlierTaskOfItsKeyStillWaitsForIt_EndsThatWait(t *testing.T) {
+	for _, always := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := storetest.NewFaulty(memory.New())
+			d := openOrdered(t, Options{Store: store})
+			a, b := dependent("a"), dependent("b", "a")
+			a.Function, b.Function, b.Durable.After.Always = "f", "f", always
+			enqueueGraph(t, d, a)
+			if _, err := d.CancelTask(t.Context(), "a"); err != nil {
+				t.Fatal(err)
+			}
+			var reads atomic.Int32
+			store.OnGet(func(_ context.Context, id string) error {
+				if id == "a" && reads.Add(1) > 1 { // the first shows that the dependency exists
+					return errors.New("the store is busy")
+				}
+				return nil
+			})
+			enqueueGraph(t, d, b)
+			synctest.Wait()
+			store.OnGet(nil)
+			if r, err := d.Task(t.Context(), "b"); err != nil || r.Open() != 1 {
+				t.Fatalf("%+v, %v; want a task that has not learned of the failure", r, err)
+			}
+			began := time.Now()
+			if _, err := d.RetryTask(t.Context(), "a"); err != nil {
+				t.Fatal(err)
+			}
+			if !always {
+				wantCause(t, d, "b", "a", "DEPENDENCY_MISSING")
+			} else if got := runNode(t, d, "f"); got.TaskID != "b" || got.Inputs[0].State != task.Failed {
+				t.Errorf("%+v runs first, want b with a failed input", got)
+			}
+			if got := runNode(t, d, "f"); got.TaskID != "a" || time.Since(began) > 0 {
+				t.Errorf("%s runs after %v, want a at once", got.TaskID, time.Since(began))
+			}
+			checkInvariants(t, d)
+		})
+	}
 }

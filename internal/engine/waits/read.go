@@ -224,6 +224,9 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		if resolved = r.end(resolved, d, f); d.live > 0 && f.outcome != nil && f.outcome.State == task.Succeeded {
 			succeeded = append(succeeded, d)
 		}
+		if s.InLine {
+			resolved = d.ifBlocked(resolved)
+		}
 	}
 	r.mu.Unlock()
 	r.resolve(resolved)
@@ -234,6 +237,17 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		r.fail(ctx, err) // smaller parts would not help
 	}
 	return nil
+}
+
+// ifBlocked appends a conditional resolution for each task that waits for d. The subscriptions stay.
+func (d *dependency) ifBlocked(resolved []Resolution) []Resolution {
+	e := task.RetriedEnding(d.id)
+	for _, s := range d.subscribers {
+		if s.live() {
+			resolved = append(resolved, Resolution{Key: s.waiter.Key, Index: s.index, Ending: e, IfBlocked: true})
+		}
+	}
+	return resolved
 }
 
 func (r *reading) resolve(resolved []Resolution) {

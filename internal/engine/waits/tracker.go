@@ -49,6 +49,8 @@ type Sighting struct {
 	Stored *task.Record
 	// Whole means that Stored also has its result.
 	Whole bool
+	// InLine means that the task is in the Holder's memory, in the line of its key.
+	InLine bool
 }
 
 // Task is a task that waits.
@@ -63,6 +65,9 @@ type Resolution struct {
 	Key    uint64
 	Index  int
 	Ending *task.Ending
+	// IfBlocked makes it apply only if the dependency stands behind the task in its line. A retry puts
+	// it there, and each would then wait for the other.
+	IfBlocked bool
 }
 
 // Tracker holds the subscriptions of one balancer. Its methods may be called concurrently, and
@@ -206,7 +211,8 @@ func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
 	return resolved
 }
 
-// Reported makes the Tracker read these tasks soon: another balancer says that they have finished.
+// Reported makes the Tracker read these tasks soon: another balancer says that they have finished,
+// or they were retried.
 func (t *Tracker) Reported(ids []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -261,7 +267,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolut
 		default:
 			continue
 		}
-		resolved = append(resolved, Resolution{s.waiter.Key, s.index, e})
+		resolved = append(resolved, Resolution{Key: s.waiter.Key, Index: s.index, Ending: e})
 		t.unsubscribe(s)
 	}
 	t.tidy(d)

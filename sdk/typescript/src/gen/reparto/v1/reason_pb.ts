@@ -1128,7 +1128,8 @@ export enum Reason {
   DEPENDENCY_FAILED = 322,
 
   /**
-   * A failure, in Input and Cause: the dependency was deleted before its outcome was copied.
+   * A failure, in Input and Cause: the dependency was deleted before its outcome was copied, or a
+   * retry put it behind the waiting task in a strict order.
    *
    * @generated from enum value: DEPENDENCY_MISSING = 323;
    */

@@ -23,6 +23,17 @@ test("a burst of progress sends its first and its last report, also while the ha
   expect(frames.flatMap((frame) => frame.progress).at(-1)).toMatchObject({ percent: 100 });
 });
 
+test("progress warns once about a value that is no number, and the task succeeds", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const { worker, assign } = await scripted();
+  worker.task("f", (_, { progress }) => {
+    for (const page of [1, 2]) progress({ page } as unknown as number);
+  });
+  expect((await assign("f").result()).failure).toBeUndefined();
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("invalid percent of type object")]]);
+});
+
 test("log formats its arguments as the console does", async () => {
   const { worker, assign } = await scripted();
   worker.task("f", (_, { log }) => {

@@ -6,7 +6,7 @@ import { after } from "../time.js";
 import type { TaskSpan } from "../tracing.js";
 import { cut } from "./cut.js";
 import { Cancelled, type WorkerContext } from "./handler.js";
-import { dataOf, linesOf, type JobOutput, type Sink } from "./output.js";
+import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
 
@@ -120,8 +120,7 @@ export class JobContext implements WorkerContext {
   }
 
   get progress(): WorkerContext["progress"] {
-    return (percent, message = "") =>
-      this.#sink?.progress(Math.min(Math.max(percent, 0), 100) || 0, cut(String(message), 1024));
+    return (percent, message = "") => this.#sink?.progress(percentOf(percent), cut(String(message), 1024));
   }
 
   get log(): WorkerContext["log"] {

@@ -32,6 +32,20 @@ export function dataOf(value: unknown): Uint8Array {
   return typeof value === "string" ? Buffer.from(unicode("item", value)) : Buffer.from(value);
 }
 
+let warned = false;
+
+/** Converts the argument of `progress`. It warns instead of throwing, which would fail a task that works. */
+export function percentOf(value: number): number {
+  const percent = Math.min(Math.max(value, 0), 100);
+  if (Number.isNaN(percent) && typeof value !== "number" && !warned) {
+    warned = true;
+    process.emitWarning(
+      `reparto: invalid percent of type ${typeof value}, reported as 0: call progress(percent, message), and emit other values`,
+    );
+  }
+  return percent || 0;
+}
+
 /** Splits the argument of `log` into lines, and cuts long ones. */
 export function linesOf(text: string): string[] {
   return text

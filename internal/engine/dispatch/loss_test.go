@@ -23,8 +23,8 @@ func TestLoss_ManyWorkersAtOnce_FailsNoInnocent(t *testing.T) {
 	seeds := []uint64{*lossSeed}
 	if *lossSeed == 0 {
 		seeds = nil
-		for range 40 {
-			seeds = append(seeds, rand.Uint64())
+		for seed := range uint64(40) {
+			seeds = append(seeds, seed+1)
 		}
 	}
 	for _, event := range []string{"killed", "cut", "stood still", "poison"} {

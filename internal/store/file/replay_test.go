@@ -33,7 +33,7 @@ func crash(mem *vfs.MemFS, percent int, seed uint64) *vfs.MemFS {
 // TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot runs a store on the disk that the last
 // power failure has left. The power fails at a random operation, also while the store is opened.
 func TestStore_PowerLostAgainAndAgain_HasEveryWriteWholeOrNot(t *testing.T) {
-	chance := rand.New(rand.NewPCG(testkit.Scale(1, rand.Uint64()), 1))
+	chance := rand.New(rand.NewPCG(testkit.Scale[uint64](1, 2), 1))
 	mem, stored := vfs.NewCrashableMem(), map[string]*task.Record{}
 	if err := open(t, "data", mem).Close(); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"reparto/client/admin"
-	"reparto/internal/test/testkit"
 )
 
 // TestCheckpoint_UnderLoad_RestoresWhatWasAcknowledged makes a checkpoint while clients
@@ -18,7 +17,7 @@ import (
 // made.
 func TestCheckpoint_UnderLoad_RestoresWhatWasAcknowledged(t *testing.T) {
 	t.Parallel()
-	seed := cmp.Or(*crashSeed, testkit.Scale(1, rand.Uint64()))
+	seed := cmp.Or(*crashSeed, rand.Uint64())
 	t.Logf("again: go test ./internal/test/e2e -run %s -crash.seed %d", t.Name(), seed)
 	c := startCluster(t, rand.New(rand.NewPCG(seed, 6)))
 	m := newModel(c.journals)

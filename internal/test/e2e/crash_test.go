@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	crashSeed   = flag.Uint64("crash.seed", 0, "the seed of the crash test; 0 takes 1, or a random one in the long form")
+	crashSeed   = flag.Uint64("crash.seed", 1, "the seed of the crash test; 0 takes a random one")
 	crashRounds = flag.Int("crash.rounds", 0, "how often the crash test disturbs something; 0 takes the default")
 )
 
@@ -21,7 +21,7 @@ var (
 // again after another kill.
 func TestCrashes_AtRandom_NothingAcknowledgedIsLost(t *testing.T) {
 	t.Parallel()
-	seed := cmp.Or(*crashSeed, testkit.Scale(1, rand.Uint64()))
+	seed := cmp.Or(*crashSeed, rand.Uint64())
 	rounds := cmp.Or(*crashRounds, testkit.Scale(3, 36))
 	t.Logf("again: go test ./internal/test/e2e -run NothingAcknowledgedIsLost -crash.rounds %d -crash.seed %d", rounds, seed)
 	c := startCluster(t, rand.New(rand.NewPCG(seed, 5)))

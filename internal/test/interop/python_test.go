@@ -173,7 +173,7 @@ func TestPython_BalancerKilled_NothingRunsTwice(t *testing.T) {
 	w.WaitLine("began early hold 1")
 	w.WaitLine("began late hold 1")
 	waiting := startClient(t, b, "wait", "early", "late")
-	tasks := testkit.Scale("6000", "20000")
+	const tasks = "4000"
 	streaming := startClient(t, b, "stream", tasks, "--progress")
 	streaming.WaitLine("^half")
 

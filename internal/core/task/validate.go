@@ -110,7 +110,8 @@ func checkName(field, s string, limit int, punctuation string) error {
 	}
 	for i := range len(s) {
 		if !alphanumeric[s[i]] && strings.IndexByte(punctuation, s[i]) < 0 {
-			return &InvalidError{field, fmt.Sprintf("%q has %q at position %d; allowed are letters, digits and %s", s, s[i:i+1], i, punctuation)}
+			_, size := utf8.DecodeRuneInString(s[i:])
+			return &InvalidError{field, fmt.Sprintf("%q has %q at position %d; allowed are ASCII letters, digits and %s", s, s[i:i+size], i, punctuation)}
 		}
 	}
 	return nil

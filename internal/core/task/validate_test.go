@@ -104,3 +104,9 @@ func fuzzName(f *testing.F, check func(string) error, contract string) {
 		}
 	})
 }
+
+func TestCheckID_LetterBeyondASCII_IsNamedWhole(t *testing.T) {
+	if err := CheckID("pág"); err == nil || !strings.Contains(err.Error(), `has "á" at position 1`) {
+		t.Errorf("got %v, want an error that names the letter", err)
+	}
+}

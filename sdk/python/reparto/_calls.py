@@ -287,9 +287,9 @@ class _Calls(_Results, _Queries):
     async def chain(self, *steps: AnyStep, id: str | None = None) -> str:
         """Store tasks that run one after another, and return the ID of the last, to `wait` for.
 
-        A step without a payload gets the result of the one before as its payload, so any worker
-        can run it. A step with a payload gets that result as its only input. If a step does not
-        succeed, the later ones are cancelled with DEPENDENCY_FAILED.
+        A step without a payload, or with None, gets the result of the one before as its payload, so
+        any worker can run it. A step with a payload gets that result as its only input. If a step
+        does not succeed, the later ones are cancelled with DEPENDENCY_FAILED.
 
         Args:
             steps: Functions, or `Step`s. Only the first may have an `after` of its own. Join them

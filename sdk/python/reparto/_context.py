@@ -10,11 +10,12 @@ import time
 from collections.abc import Mapping
 from concurrent.futures import Future
 from pathlib import Path
-from typing import Awaitable, Callable, Generator, Protocol, TypeVar
+from typing import Any, Awaitable, Callable, Generator, Protocol, TypeVar
 
 from . import _codecs
 from ._client import Client
 from ._codecs import Codec
+from ._function import Function
 from ._handler_clients import HandlerClients
 from ._inputs import Input
 from ._sync import SyncClient
@@ -145,7 +146,7 @@ class Context:
         files = self._input_files or {}
         return [Input(input, files.get(i)) for i, input in enumerate(self._assignment.inputs)]
 
-    def results(self, returns: type[T] | Codec[T]) -> list[T]:
+    def results(self, returns: type[T] | Codec[T] | Function[Any, T]) -> list[T]:
         """Return the result of each input as that type; see `Input.result`."""
         return [input.result(returns) for input in self.inputs]
 

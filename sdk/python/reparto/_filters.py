@@ -40,7 +40,7 @@ class TaskFilter(TypedDict, total=False):
     enqueued_before: datetime | None
     metadata: Mapping[str, str] | None
     """Pairs that the task has. This is the slowest condition: combine it with others."""
-    waiting: bool | None
+    waiting: Literal[True] | None
     """Only tasks that wait for dependencies."""
 
 
@@ -51,6 +51,8 @@ def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
     for name, value in fields.items():
         if value == "":  # the balancer would take it for no condition, also to delete tasks
             raise ValueError(f"the condition {name} is empty: give a value, or leave it out")
+        if name == "waiting" and value is not True:  # the same holds for False
+            raise ValueError(f"invalid waiting {quote(value)}: give True, or leave it out")
         if name == "state":
             fields[name] = _state(value).value
         elif name == "function":

@@ -8,6 +8,7 @@ from typing import Any, TypeVar, overload
 from . import _codecs
 from ._codecs import Codec
 from ._errors import Fail
+from ._function import Function, result_type
 from ._info import State
 from ._text import shorten
 from .v1 import task_pb2 as pb
@@ -53,16 +54,19 @@ class Input:
         ...
 
     @overload
-    def result(self, returns: type[T] | Codec[T]) -> T:
+    def result(self, returns: type[T] | Codec[T] | Function[Any, T]) -> T:
         ...
 
     def result(self, returns: Any = bytes) -> Any:
-        """Return the result as a type or by a `Codec`. A `BinaryIO` is a file that you must close.
+        """Return the result as a type, by a `Codec`, or as a `Function` declares it.
+
+        A `BinaryIO` is a file that you must close.
 
         Raises:
             Fail: With DEPENDENCY_FAILED if there is no result, or with INVALID_PAYLOAD if it is
                 not of that type. Unless you catch it, it fails the handler's task.
         """
+        returns = result_type(returns, bytes)
         decode = _codecs.decoder(returns)
         if self.state is not State.SUCCEEDED:
             message = f"the input {self.id} has no result: it is {self.state.name}: {self.reason}"

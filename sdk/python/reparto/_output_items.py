@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import codecs
 import contextlib
 from collections.abc import AsyncGenerator, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal, TypeVar
 
 from . import _codecs
@@ -15,6 +16,8 @@ from ._transport import Transport
 from .v1 import task_pb2 as pb
 
 T = TypeVar("T")
+
+_Decoder = codecs.getincrementaldecoder("utf-8")
 
 OutputKind = Literal["data", "log", "progress"]
 
@@ -49,11 +52,17 @@ class OutputItem:
     progress: Progress | None = None
     restarted: bool = False
     skipped: int = 0
+    _begun: bytes = field(default=b"", repr=False, compare=False)  # by earlier data
 
     @property
     def text(self) -> str:
-        """The data as UTF-8, the log line, or the message of the progress."""
-        return self.progress.message if self.progress else self.log or self.data.decode()
+        """The data as UTF-8, the log line, or the message of the progress.
+
+        A character that spans items of data is in the text of the last of them.
+        """
+        if self.progress:
+            return self.progress.message
+        return self.log or _Decoder().decode(self._begun + self.data)
 
     def value(self, kind: type[T] | Codec[T]) -> T:
         """Return the data as a type or by a `Codec`, like a result."""
@@ -74,15 +83,18 @@ async def read(
     transport: Transport, request: pb.ReadOutputRequest
 ) -> AsyncGenerator[OutputItem, None]:
     restarted, skipped = False, 0  # for the next item
+    begun = b""  # the bytes of a character that the next data ends
     stream = transport.stream("TaskService/ReadOutput", request, pb.ReadOutputResponse)
     async with contextlib.aclosing(stream):
         async for response in stream:
             request.after = response.position or request.after
             restarted, skipped = restarted or response.restarted, skipped + response.skipped
+            if response.restarted or response.skipped:
+                begun = b""
             for item in response.items:
                 if kind := item.WhichOneof("content"):  # a newer balancer may have other kinds
-                    yield _item(kind, item, restarted, skipped)
-                    restarted, skipped = False, 0
+                    yield _item(kind, item, restarted, skipped, begun if kind == "data" else b"")
+                    restarted, skipped, begun = False, 0, _unfinished(begun + item.data[-3:])
             if response.HasField("task"):
                 break
     if restarted or skipped:
@@ -90,8 +102,17 @@ async def read(
         yield OutputItem("marker", request.after, attempt, restarted=restarted, skipped=skipped)
 
 
-def _item(kind: Any, item: pb.OutputItem, restarted: bool, skipped: int) -> OutputItem:
+def _unfinished(data: bytes) -> bytes:
+    """Return the incomplete character at the end."""
+    decoder = _Decoder("ignore")
+    decoder.decode(data[-3:])
+    return decoder.getstate()[0]
+
+
+def _item(
+    kind: Any, item: pb.OutputItem, restarted: bool, skipped: int, begun: bytes
+) -> OutputItem:
     position = f"{item.attempt}:{item.number}"
     progress = Progress(item.progress.percent, item.progress.message)
     content = item.data, item.log, progress if kind == "progress" else None
-    return OutputItem(kind, position, item.attempt, *content, restarted, skipped)
+    return OutputItem(kind, position, item.attempt, *content, restarted, skipped, begun)

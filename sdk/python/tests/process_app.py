@@ -76,6 +76,8 @@ async def blocking() -> None:
 @worker.task("crash")
 def crash(ctx: Context, how: str) -> None:
     ctx.log("last words")
+    ctx.progress(0, "loading")
+    ctx.progress(50, "decoding")
     if how == "segfault":
         ctypes.string_at(0)
     elif how == "exit":

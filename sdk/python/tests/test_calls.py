@@ -59,7 +59,7 @@ async def half(ctx: Context, number: int) -> float:
 
 
 def total(ctx: Context) -> float:
-    return sum(ctx.results(float))
+    return sum(ctx.results(Function[int, float]("half")))
 
 
 def width(job: Job) -> int:
@@ -74,6 +74,12 @@ async def speak(ctx: Context, words: list[str]) -> str:
     ctx.log("spoke %d", len(words))
     ctx.progress(100, "done")
     return " ".join(words)
+
+
+async def spell(ctx: Context, text: str) -> None:
+    for byte in text.encode():
+        await ctx.emit(bytes([byte]))
+        ctx.log("sent")
 
 
 async def spread(ctx: Context, count: int) -> str:
@@ -102,7 +108,7 @@ def make_worker(address):
     worker.task("echo")(lambda payload: payload)
     worker.task("flaky", retry_on=ConnectionError, backoff=QUICK)(flaky)
     worker.task("inputs")(lambda ctx: ",".join(i.reason or i.result(str) for i in ctx.inputs))
-    for handler in half, total, width, speak, spread, spread_plain, hold:
+    for handler in half, total, width, speak, spell, spread, spread_plain, hold:
         worker.task(handler.__name__)(handler)
     return worker
 
@@ -218,7 +224,11 @@ async def test_failure_explains_itself(client):
 
 async def test_invalid_tasks_are_refused(client):
     await client.enqueue("absent", "x", id="a")
-    assert await client.enqueue("absent", "x", id="a") == "a"
+    assert await client.enqueue("absent", "x", id="a", metadata={"tracestate": "a=1"}) == "a"
+    with pytest.raises(NoVerdict, match="TASK_ID_CONFLICT"):
+        await client.enqueue("absent", "x", id="a", metadata={"attempt": "2"})
+    with pytest.raises(ValueError, match="invalid waiting False"):
+        await client.cancel_tasks(function="absent", waiting=False)
     for reason, function, options in [
         ("TASK_ID_CONFLICT", "absent", {"id": "a"}),
         ("TASK_ID", "f", {"id": "a b"}),
@@ -341,6 +351,12 @@ async def test_output_is_read_from_any_position(client):
     assert [item async for item in client.output(idle, follow=False)] == []
     with pytest.raises(NoVerdict, match="TASK_NOT_FOUND"):
         await anext(client.output("unknown"))
+
+
+async def test_text_has_a_character_that_spans_items_once(client):
+    id = await client.enqueue(spell, "a😀ñ€")
+    texts = [item.text async for item in client.output(id) if item.kind == "data"]
+    assert (len(texts), "".join(texts)) == (10, "a😀ñ€")
 
 
 async def test_output_marks_a_later_attempt(client):

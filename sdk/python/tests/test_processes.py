@@ -149,7 +149,8 @@ async def test_output_and_logs_come_from_a_child(serve, balancer, client, tmp_pa
     assert [item.data[0] for item in items("t") if item.data] == list(range(40))
     assert [item.log for item in items("t") if item.log] == ["INFO app: hello log"]
     assert [i.progress.percent for i in items("t") if i.HasField("progress")][-1] == 100
-    assert [item.log for item in items("c")] == ["last words"]
+    assert [item.log for item in items("c") if item.log] == ["last words"]
+    assert items("c")[-1].progress.message == "decoding"
     assert (tmp_path / "log").read_text().count("INFO app: hello log") == 1
 
 

@@ -191,7 +191,8 @@ def check(task: pb.EnqueueTask) -> None:
 
 
 def _content(task: pb.EnqueueTask) -> tuple[object, ...]:
-    return task.function, task.payload, task.key, task.on_finish, task.after
+    metadata = {k: v for k, v in task.metadata.items() if k not in ("traceparent", "tracestate")}
+    return task.function, task.payload, task.key, metadata, task.on_finish, task.after
 
 
 def _new_task(request: pb.EnqueueTask) -> pb.Task:

@@ -12,6 +12,7 @@ from ..v1 import worker_pb2 as pb
 from .pipe import ChildEnd
 
 _PROGRESS_INTERVAL = 0.05  # a loop that reports each step must not keep the parent busy
+_PROGRESS_BURST = 20  # reports that pass at once: a deferred one is lost if the process dies
 
 _PLAIN = str, int, float, bool, type(None)
 
@@ -75,7 +76,9 @@ class RelayedOutputs(Outputs):
     def tick(self) -> None:
         with self._lock:
             if report := self._progress:
-                self._progress, self._progress_due = None, time.monotonic() + _PROGRESS_INTERVAL
+                earliest = time.monotonic() - _PROGRESS_BURST * _PROGRESS_INTERVAL
+                self._progress_due = max(self._progress_due, earliest) + _PROGRESS_INTERVAL
+                self._progress = None
                 self._pipe.send("progress", report.token, report.SerializeToString())
 
     def _takes(self, ctx: Context) -> bool:

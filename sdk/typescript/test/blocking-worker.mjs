@@ -1,7 +1,9 @@
 // A worker with processes, whose handlers block, crash and leak.
 
 import { spawn } from "node:child_process";
+import { EventEmitter, once } from "node:events";
 import { existsSync, writeSync } from "node:fs";
+import { setImmediate } from "node:timers/promises";
 import { ProcessDied, Worker } from "@reparto/sdk/node";
 
 const { processes, broken, traced, ...options } = JSON.parse(process.argv[2]);
@@ -9,6 +11,7 @@ if (process.send && broken && existsSync(broken)) throw new Error("the module is
 
 const say = (text) => writeSync(1, `${text}\n`);
 const leaked = [];
+const events = new EventEmitter();
 let tracer;
 
 /** Prints spans. Those of a child wait in a batch until it is replaced. */
@@ -64,6 +67,8 @@ await new Worker({
   .task("span", () => tracer.startSpan("inner").end())
   .task("throw", (task) => task.missing.field)
   .task("end", (task) => endings[task.text()]())
+  .task("leave", () => void once(events, "next").then(() => process.exit(1)))
+  .task("next", async () => (events.emit("next"), await setImmediate(), "survived"))
   .task("endOnce", (task) => (task.attempt === 1 ? endings.exit() : "survived"), { retryOn: ProcessDied })
   .task("spin", (task) => {
     const helper = spawn("sleep", ["600"], { stdio: "ignore" });

@@ -64,6 +64,13 @@ test("a crash, an overrun, a cancel and a timeout each end one process and one a
   expect(await neighbour).toMatchObject({ attempt: 1 });
 });
 
+test("an exit that a finished handler has left behind does not fail the next task", async () => {
+  const { c, w } = await start({ slots: 1 });
+  await c.submit("leave", "");
+  expect((await c.submit("next", "")).text()).toBe("survived");
+  await w.prints("exit in leave");
+});
+
 test("a child that fills its heap fails with MEMORY_EXCEEDED, and a stack has a child's last words", async () => {
   const b = await balancer();
   const c = client(b.grpc);

@@ -174,12 +174,14 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
       { id: "b2", function: "soldOut" },
     ]);
     await all(c.waitEach(["b1", "b2"]));
+    expect(await all(c.watch([]))).toEqual([]);
     const [past, future] = [new Date(Date.now() - 3_600_000), new Date(Date.now() + 3_600_000)];
     const selected = async (filter: Filter) =>
       (await all(c.list({ ...filter, pageSize: 1 }))).map(({ id }) => id).join();
     for (const [filter, ids] of [
       [{ state: "queued" }, "a1"],
       [{ function: "soldOut", key: "k" }, "b1"],
+      [{ function: defineFunction("soldOut") }, "b2,b1"],
       [{ reason: "SOLD_OUT" }, "b2,b1"],
       [{ idPrefix: "a" }, "a2,a1"],
       [{ metadata: { plan: "pro" } }, "a1"],

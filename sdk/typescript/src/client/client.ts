@@ -313,13 +313,14 @@ export class Client {
   }
 
   /**
-   * Yields the states of 1 to 1,000 enqueued tasks, then their changes, until all have finished. It goes
+   * Yields the states of up to 1,000 enqueued tasks, then their changes, until all have finished. It goes
    * on over lost networks. It may repeat or skip a state, but never misses a final one.
    */
   async *watch(ids: readonly string[], options: CallOptions = {}): AsyncIterable<TaskInfo> {
     checkNames.read(options);
-    for await (const { task } of changesOf(this.#caller, { taskIds: idsOf(ids) }, options.signal))
-      yield infoOf(task);
+    const taskIds = idsOf(ids);
+    if (taskIds.length === 0) return;
+    for await (const { task } of changesOf(this.#caller, { taskIds }, options.signal)) yield infoOf(task);
   }
 
   /** Like `watch` for all tasks that `list` has, also later ones. It goes on until you leave the loop. */

@@ -144,7 +144,8 @@ export interface GetOptions extends CallOptions {
 /** Selects the enqueued tasks that meet all its conditions. */
 export interface Filter {
   state?: TaskState;
-  function?: string;
+  /** A name, or the result of `defineFunction`. */
+  function?: string | { readonly name: string };
   key?: string;
   /** The principal that enqueued the task. */
   owner?: string;

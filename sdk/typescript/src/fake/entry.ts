@@ -11,7 +11,7 @@ import {
 } from "../gen/reparto/v1/task_pb.js";
 
 const DAY_MS = 86_400_000;
-const TRACE_KEYS = ["traceparent", "tracestate", "baggage"];
+const TRACE_KEYS = ["traceparent", "tracestate"];
 
 /** One task of the fake. The `Ledger` changes it. */
 export class Entry {

@@ -40,10 +40,10 @@ function onException(error: unknown): void {
   report(owner, "uncaught exception", error);
 }
 
-function guardExit(exit: typeof process.exit): typeof process.exit {
+function guardExit(exit: typeof process.exit, mayExit: (owner: Owner) => boolean): typeof process.exit {
   return (...args) => {
     const owner = owners.getStore();
-    if (!owner || escalated.has(owner)) return exit.apply(process, args);
+    if (!owner || escalated.has(owner) || mayExit(owner)) return exit.apply(process, args);
     const error = new Error(`process.exit(${args[0] ?? ""}) was called`);
     exits.add(error);
     report(owner, "exit", error);
@@ -75,12 +75,14 @@ export function wrap<T, K extends keyof T>(object: T, name: K, guard: (original:
   };
 }
 
-/** Installs the hooks until the returned function is called. Without `guardsExit`, a handler may end the process. */
-export function catchStrays({ guardsExit = true } = {}): () => void {
+/** Installs the hooks until the returned function is called. `mayExit` selects handlers that may end the process. */
+export function catchStrays(mayExit: (owner: Owner) => boolean = () => false): () => void {
   if (workers++ === 0) {
     process.prependListener("unhandledRejection", onRejection).on("uncaughtExceptionMonitor", onException);
-    restore = [wrap(globalThis, "queueMicrotask", guardMicrotasks)];
-    if (guardsExit) restore.push(wrap(process, "exit", guardExit));
+    restore = [
+      wrap(globalThis, "queueMicrotask", guardMicrotasks),
+      wrap(process, "exit", (exit) => guardExit(exit, mayExit)),
+    ];
     syncBuiltinESMExports(); // for `import { exit } from "node:process"`
   }
   return () => {

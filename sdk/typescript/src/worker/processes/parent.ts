@@ -44,7 +44,9 @@ class Parent implements Host, Sink {
   }
 
   serve(): void {
-    if (this.settings.catchRejections) catchStrays({ guardsExit: false });
+    // What a finished handler has left behind must not end the next one's process.
+    if (this.settings.catchRejections)
+      catchStrays((owner) => owner === this.#job?.owner && !this.#job.answer);
     if (this.settings.captureConsole) captureConsole();
     process.on("message", (order: Order) => this.#obey(order));
     writeEvent({ kind: "ready" });

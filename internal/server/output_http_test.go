@@ -169,10 +169,14 @@ func TestReadOutput_ClientDoesNotRead_IsEndedAndSlowsNoWorker(t *testing.T) {
 
 func TestWork_TooManyItemsInAFrame_EndsOnlyThatSession(t *testing.T) {
 	s := withHTTP(t, Options{})
-	for _, n := range []int{16385, 1 << 20} { // the second is refused before it is decoded
+	for _, n := range []int{16385, 1 << 18} { // the second is refused before it is decoded
 		stream, _ := testkit.Register(t.Context(), t, s.at.conn, &pb.Register{Functions: []string{"g"}, Slots: 1})
 		_ = stream.Send(&pb.WorkRequest{Output: []*pb.Output{{Token: 1, Items: slices.Repeat([]*pb.OutputItem{{}}, n)}}})
-		if _, err := stream.Recv(); status.Code(err) != codes.InvalidArgument {
+		frame, err := stream.Recv()
+		for frame.GetHeartbeat() != nil {
+			frame, err = stream.Recv()
+		}
+		if status.Code(err) != codes.InvalidArgument {
 			t.Errorf("%d items: %v", n, err)
 		}
 	}

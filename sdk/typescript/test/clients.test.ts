@@ -181,7 +181,6 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
     for (const [filter, ids] of [
       [{ state: "queued" }, "a1"],
       [{ function: "soldOut", key: "k" }, "b1"],
-      [{ function: defineFunction("soldOut") }, "b2,b1"],
       [{ reason: "SOLD_OUT" }, "b2,b1"],
       [{ idPrefix: "a" }, "a2,a1"],
       [{ metadata: { plan: "pro" } }, "a1"],

@@ -10,14 +10,13 @@ import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
   const { state, waiting, metadata } = filter;
-  const given = filter.function === undefined ? "" : filter.function;
-  const text = (name: "key" | "owner" | "workerId" | "reason" | "idPrefix") =>
+  const text = (name: "function" | "key" | "owner" | "workerId" | "reason" | "idPrefix") =>
     string(name, filter[name] === undefined ? "" : filter[name], 1024);
   if (waiting !== undefined && waiting !== true)
     throw new TypeError(`invalid waiting ${quote(waiting)}: pass true, or leave it out`);
   return create(TaskFilterSchema, {
     state: state ? stateOf(state) : undefined,
-    function: string("function", given && typeof given === "object" ? given.name : given, 1024),
+    function: text("function"),
     key: text("key"),
     owner: text("owner"),
     workerId: text("workerId"),

@@ -144,8 +144,7 @@ export interface GetOptions extends CallOptions {
 /** Selects the enqueued tasks that meet all its conditions. */
 export interface Filter {
   state?: TaskState;
-  /** A name, or the result of `defineFunction`. */
-  function?: string | { readonly name: string };
+  function?: string;
   key?: string;
   /** The principal that enqueued the task. */
   owner?: string;

@@ -47,7 +47,10 @@ func TestSubmitStream_TasksInFlight_GetsHeartbeats(t *testing.T) {
 			}
 			heard = time.Now()
 		}
-		c.send(&pb.SubmitStreamRequest{}) // a client's empty frame is ignored
+		c.send(&pb.SubmitStreamRequest{})
+		if f := <-frames; len(f.GetOutcomes()) != 0 || time.Since(heard) > 0 {
+			t.Errorf("an empty frame got %v after %v, want a heartbeat at once", f, time.Since(heard))
+		}
 		c.send(&pb.SubmitStreamRequest{CancelNumbers: []uint64{1}})
 		if f := <-frames; len(f.GetOutcomes()) != 1 || f.GetOutcomes()[0].GetNumber() != 1 {
 			t.Errorf("in place of the outcome: %v", f)

@@ -149,12 +149,7 @@ func TestWorker_Stop_FinishesItsTasks(t *testing.T) {
 }
 
 func TestWorker_NoBalancerYet_Waits(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	l.Close()
+	address := testkit.FreePort(t)
 	p := start(t, "--balancer", address)
 	testkit.Eventually(t, "it says that nobody is there", func() bool {
 		return strings.Contains(p.stderr.String(), "no connection") && strings.Contains(p.stderr.String(), "retry_in=")

@@ -12,6 +12,7 @@ import (
 
 	"reparto/internal/host/secure"
 	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestCheckTarget_EachAddress_IsAcceptedOrCorrected(t *testing.T) {
@@ -56,12 +57,7 @@ func TestGuard_PermanentTLSError_Ends(t *testing.T) {
 }
 
 func TestGuard_OtherError_Continues(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close() // nothing listens there any more
-	p := peer(t, "--balancer", l.Addr().String(), "--tls")
+	p := peer(t, "--balancer", testkit.FreePort(t), "--tls")
 	conn, err := p.Dial(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)

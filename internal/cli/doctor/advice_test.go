@@ -36,6 +36,9 @@ func (b *balancer) behind(t *testing.T, program, config string) *balancer {
 	defer socket.Close()
 	l.Close()
 	address := l.Addr().String()
+	if program == "caddy" { // Caddy opens its port itself, and another test could take this one first
+		address = testkit.FreePort(t)
+	}
 	file := filepath.Join(dir, "config")
 	text := strings.NewReplacer("ADDRESS", address, "BALANCER", b.lis.Addr().String(), "DIR", dir).Replace(config)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -46,10 +49,6 @@ func (b *balancer) behind(t *testing.T, program, config string) *balancer {
 	}[program]...)
 	cmd.ExtraFiles = []*os.File{socket} // file descriptor 3
 	cmd.Env = append(os.Environ(), "NGINX=3;", "HOME="+dir)
-	if program == "caddy" { // Caddy opens its port itself
-		socket.Close()
-		cmd.ExtraFiles = nil
-	}
 	var said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Start(); err != nil {

@@ -9,12 +9,11 @@ import (
 
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/test/testkit"
 )
 
 func TestAddress_NothingListens_IsReported(t *testing.T) {
-	l := listenTCP(t)
-	l.Close()
-	b := &balancer{address: l.Addr().String(), way: new(net.Dialer).DialContext}
+	b := &balancer{address: testkit.FreePort(t), way: new(net.Dialer).DialContext}
 	r := b.examine(t, Options{})
 	r.want(t, "connect", Fail, "connection refused", "start the balancer")
 	if r.Reached || len(r.Findings) != 1 {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"reparto/internal/cli/tracing"
+	"reparto/internal/test/testkit"
 )
 
 // cleared removes all tracing settings from the environment.
@@ -166,12 +167,7 @@ func (r *received) listen(t *testing.T, protocol string) string {
 // TestProvider_UnreachableCollector_DoesNotBlock: without a collector, Close returns soon, and
 // the problem is logged once.
 func TestProvider_UnreachableCollector_DoesNotBlock(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := l.Addr().String()
-	l.Close()
+	nobody := testkit.FreePort(t)
 	for _, protocol := range []string{"grpc", "http/protobuf"} {
 		cleared(t)
 		t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+nobody)

@@ -105,12 +105,7 @@ func TestCommands_Errors_HaveExitCodes(t *testing.T) {
 	t.Parallel()
 	b := startBalancer(t)
 	startWorker(t, b, "w")
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := free.Addr().String()
-	free.Close()
+	nobody := testkit.FreePort(t)
 	for _, c := range []struct {
 		name string
 		args []string

@@ -148,12 +148,7 @@ func TestTraces_Collector_GetsOneTrace(t *testing.T) {
 
 // If the collector can't be reached, one line is logged and tasks are not affected.
 func TestTraces_NoCollector_TasksAreNotAffected(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := l.Addr().String()
-	l.Close()
+	nobody := testkit.FreePort(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+nobody)
 	b := startBalancer(t)
 	w := startWorker(t, b, "w")

@@ -20,6 +20,8 @@ func TestAfter_EachFormOfAList_NamesTheSameTask(t *testing.T) {
 	}
 	b.want(t, cli.OK, `.*SCHEDULED \(waiting\).*after +p-1, p-2.*waits for +p-1, p-2.*`, "get", "join")
 	b.want(t, cli.OK, `ID[^\n]*\njoin[^\n]*SCHEDULED \(waiting\)[^\n]*\n`, "list", "--waiting")
+	b.want(t, cli.Usage, `.*leave out waiting tasks.*`, "list", "--waiting=false")
+	b.want(t, cli.Usage, `.*leave out waiting tasks.*`, "cancel", "--all", "--waiting=false")
 	b.want(t, cli.OK, `.*`, "cancel", "p-2")
 	b.want(t, cli.Failed, `.*`, "wait", "join")
 	b.want(t, cli.OK, `.*first cause +p-2 CANCELLED.*`, "get", "join")

@@ -64,6 +64,14 @@ func (f *filterFlags) filter() client.Filter {
 	return to
 }
 
+// check refuses --waiting=false, which would select the waiting tasks too.
+func (f *filterFlags) check(flags *pflag.FlagSet) error {
+	if flags.Changed("waiting") && !f.waiting {
+		return cli.Usagef("--waiting=false can't leave out waiting tasks: select others by --state")
+	}
+	return nil
+}
+
 // given returns the first flag of the filter that is set; "" if none is.
 func (f *filterFlags) given(flags *pflag.FlagSet) string {
 	for _, name := range filterNames {
@@ -98,6 +106,9 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 	}
 	some := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if err := f.check(cmd.Flags()); err != nil {
+			return err
+		}
 		switch given := f.given(cmd.Flags()); {
 		case !*all && given != "":
 			return cli.Usagef("--%s needs --all", given)

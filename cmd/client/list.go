@@ -50,6 +50,9 @@ func newList() *cobra.Command {
 			how.time = cmp.Or(how.time, terminalSearchTime)
 		}
 		noteVariables(cmd)
+		if err := f.check(cmd.Flags()); err != nil {
+			return err
+		}
 		return c.withView(cmd, func(ctx context.Context) error { return c.list(ctx, c.newSearch(how, f.filter())) })
 	}
 	return cmd

@@ -59,7 +59,7 @@ paths:
         - {name: worker_id, in: query, schema: {type: string}, description: "The worker of the last attempt."}
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
-        - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks."}
+        - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks. false is refused."}
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
         - {name: enqueued_before, in: query, schema: {type: string, format: date-time}, description: "Enqueued before this time."}
         - {name: metadata, in: query, schema: {type: array, items: {type: string}}, description: "KEY=VALUE among the metadata."}

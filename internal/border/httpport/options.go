@@ -99,7 +99,7 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"worker_id", func(l *pb.ListTasksRequest, v string) error { l.Filter.WorkerId = v; return nil }},
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
-	{"waiting", func(l *pb.ListTasksRequest, v string) (err error) { l.Filter.Waiting, err = parse.Bool(v); return err }},
+	{"waiting", setWaiting},
 	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.EnqueuedFrom, withPlus(v))
 	}},
@@ -109,6 +109,14 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"order", func(l *pb.ListTasksRequest, v string) error { return setOrder(&l.Order, v) }},
 	{"page_size", func(l *pb.ListTasksRequest, v string) error { return taskheader.SetInt(&l.PageSize, v) }},
 	{"page_token", func(l *pb.ListTasksRequest, v string) error { l.PageToken = v; return nil }},
+}
+
+// setWaiting refuses false, which would select the waiting tasks too.
+func setWaiting(l *pb.ListTasksRequest, value string) (err error) {
+	if l.Filter.Waiting, err = parse.Bool(value); err == nil && !l.Filter.Waiting {
+		return errors.New("want true, or leave it out")
+	}
+	return err
 }
 
 // listOf returns the request for a list of tasks.

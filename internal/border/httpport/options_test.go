@@ -37,6 +37,7 @@ func TestOptions_UnknownOrInvalid_AreRefusedByName(t *testing.T) {
 		{"GET /v1/tasks?zebra", nil, "it has state, function"},
 		{"GET /v1/tasks?state=failed&state=queued", nil, "several values"},
 		{"GET /v1/tasks?reason=50%", nil, "write % as %25"},
+		{"GET /v1/tasks?waiting=false", nil, "want true"},
 		{"GET /v1/tasks?metadata=a", nil, "KEY=VALUE"},
 		{"GET /v1/tasks", []string{"Reparto-State: failed"}, "is the query parameter state meant?"},
 		{"GET /v1/tasks/a?wait=1&wait=2", nil, "several values"},
@@ -102,7 +103,7 @@ func TestList_EachFilter_Selects(t *testing.T) {
 	for _, c := range [][3]string{
 		{"state", "FAILED", "queued"}, {"function", "sum", "echo"}, {"owner", "", "shop"}, {"worker_id", "w1", "w2"}, {"reason", "NOT_A_NUMBER", "X"},
 		{"id_prefix", "order", "x"}, {"enqueued_from", "2020-01-01T00:00:00+01:00", "2200-01-01"}, {"enqueued_before", "2200-01-01+00:00Z", "2020-01-01"},
-		{"metadata", "room=a=b", "room=c"}, {"waiting", "false", "true"}, {"key", "", "k"},
+		{"metadata", "room=a=b", "room=c"}, {"waiting", "", "true"}, {"key", "", "k"},
 	} {
 		tried = append(tried, c[0])
 		for i, value := range c[1:] {

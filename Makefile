@@ -1,5 +1,8 @@
 .PHONY: help install check quick test loaded generate module lint bench bench-peers demo freeze release
 
+# As in releases. With cgo, Pebble also compiles a zstd in C that the store never uses.
+export CGO_ENABLED ?= 0
+
 buf = go tool -modfile=internal/tools/pinned/go.mod buf
 
 help: ## show this

@@ -11,6 +11,8 @@ GOFLAGS=$(go env GOFLAGS)
 # Go would reuse a test's result although a program that the test builds has changed.
 [[ $GOFLAGS == *-count=* ]] || GOFLAGS+=' -count=1'
 export GOFLAGS
+# Releases are built without cgo. With it, Pebble would also compile a zstd in C that the store never uses.
+export CGO_ENABLED=0
 
 # Tools are kept here between runs. Under root, RabbitMQ runs as a user who can't read root's home.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/reparto-ci

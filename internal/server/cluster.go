@@ -33,11 +33,24 @@ type Cluster struct {
 	// KeepTables refuses a database if its tables are missing or outdated. Default: they are
 	// created or changed.
 	KeepTables bool
+	// Store is the opened store, in place of the one that Options.Store names. The Server closes it.
+	Store SharedStore
 }
 
-// openShared opens a store in PostgreSQL and sets o.Store. The returned function gives
-// the balancer's tasks back and closes the store.
-func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStore func() error, err error) {
+// SharedStore is one balancer's handle of a store that several balancers share.
+type SharedStore interface {
+	dispatch.Store
+	dispatch.ColdStore
+	dispatch.Contents
+	cluster.Store
+	// HasNotes reports whether the store can keep the notes of tasks.
+	HasNotes() bool
+	// Close gives the balancer's journals back, and returns within limit.
+	Close(limit time.Duration) error
+}
+
+// openPostgres opens the database that o.StoreName names, and removes the password from that name.
+func (s *Server) openPostgres(ctx context.Context, o *dispatch.Options) (*postgres.Store, error) {
 	c, location := s.o.Cluster, o.StoreName
 	if c.Node == "" {
 		return nil, errors.New("a balancer that shares its store needs a name")
@@ -51,15 +64,21 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
+	return p, nil
+}
+
+// share makes the balancer a member of the cluster on p, and sets o.Store. The returned function
+// gives the balancer's tasks back and closes the store.
+func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() error, err error) {
 	closeStore = func() error { return p.Close(cmp.Or(o.StoreLimit, 10*time.Second)) }
 	scheduled := func() []string { return s.services.Scheduler().Functions() }
 	refresh := func() { s.services.Scheduler().Refresh() }
-	if s.cluster, err = cluster.New(p, cluster.Options{Lease: c.Lease, OnSettings: refresh, Scheduled: scheduled, Log: s.o.Log}); err != nil {
+	if s.cluster, err = cluster.New(p, cluster.Options{Lease: s.o.Cluster.Lease, OnSettings: refresh, Scheduled: scheduled, Log: s.o.Log}); err != nil {
 		_ = closeStore()
 		return nil, err
 	}
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
-	o.Cold, o.Contents = p, p
+	o.Cold, o.Contents, o.Survives = p, p, s.alone
 	features := func() feature.Set { return s.cluster.Features() &^ feature.Output.If(!p.HasNotes()) }
 	o.TakesOutput = func() bool { return features()&feature.Output != 0 }
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, features
@@ -67,7 +86,11 @@ func (s *Server) openShared(ctx context.Context, o *dispatch.Options) (closeStor
 	s.o.API.Scheduler.Delay, s.o.API.Scheduler.Rank = s.tickDelay, s.cluster.Rank
 	s.o.API.Scheduler.Serves = s.servesTicks
 	if s.metrics != nil {
-		s.metrics.WatchCluster(metrics.Cluster{Sharing: s.cluster.Sharing, Connections: p.Connections})
+		watched := metrics.Cluster{Sharing: s.cluster.Sharing, Connections: func() (int, int, time.Duration) { return 0, 0, 0 }}
+		if pool, is := p.(*postgres.Store); is {
+			watched.Connections = pool.Connections
+		}
+		s.metrics.WatchCluster(watched)
 	}
 	return closeStore, nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net"
 	"net/http"
 	"net/http/pprof"
 	"runtime"
@@ -14,7 +15,6 @@ import (
 	"reparto/internal/api/admission"
 	"reparto/internal/border/console"
 	"reparto/internal/border/httpport"
-	"reparto/internal/host/listen"
 	"reparto/internal/server/metrics"
 )
 
@@ -23,6 +23,8 @@ type HTTP struct {
 	// Address is the address to listen on, e.g. "localhost:8080" or
 	// "unix:/run/reparto-http.sock". Default: no HTTP port.
 	Address string
+	// Listener is the HTTP port, in place of Address. The Server closes it.
+	Listener net.Listener
 	// Optional starts the balancer without an HTTP port, and logs a warning, if the address
 	// can't be opened. It has no effect if the port serves a blob store.
 	Optional bool
@@ -47,7 +49,7 @@ func (s *Server) listenHTTP() (err error) {
 	if err := console.CheckTraceURL(s.o.HTTP.TraceURL); err != nil {
 		return fmt.Errorf("--http-trace-url: %w", err)
 	}
-	if s.web, err = listen.Open(s.o.HTTP.Address); err != nil {
+	if s.web, err = openPort(s.o.HTTP.Listener, s.o.HTTP.Address); err != nil {
 		if s.o.HTTP.Optional && !s.o.Blobs.InDirectory() {
 			s.o.Log.Warn("no HTTP port: the default one can't be opened; choose another with --http, or turn it off with --http ''", "error", err)
 			return nil

@@ -33,6 +33,16 @@ type Link struct {
 	// Silence is how long another balancer may send nothing, while RabbitMQ works, before
 	// it counts as gone. Default: 15 s.
 	Silence time.Duration
+	// Transport is the opened connection, in place of URL. The Server closes it.
+	Transport LinkTransport
+}
+
+// LinkTransport is the connection of a Link.
+type LinkTransport interface {
+	link.Transport
+	// Err returns why there is no connection, or nil.
+	Err() error
+	Close()
 }
 
 // RedactLink returns the URL of a Link without its password, for logs.
@@ -58,21 +68,22 @@ func (o *Options) checkLink() error {
 // exchange is the link to other balancers, with its connection.
 type exchange struct {
 	*link.Link
-	transport *rabbit.Transport
+	transport LinkTransport
 }
 
 // openLink connects to RabbitMQ in the background. It can't fail because of RabbitMQ.
-func (s *Server) openLink() error {
-	c := s.o.Cluster
-	if s.o.Link.URL == "" {
+func (s *Server) openLink() (err error) {
+	c, t := s.o.Cluster, s.o.Link.Transport
+	if s.o.Link.URL == "" && t == nil {
 		return nil
 	}
 	if c.Node == "" {
 		return errors.New("a balancer that exchanges tasks with others needs a name")
 	}
-	t, err := rabbit.Open(s.o.Link.URL, rabbit.Options{Cluster: cmp.Or(c.Name, postgres.DefaultCluster), Node: c.Node, Log: s.o.Log})
-	if err != nil {
-		return err
+	if t == nil {
+		if t, err = rabbit.Open(s.o.Link.URL, rabbit.Options{Cluster: cmp.Or(c.Name, postgres.DefaultCluster), Node: c.Node, Log: s.o.Log}); err != nil {
+			return err
+		}
 	}
 	var journals func() []task.Journal
 	if s.cluster != nil {

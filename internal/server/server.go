@@ -34,6 +34,8 @@ type Options struct {
 	// Address is the address to listen on for gRPC, e.g. "localhost:9090" or
 	// "unix:/run/reparto.sock". Port 0 chooses a free port.
 	Address string
+	// Listener is the gRPC port, in place of Address. The Server closes it. Default: Address is opened.
+	Listener net.Listener
 	// Store names the store of durable tasks: "file:DIRECTORY", "postgres://…" for several
 	// balancers, or "memory:", which loses them when the process ends. Default: "memory:".
 	Store string
@@ -138,6 +140,12 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	if o.LegacyTLS {
 		o.Legacy.TLS = o.TLS.Config()
 	}
+	if o.Listener != nil {
+		o.Address = o.Listener.Addr().String()
+	}
+	if o.HTTP.Listener != nil {
+		o.HTTP.Address = o.HTTP.Listener.Addr().String()
+	}
 	if err := o.Check(o.TLS != nil); err != nil {
 		return nil, err
 	}
@@ -146,7 +154,7 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.listener, err = listen.Open(o.Address); err != nil {
+	if s.listener, err = openPort(o.Listener, o.Address); err != nil {
 		return nil, fmt.Errorf("gRPC: %w", err)
 	}
 	if o.servesText() {
@@ -173,6 +181,14 @@ func openServer(ctx context.Context, o Options) (*Server, error) {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+// openPort returns given, or else a listener at address.
+func openPort(given net.Listener, address string) (net.Listener, error) {
+	if given != nil {
+		return given, nil
+	}
+	return listen.Open(address)
 }
 
 // bypassScheduler wraps the listeners of the gRPC and text ports.
@@ -294,6 +310,12 @@ func (s *Server) HTTPAddr() net.Addr {
 		return nil
 	}
 	return s.web.Addr()
+}
+
+// Inspect returns the dispatcher's totals, and an error if its state breaks an invariant. It blocks
+// the balancer while it reads every task in memory.
+func (s *Server) Inspect() (dispatch.Counts, error) {
+	return s.dispatch.Info().Counts, s.dispatch.Check()
 }
 
 // Legacy returns the text adapter; nil if it is off.

@@ -28,6 +28,9 @@ const firstWorkerWait = 2 * time.Second
 // a store that ends with the process. The returned function closes the store within
 // o.StoreLimit. Call it after closing the dispatcher.
 func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore func() error, err error) {
+	if s.o.Cluster.Store != nil {
+		return s.share(s.o.Cluster.Store, o)
+	}
 	if err := checkStore(o.StoreName); err != nil {
 		return nil, err
 	}
@@ -50,8 +53,11 @@ func (s *Server) openStore(ctx context.Context, o *dispatch.Options) (closeStore
 		s.o.API.Checkpoint = f.Checkpoint
 		return f.Close, nil
 	case "postgres", "postgresql":
-		o.Survives = s.alone
-		return s.openShared(ctx, o)
+		p, err := s.openPostgres(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		return s.share(p, o)
 	default:
 		o.Store, o.WorkerWait = memory.New(), min(o.WorkerWait, firstWorkerWait)
 		return func() error { return nil }, nil

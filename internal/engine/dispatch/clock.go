@@ -118,7 +118,7 @@ const wallCheckInterval = time.Second
 // and returns the time. The caller holds d.mu and must call settle afterwards.
 func (d *Dispatcher) checkWallClock() time.Time {
 	before := d.now()
-	wall := d.opt.wallClock()
+	wall := d.opt.WallClock()
 	now := d.now()
 	by := wall.Sub(now) - d.state.Ahead()
 	if by.Abs() < minClockStep || now.Sub(before) > minClockStep/2 { // or the process was stopped between the readings

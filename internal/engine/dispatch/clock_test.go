@@ -50,7 +50,7 @@ func TestClockStep_LimitsAndRetriesKeepTheirTime(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clock, log := &systemClock{}, &lines{}
 				d := open(t, Options{
-					Store: newStore(), wallClock: clock.now, Log: slog.New(slog.NewTextHandler(log, nil)),
+					Store: newStore(), WallClock: clock.now, Log: slog.New(slog.NewTextHandler(log, nil)),
 					Balance: balance.Options{Backoff: 5 * time.Second},
 				})
 				c, ses := newClient(), attach(t, d, "w", 2, "f")
@@ -119,7 +119,7 @@ func TestClockStep_RetentionKeepsItsTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clock, s := &systemClock{}, newStore()
-				d := open(t, Options{Store: s, wallClock: clock.now, Heartbeat: time.Hour, StoreCheck: time.Hour})
+				d := open(t, Options{Store: s, WallClock: clock.now, Heartbeat: time.Hour, StoreCheck: time.Hour})
 				ses := attach(t, d, "w", 1, "f")
 				p := readFrames(ses)
 				waiting := clock.timed("waiting", 7*day, day)
@@ -174,7 +174,7 @@ func TestClockStep_TimesOfDay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clock := &systemClock{}
-				d := open(t, Options{Store: newStore(), wallClock: clock.now, Heartbeat: 12 * time.Hour, StoreCheck: time.Hour})
+				d := open(t, Options{Store: newStore(), WallClock: clock.now, Heartbeat: 12 * time.Hour, StoreCheck: time.Hour})
 				start := time.Now()
 				for _, delayed := range []bool{false, true} {
 					tk := durableTask(map[bool]string{false: "at", true: "delayed"}[delayed], "x")

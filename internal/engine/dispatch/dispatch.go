@@ -111,7 +111,7 @@ func Open(o Options) (*Dispatcher, error) {
 	}
 	d.clock.awake = d.now()
 	d.state.ExpectWorkers(d.clock.awake.Add(o.WorkerWait))
-	d.follows.written(nil, d.opt.wallClock())
+	d.follows.written(nil, d.opt.WallClock())
 	d.phase.loops.Go(func() { d.clock.run(d.phase.stop, d.tick) })
 	if d.opt.Store != nil {
 		d.reader.goroutines.Go(func() { d.waits.Run(d.reader.ctx) })

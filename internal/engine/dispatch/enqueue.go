@@ -18,7 +18,7 @@ var errNoStore = errors.New("the balancer was started without a store")
 // have been stored. A batch with dependencies waits for its write regardless of ctx.
 func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	var candidates []*Enqueuing // tasks that may exist already
-	now := d.opt.wallClock()
+	now := d.opt.WallClock()
 	for i := range batch {
 		b := &batch[i]
 		if b.Task.ID == "" {

@@ -171,9 +171,7 @@ func checkEmpty(t testing.TB, d *Dispatcher) {
 
 func checkInvariants(t testing.TB, d *Dispatcher) {
 	t.Helper()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if err := d.state.Check(); err != nil {
+	if err := d.Check(); err != nil {
 		t.Fatal(err)
 	}
 }

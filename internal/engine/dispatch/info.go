@@ -39,6 +39,13 @@ func (d *Dispatcher) Info() Info {
 	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: d.health.notAccepting()}
 }
 
+// Check returns an error if the state breaks an invariant; see balance.State.Check.
+func (d *Dispatcher) Check() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Check()
+}
+
 // Functions returns at most limit functions in the order of their names, starting after
 // the given name.
 func (d *Dispatcher) Functions(after string, limit int) []FunctionInfo {

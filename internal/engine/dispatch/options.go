@@ -118,8 +118,8 @@ type Options struct {
 	// Log receives a line for every event that an operator may act on, and at level debug
 	// for every task. Default: none.
 	Log *slog.Logger
-
-	wallClock func() time.Time // set by tests
+	// WallClock returns the time of day, without a monotonic reading. Default: the system's.
+	WallClock func() time.Time
 }
 
 // sweeps is how often the sessions are checked per heartbeat interval. So timeouts are
@@ -170,8 +170,8 @@ func (o Options) withDefaults() Options {
 
 func (o Options) validate() (Options, error) {
 	o = o.withDefaults()
-	if o.wallClock == nil {
-		o.wallClock = func() time.Time { return time.Now().Round(0) }
+	if o.WallClock == nil {
+		o.WallClock = func() time.Time { return time.Now().Round(0) }
 	}
 	if o.StoreFull == nil {
 		o.StoreFull = func() error { return nil }

@@ -167,6 +167,9 @@ const (
 	// The worker stopped the task: because of a CancelTask or, with `retry`, to give it
 	// back. In CancelTask: a client called TaskService.CancelTask.
 	Cancelled Reason = "CANCELLED"
+	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
+	// task: it would have expired before that time.
+	Snoozed Reason = "SNOOZED"
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
 	// does not count.
 	PeerLost Reason = "PEER_LOST"
@@ -403,6 +406,7 @@ func (r Reason) Known() bool {
 		ExecFailed,
 		TextWorkerError,
 		Cancelled,
+		Snoozed,
 		PeerLost,
 		BlobMissing,
 		ClientGone,

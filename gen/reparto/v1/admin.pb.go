@@ -2962,6 +2962,7 @@ type GetServerInfoResponse struct {
 	//	cluster-limits  `scope`, `key_order` and `key_debounce` of FunctionLimits
 	//	cluster-views   `cluster` of ListWorkers, ListKeys and ListTextPeers; it depends only on
 	//	                the balancer that answers
+	//	error-types     TaskFilter.error_type
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention
 	//	function-defaults  `default_max_attempts`, `default_attempt_timeout` and

@@ -192,6 +192,9 @@ const (
 	// The worker stopped the task: because of a CancelTask or, with `retry`, to give it
 	// back. In CancelTask: a client called TaskService.CancelTask.
 	Reason_CANCELLED Reason = 92
+	// Of an attempt: the handler put the task off, which does not count as a failed attempt. Of a
+	// task: it would have expired before that time.
+	Reason_SNOOZED Reason = 97
 	// Of an attempt only: another balancer ran it, and the link to that one was lost. It
 	// does not count.
 	Reason_PEER_LOST Reason = 93
@@ -429,6 +432,7 @@ var (
 		90:  "EXEC_FAILED",
 		91:  "TEXT_WORKER_ERROR",
 		92:  "CANCELLED",
+		97:  "SNOOZED",
 		93:  "PEER_LOST",
 		94:  "BLOB_MISSING",
 		100: "CLIENT_GONE",
@@ -615,6 +619,7 @@ var (
 		"EXEC_FAILED":                  90,
 		"TEXT_WORKER_ERROR":            91,
 		"CANCELLED":                    92,
+		"SNOOZED":                      97,
 		"PEER_LOST":                    93,
 		"BLOB_MISSING":                 94,
 		"CLIENT_GONE":                  100,
@@ -766,7 +771,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xea\x1a\n" +
+	"reparto.v1*\xf7\x1a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -841,7 +846,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\vEXIT_STATUS\x10Y\x12\x0f\n" +
 	"\vEXEC_FAILED\x10Z\x12\x15\n" +
 	"\x11TEXT_WORKER_ERROR\x10[\x12\r\n" +
-	"\tCANCELLED\x10\\\x12\r\n" +
+	"\tCANCELLED\x10\\\x12\v\n" +
+	"\aSNOOZED\x10a\x12\r\n" +
 	"\tPEER_LOST\x10]\x12\x10\n" +
 	"\fBLOB_MISSING\x10^\x12\x0f\n" +
 	"\vCLIENT_GONE\x10d\x12\f\n" +

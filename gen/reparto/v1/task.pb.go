@@ -678,6 +678,10 @@ type Failure struct {
 	// standard error. At most 8 KiB; the middle of a longer one is cut. Only in TaskResult and,
 	// from GetTask, in Attempt. It is visible like log lines: not to end users.
 	Stack string `protobuf:"bytes,5,opt,name=stack,proto3" json:"stack,omitempty"`
+	// The type of the handler's error in the worker's language, such as KeyError or *fs.PathError.
+	// It tells apart the failures of one reason. At most 128 bytes; the rest is cut. Empty: the
+	// error has none, or the worker or a balancer on its way is too old.
+	ErrorType string `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	// With reason RPC_STATUS: the google.rpc.Status that a gRPC method returned. Only in
 	// TaskResult and SubmitResponse. With more than 16 KiB, the task fails with
 	// METADATA_TOO_LARGE.
@@ -747,6 +751,13 @@ func (x *Failure) GetRetryAfterMs() int64 {
 func (x *Failure) GetStack() string {
 	if x != nil {
 		return x.Stack
+	}
+	return ""
+}
+
+func (x *Failure) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
 	}
 	return ""
 }
@@ -3046,7 +3057,10 @@ type TaskFilter struct {
 	Waiting bool `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// The key of the task. Needs the feature `key-filter`: an older balancer would select the
 	// tasks of all keys, also to cancel or delete them.
-	Key           string `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"`
+	Key string `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"`
+	// `failure.error_type` of the task; "-" selects the failures without one. Needs the feature
+	// `error-types`.
+	ErrorType     string `protobuf:"bytes,12,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3154,6 +3168,13 @@ func (x *TaskFilter) GetWaiting() bool {
 func (x *TaskFilter) GetKey() string {
 	if x != nil {
 		return x.Key
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
 	}
 	return ""
 }
@@ -3988,9 +4009,12 @@ type FailureReason struct {
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Tasks  int64  `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// The latest of these tasks: when it failed, its id and its message.
-	LastTime      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	LastTaskId    string                 `protobuf:"bytes,5,opt,name=last_task_id,json=lastTaskId,proto3" json:"last_task_id,omitempty"`
-	LastMessage   string                 `protobuf:"bytes,6,opt,name=last_message,json=lastMessage,proto3" json:"last_message,omitempty"`
+	LastTime    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	LastTaskId  string                 `protobuf:"bytes,5,opt,name=last_task_id,json=lastTaskId,proto3" json:"last_task_id,omitempty"`
+	LastMessage string                 `protobuf:"bytes,6,opt,name=last_message,json=lastMessage,proto3" json:"last_message,omitempty"`
+	// `failure.error_type` of the tasks, or "-" if they have none, so that it selects this group
+	// in a TaskFilter. Empty: an older balancer, whose groups have all types.
+	ErrorType     string `protobuf:"bytes,7,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4063,6 +4087,13 @@ func (x *FailureReason) GetLastTaskId() string {
 func (x *FailureReason) GetLastMessage() string {
 	if x != nil {
 		return x.LastMessage
+	}
+	return ""
+}
+
+func (x *FailureReason) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
 	}
 	return ""
 }
@@ -4945,13 +4976,15 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\roptional_text\"\xa5\x01\n" +
+	"\roptional_text\"\xc4\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05retry\x18\x03 \x01(\bR\x05retry\x12$\n" +
 	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x14\n" +
-	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x16\n" +
+	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x06 \x01(\tR\terrorType\x12\x16\n" +
 	"\x06status\x18# \x01(\fR\x06status\"j\n" +
 	"\x13SubmitStreamRequest\x12,\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x16.reparto.v1.StreamTaskR\x05tasks\x12%\n" +
@@ -5154,7 +5187,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
-	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\"\xee\x03\n" +
+	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\"\x8d\x04\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -5168,7 +5201,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bmetadata\x18\t \x03(\v2$.reparto.v1.TaskFilter.MetadataEntryR\bmetadata\x12\x18\n" +
 	"\awaiting\x18\n" +
 	" \x01(\bR\awaiting\x12\x10\n" +
-	"\x03key\x18\v \x01(\tR\x03key\x1a;\n" +
+	"\x03key\x18\v \x01(\tR\x03key\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\f \x01(\tR\terrorType\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -5223,7 +5258,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\areasons\x18\x01 \x03(\v2\x19.reparto.v1.FailureReasonR\areasons\x12\x1f\n" +
 	"\vother_tasks\x18\x02 \x01(\x03R\n" +
 	"otherTasks\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xd7\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xf6\x01\n" +
 	"\rFailureReason\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -5231,7 +5266,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12 \n" +
 	"\flast_task_id\x18\x05 \x01(\tR\n" +
 	"lastTaskId\x12!\n" +
-	"\flast_message\x18\x06 \x01(\tR\vlastMessage\"-\n" +
+	"\flast_message\x18\x06 \x01(\tR\vlastMessage\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\a \x01(\tR\terrorType\"-\n" +
 	"\x12ExplainTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xba\x06\n" +
 	"\x13ExplainTaskResponse\x12\x17\n" +

@@ -170,8 +170,8 @@ type TaskServiceClient interface {
 	// It never deletes a task that waits or runs. It handles as many tasks in a call as
 	// CancelTasks.
 	DeleteTasks(ctx context.Context, in *DeleteTasksRequest, opts ...grpc.CallOption) (*DeleteTasksResponse, error)
-	// ListFailureReasons groups the FAILED tasks by function and reason, with the largest
-	// groups first. A call counts at most 10,000 tasks, the highest ids first;
+	// ListFailureReasons groups the FAILED tasks by function, reason and type of error, with the
+	// largest groups first. A call counts at most 10,000 tasks, the highest ids first;
 	// `next_page_token` continues the count.
 	ListFailureReasons(ctx context.Context, in *ListFailureReasonsRequest, opts ...grpc.CallOption) (*ListFailureReasonsResponse, error)
 	// ExplainTask explains why an enqueued task is in its state, for example why it waits.
@@ -563,8 +563,8 @@ type TaskServiceServer interface {
 	// It never deletes a task that waits or runs. It handles as many tasks in a call as
 	// CancelTasks.
 	DeleteTasks(context.Context, *DeleteTasksRequest) (*DeleteTasksResponse, error)
-	// ListFailureReasons groups the FAILED tasks by function and reason, with the largest
-	// groups first. A call counts at most 10,000 tasks, the highest ids first;
+	// ListFailureReasons groups the FAILED tasks by function, reason and type of error, with the
+	// largest groups first. A call counts at most 10,000 tasks, the highest ids first;
 	// `next_page_token` continues the count.
 	ListFailureReasons(context.Context, *ListFailureReasonsRequest) (*ListFailureReasonsResponse, error)
 	// ExplainTask explains why an enqueued task is in its state, for example why it waits.

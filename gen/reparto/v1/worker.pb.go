@@ -479,6 +479,9 @@ type Ack struct {
 	// How long tasks wait for their worker to reconnect after the balancer restarted, in
 	// milliseconds. 0: unknown.
 	ClaimWindowMs int64 `protobuf:"varint,8,opt,name=claim_window_ms,json=claimWindowMs,proto3" json:"claim_window_ms,omitempty"`
+	// The balancer knows SNOOZING. An older one counts no failed attempt either, but ignores the
+	// time, and assigns the task again after 0.1 to 10 s.
+	Snoozes       bool `protobuf:"varint,9,opt,name=snoozes,proto3" json:"snoozes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -567,6 +570,13 @@ func (x *Ack) GetClaimWindowMs() int64 {
 		return x.ClaimWindowMs
 	}
 	return 0
+}
+
+func (x *Ack) GetSnoozes() bool {
+	if x != nil {
+		return x.Snoozes
+	}
+	return false
 }
 
 // WorkerLimits are the balancer's limits for a worker.
@@ -1292,7 +1302,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x1a\n" +
-	"\bfinished\x18\x04 \x01(\bR\bfinished\"\xcf\x02\n" +
+	"\bfinished\x18\x04 \x01(\bR\bfinished\"\xe9\x02\n" +
 	"\x03Ack\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -1302,7 +1312,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\tserver_id\x18\x05 \x01(\tR\bserverId\x121\n" +
 	"\x14acknowledges_results\x18\x06 \x01(\bR\x13acknowledgesResults\x12.\n" +
 	"\x13reconnect_window_ms\x18\a \x01(\x03R\x11reconnectWindowMs\x12&\n" +
-	"\x0fclaim_window_ms\x18\b \x01(\x03R\rclaimWindowMs\"\xb4\x01\n" +
+	"\x0fclaim_window_ms\x18\b \x01(\x03R\rclaimWindowMs\x12\x18\n" +
+	"\asnoozes\x18\t \x01(\bR\asnoozes\"\xb4\x01\n" +
 	"\fWorkerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +

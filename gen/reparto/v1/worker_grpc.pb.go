@@ -76,6 +76,19 @@ type WorkerServiceClient interface {
 	// with reason CANCELLED and `retry`: that counts neither as a failed attempt nor as a
 	// loss. Without `retry` it counts as a failure.
 	//
+	// SNOOZING. To give a task back for a time, also set `retry_after_ms`. The task waits that
+	// long, but at least 100 ms, and its attempt is recorded with reason SNOOZED. If the task
+	// would expire first, it fails with that reason. See Ack.snoozes for older balancers.
+	//
+	// STARTING. Start no task once the balancer may have given it to another worker:
+	//
+	//   - Start an assignment only in the session that delivered it. When the session ends, give
+	//     back those that have not begun.
+	//   - Start none while you have read no frame for two heartbeat intervals, counted at first
+	//     from sending `register`. Time for which the process or machine was suspended counts.
+	//   - The frames that end such a gap may be old, with the end of the stream behind them. So
+	//     start again only when a frame arrives at least one interval after the gap.
+	//
 	// HEARTBEATS. Each side sends `heartbeat` when it has sent nothing else for
 	// `heartbeat_interval_ms`. Send it from the loop that starts the tasks, so that it proves
 	// that this loop runs. After three intervals without any frame from the worker, the
@@ -226,6 +239,19 @@ type WorkerServiceServer interface {
 	// occupied until then. To give a task back without having been asked to stop it, answer
 	// with reason CANCELLED and `retry`: that counts neither as a failed attempt nor as a
 	// loss. Without `retry` it counts as a failure.
+	//
+	// SNOOZING. To give a task back for a time, also set `retry_after_ms`. The task waits that
+	// long, but at least 100 ms, and its attempt is recorded with reason SNOOZED. If the task
+	// would expire first, it fails with that reason. See Ack.snoozes for older balancers.
+	//
+	// STARTING. Start no task once the balancer may have given it to another worker:
+	//
+	//   - Start an assignment only in the session that delivered it. When the session ends, give
+	//     back those that have not begun.
+	//   - Start none while you have read no frame for two heartbeat intervals, counted at first
+	//     from sending `register`. Time for which the process or machine was suspended counts.
+	//   - The frames that end such a gap may be old, with the end of the stream behind them. So
+	//     start again only when a frame arrives at least one interval after the gap.
 	//
 	// HEARTBEATS. Each side sends `heartbeat` when it has sent nothing else for
 	// `heartbeat_interval_ms`. Send it from the loop that starts the tasks, so that it proves

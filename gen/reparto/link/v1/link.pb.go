@@ -1713,6 +1713,7 @@ type Failure struct {
 	RetryAfterUs int64                  `protobuf:"varint,4,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
 	// As in reparto.v1.Failure.
 	Stack         string `protobuf:"bytes,5,opt,name=stack,proto3" json:"stack,omitempty"`
+	ErrorType     string `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	Status        []byte `protobuf:"bytes,35,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1779,6 +1780,13 @@ func (x *Failure) GetRetryAfterUs() int64 {
 func (x *Failure) GetStack() string {
 	if x != nil {
 		return x.Stack
+	}
+	return ""
+}
+
+func (x *Failure) GetErrorType() string {
+	if x != nil {
+		return x.ErrorType
 	}
 	return ""
 }
@@ -2408,13 +2416,15 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc4\x01\n" +
 	"\aFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05retry\x18\x03 \x01(\bR\x05retry\x12$\n" +
 	"\x0eretry_after_us\x18\x04 \x01(\x03R\fretryAfterUs\x12\x14\n" +
-	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x16\n" +
+	"\x05stack\x18\x05 \x01(\tR\x05stack\x12\x1d\n" +
+	"\n" +
+	"error_type\x18\x06 \x01(\tR\terrorType\x12\x16\n" +
 	"\x06status\x18# \x01(\fR\x06status\"6\n" +
 	"\bReturned\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +

@@ -345,36 +345,40 @@ class ExplainTaskResponse(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., explanation: _Optional[str] = ..., workers: _Optional[int] = ..., slots: _Optional[int] = ..., free_slots: _Optional[int] = ..., paused: bool = ..., position: _Optional[int] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., worker_id: _Optional[str] = ..., running_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., last_heard_ago: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., attempt: _Optional[int] = ..., limited: bool = ..., behind_task_id: _Optional[str] = ..., stuck_slots: _Optional[int] = ..., schedule_id: _Optional[str] = ..., scheduled_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., workers_without_inputs: _Optional[int] = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ["message", "reason", "retry", "retry_after_ms", "stack", "status"]
+    __slots__ = ["error_type", "message", "reason", "retry", "retry_after_ms", "stack", "status"]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     RETRY_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
+    error_type: str
     message: str
     reason: str
     retry: bool
     retry_after_ms: int
     stack: str
     status: bytes
-    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., stack: _Optional[str] = ..., status: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., retry: bool = ..., retry_after_ms: _Optional[int] = ..., stack: _Optional[str] = ..., error_type: _Optional[str] = ..., status: _Optional[bytes] = ...) -> None: ...
 
 class FailureReason(_message.Message):
-    __slots__ = ["function", "last_message", "last_task_id", "last_time", "reason", "tasks"]
+    __slots__ = ["error_type", "function", "last_message", "last_task_id", "last_time", "reason", "tasks"]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     LAST_MESSAGE_FIELD_NUMBER: _ClassVar[int]
     LAST_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     LAST_TIME_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
+    error_type: str
     function: str
     last_message: str
     last_task_id: str
     last_time: _timestamp_pb2.Timestamp
     reason: str
     tasks: int
-    def __init__(self, function: _Optional[str] = ..., reason: _Optional[str] = ..., tasks: _Optional[int] = ..., last_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_task_id: _Optional[str] = ..., last_message: _Optional[str] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., reason: _Optional[str] = ..., tasks: _Optional[int] = ..., last_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_task_id: _Optional[str] = ..., last_message: _Optional[str] = ..., error_type: _Optional[str] = ...) -> None: ...
 
 class GetTaskRequest(_message.Message):
     __slots__ = ["blobs", "task_id", "view"]
@@ -751,7 +755,7 @@ class Task(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
-    __slots__ = ["enqueued_before", "enqueued_from", "function", "id_prefix", "key", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
+    __slots__ = ["enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -761,6 +765,7 @@ class TaskFilter(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ENQUEUED_BEFORE_FIELD_NUMBER: _ClassVar[int]
     ENQUEUED_FROM_FIELD_NUMBER: _ClassVar[int]
+    ERROR_TYPE_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     ID_PREFIX_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -772,6 +777,7 @@ class TaskFilter(_message.Message):
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     enqueued_before: _timestamp_pb2.Timestamp
     enqueued_from: _timestamp_pb2.Timestamp
+    error_type: str
     function: str
     id_prefix: str
     key: str
@@ -781,7 +787,7 @@ class TaskFilter(_message.Message):
     state: TaskState
     waiting: bool
     worker_id: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ...) -> None: ...
 
 class TaskProgress(_message.Message):
     __slots__ = ["message", "percent"]

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Ack(_message.Message):
-    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "limits", "reconnect_window_ms", "server_id", "session_id", "worker_id"]
+    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "limits", "reconnect_window_ms", "server_id", "session_id", "snoozes", "worker_id"]
     ACKNOWLEDGES_RESULTS_FIELD_NUMBER: _ClassVar[int]
     CLAIM_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
@@ -16,6 +16,7 @@ class Ack(_message.Message):
     RECONNECT_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SNOOZES_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     acknowledges_results: bool
     claim_window_ms: int
@@ -24,8 +25,9 @@ class Ack(_message.Message):
     reconnect_window_ms: int
     server_id: str
     session_id: str
+    snoozes: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ...) -> None: ...
 
 class AssignTask(_message.Message):
     __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "metadata", "payload", "payload_download", "priority", "takes_output", "task_id", "time_remaining_ms", "token", "upload_result"]

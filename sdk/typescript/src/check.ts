@@ -23,9 +23,13 @@ export function string(name: string, value: string, longest = 128): string {
   throw new RangeError(`invalid ${name} of ${value.length} characters: pass at most ${longest}`);
 }
 
+export function isWellFormed(text: string): boolean {
+  return text.isWellFormed?.() ?? !/\p{Surrogate}/u.test(text);
+}
+
 /** Throws for half of a surrogate pair, which UTF-8 would turn into U+FFFD. */
 export function unicode(name: string, value: string): string {
-  if (value.isWellFormed?.() ?? !/\p{Surrogate}/u.test(value)) return value;
+  if (isWellFormed(value)) return value;
   throw new TypeError(
     `invalid ${name}: it has half of a surrogate pair: cut text between characters, or call toWellFormed()`,
   );

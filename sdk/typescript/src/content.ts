@@ -1,5 +1,7 @@
-import { unicode } from "./check.js";
+import { isWellFormed } from "./check.js";
+import { warnOnce } from "./doubts.js";
 import { parseJson } from "./json.js";
+import type { Logger } from "./log.js";
 import { onlyNames } from "./names.js";
 
 /**
@@ -51,9 +53,16 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 // For short strings, Node's Buffer is several times faster than its TextEncoder.
 const NodeBuffer = globalThis.Buffer as typeof Buffer | undefined;
 
-export function encode(what: "payload" | "result", data: unknown): Uint8Array | Blob {
+export function encode(what: "payload" | "result", data: unknown, logger?: Logger): Uint8Array | Blob {
   if (typeof data === "string") {
-    unicode(what, data);
+    if (!isWellFormed(data)) {
+      const remedy = "cut text between characters, or call toWellFormed()";
+      warnOnce(
+        "surrogate",
+        `a ${what} has half of a surrogate pair, which arrives as U+FFFD: ${remedy}`,
+        logger,
+      );
+    }
     return NodeBuffer ? NodeBuffer.from(data) : encoder.encode(data);
   }
   if (data === undefined) return EMPTY;
@@ -98,8 +107,8 @@ export class Content<T = unknown> {
   }
 
   /**
-   * Parses the text. Throws if it is not JSON, if it has an integer that a number can't hold exactly, or if
-   * the parser of a typed function rejects it.
+   * Parses the text. Throws if it is not JSON, or if the parser of a typed function rejects it. Like `JSON.parse` it
+   * rounds integers above 2^53, of which it warns once.
    */
   json(): T {
     const value = parseJson(this.text());

@@ -7,7 +7,7 @@ import { Blobs } from "./blobs.js";
 import { quote } from "./check.js";
 import { Caller } from "./client/caller.js";
 import { Client } from "./client/client.js";
-import { CLIENT_NAMES } from "./client/names.js";
+import { CLIENT_NAMES, WORKER_ONLY } from "./client/names.js";
 import { settingsOf, type CommonClientOptions } from "./client/options.js";
 import { rememberRoutes } from "./client/routes.js";
 import { onlyNames } from "./names.js";
@@ -30,6 +30,7 @@ const checkNames = onlyNames<ClientOptions>(
   "createClient",
   { ...CLIENT_NAMES, baseUrl: true, token: true, insecure: true },
   { balancer: `pass the HTTP port as baseUrl, or ${FOR_NODE}`, tokenFile: FOR_NODE, tls: FOR_NODE },
+  { tokenFile: true, tls: true, ...WORKER_ONLY },
 );
 
 /**
@@ -37,7 +38,11 @@ const checkNames = onlyNames<ClientOptions>(
  * option is invalid. For a page of another origin, start the balancer with `--http-origin`.
  */
 export function createClient(options: ClientOptions): Client {
-  checkNames(options);
+  // With baseUrl, a balancer is for a worker that shares the object.
+  checkNames(
+    options?.baseUrl ? ({ ...options, balancer: undefined } as ClientOptions) : options,
+    options?.logger,
+  );
   const { token, fetch } = options;
   const baseUrl = /^\//.test(options.baseUrl) ? options.baseUrl : addressOf(options.baseUrl);
   const url = new URL(baseUrl, globalThis.location?.href);

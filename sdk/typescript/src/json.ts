@@ -1,6 +1,8 @@
-// JSON that arrives as it was sent. `JSON.stringify` and `JSON.parse` change some values silently.
+// `JSON.stringify` and `JSON.parse` change some values silently. Here that is an error, or a warning.
 
 import { quote } from "./check.js";
+import { handlerScope, warnOnce } from "./doubts.js";
+import type { Logger } from "./log.js";
 
 /** At this depth the check asks `JSON.stringify` whether the value is circular. */
 const SUSPECT_DEPTH = 64;
@@ -9,43 +11,69 @@ const SUSPECT_DEPTH = 64;
  * Formats a value as JSON, for a payload or a result. `undefined` becomes `null`, a value with `toJSON`
  * (such as a Date) becomes what that returns, and an instance of a class becomes its fields.
  *
- * Throws a TypeError that names the place of anything that JSON would lose: NaN, a Map, a Set, bytes, a
- * bigint, a function, an invalid Date, or `undefined` in an array.
+ * Throws a TypeError that names the place of a bigint, or of a Map or a Set that would arrive as `{}`. Outside of
+ * handlers it also throws for NaN, an invalid Date, and any other object of which nothing would arrive. For
+ * everything else that JSON changes, such as an Error or a function, it warns once.
  */
 export function json(value: unknown): string {
-  const loss = findLoss(value, "", 0);
-  if (!loss) return JSON.stringify(value) ?? "null";
-  throw new TypeError(`invalid JSON at ${quote(`value${loss.path}`, 200)}: ${loss.problem}`);
+  return jsonOf(handlerScope.logger() ? "result" : "payload", value);
+}
+
+/** Like `json`. Less is refused in a result, because its handler has done its work. */
+export function jsonOf(what: "payload" | "result", value: unknown, logger?: Logger): string {
+  const losses: Loss[] = [];
+  findLosses(value, "", 0, losses);
+  const describe = ({ path, kind, remedy }: Loss) =>
+    `${quote(`value${path}`, 200)}: JSON has no form for ${kind}: ${remedy}`;
+  const refused = losses.find(({ refusedIn }) => refusedIn === "all" || refusedIn === what);
+  if (refused) throw new TypeError(`invalid JSON at ${describe(refused)}`);
+  for (const loss of losses) warnOnce(loss.kind, `a ${what} arrives changed at ${describe(loss)}`, logger);
+  return JSON.stringify(value) ?? "null";
 }
 
 interface Loss {
   path: string;
-  problem: string;
+  kind: string;
+  remedy: string;
+  refusedIn?: "payload" | "all";
 }
 
-function lost(what: string, remedy: string): Loss {
-  return { path: "", problem: `JSON has no form for ${what}: ${remedy}` };
+/** Adds the first loss of each kind in the value. Their paths begin at the value. */
+function findLosses(original: unknown, key: string | number, depth: number, losses: Loss[]): void {
+  if (typeof original === "string") return;
+  const invalidDate = original instanceof Date && Number.isNaN(original.getTime());
+  const value = !invalidDate && hasToJSON(original) ? original.toJSON(String(key)) : original;
+  const loss = invalidDate
+    ? lost("an invalid Date", "pass a valid one, or null", "payload")
+    : lossOf(value, key);
+  if (loss) {
+    const known = losses.some(({ kind, refusedIn }) => kind === loss.kind && refusedIn === loss.refusedIn);
+    if (!known) losses.push(loss);
+  }
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return;
+  if (depth === SUSPECT_DEPTH) JSON.stringify(value);
+  if (Array.isArray(value)) findInArray(value, depth + 1, losses);
+  else findInObject(value, depth + 1, losses);
 }
 
-function findLoss(original: unknown, key: string | number, depth: number): Loss | undefined {
-  if (typeof original === "string") return undefined;
-  if (original instanceof Date && Number.isNaN(original.getTime()))
-    return lost("an invalid Date", "pass a valid one, or null");
-  const value = hasToJSON(original) ? original.toJSON(String(key)) : original;
+function lost(kind: string, remedy: string, refusedIn?: Loss["refusedIn"]): Loss {
+  return { path: "", kind, remedy, refusedIn };
+}
+
+/** Returns what JSON loses of the value itself, without its members. */
+function lossOf(value: unknown, key: string | number): Loss | undefined {
   switch (typeof value) {
     case "number":
-      return Number.isFinite(value) ? undefined : lost(`${value}`, "pass null or a string");
+      return Number.isFinite(value) ? undefined : lost(`${value}`, "pass null or a string", "payload");
     case "bigint":
-      return lost("a bigint", "pass a string");
+      return lost("a bigint", "pass a string", "all");
     case "function":
     case "symbol":
       return lost(`a ${typeof value}`, "leave it out");
     case "undefined":
       return typeof key === "number" ? lost("undefined in an array", "pass null") : undefined;
     case "object":
-      if (value === null) return undefined;
-      if (depth === SUSPECT_DEPTH) JSON.stringify(value);
-      return Array.isArray(value) ? findInArray(value, depth + 1) : findInObject(value, depth + 1);
+      return value === null || Array.isArray(value) || !isInstance(value) ? undefined : lossOfInstance(value);
     default:
       return undefined;
   }
@@ -55,29 +83,27 @@ function hasToJSON(value: unknown): value is { toJSON(key: string): unknown } {
   return typeof (value as { toJSON?: unknown } | undefined)?.toJSON === "function";
 }
 
-function findInArray(array: unknown[], depth: number): Loss | undefined {
-  for (let i = 0; i < array.length; i++) {
-    const loss = findLoss(array[i], i, depth);
-    if (loss) return { ...loss, path: `[${i}]${loss.path}` };
-  }
-  return undefined;
+function isInstance(object: object): boolean {
+  const prototype = Object.getPrototypeOf(object);
+  return prototype !== Object.prototype && prototype !== null;
 }
 
-function findInObject(object: object, depth: number): Loss | undefined {
-  const prototype = Object.getPrototypeOf(object);
-  const instance = prototype !== Object.prototype && prototype !== null;
-  if (instance) {
-    if (object instanceof Number) return findLoss(object.valueOf(), "", depth);
-    const loss = findInClass(object, prototype);
-    if (loss) return loss;
+function findInArray(array: unknown[], depth: number, losses: Loss[]): void {
+  for (let i = 0; i < array.length; i++) {
+    let known = losses.length;
+    findLosses(array[i], i, depth, losses);
+    for (; known < losses.length; known++) losses[known]!.path = `[${i}]${losses[known]!.path}`;
   }
+}
+
+function findInObject(object: object, depth: number, losses: Loss[]): void {
   for (const key of Object.keys(object)) {
     const field = (object as Record<string, unknown>)[key];
-    if (typeof field === "function" && (instance || isMethod(field, key))) continue;
-    const loss = findLoss(field, key, depth);
-    if (loss) return { ...loss, path: `.${key}${loss.path}` };
+    if (typeof field === "function" && (isInstance(object) || isMethod(field, key))) continue;
+    let known = losses.length;
+    findLosses(field, key, depth, losses);
+    for (; known < losses.length; known++) losses[known]!.path = `.${key}${losses[known]!.path}`;
   }
-  return undefined;
 }
 
 /** Reports whether a function was written as a method of an object literal, and so is no data. */
@@ -85,21 +111,31 @@ function isMethod(field: unknown, key: string): boolean {
   return `${field}`.replace(/^async\s+/, "").startsWith(`${key}(`);
 }
 
-/** Refuses an instance whose data are not in its own fields. */
-function findInClass(object: object, prototype: object): Loss | undefined {
+/** Returns the loss of an instance whose data are not in its own fields. */
+function lossOfInstance(object: object): Loss | undefined {
   const kind = Object.prototype.toString.call(object).slice(8, -1);
+  if (object instanceof Number) return lossOf(object.valueOf(), "");
   if (kind === "String" || kind === "Boolean") return undefined;
-  if (kind === "Map") return lost("a Map", "pass Object.fromEntries(map) or [...map]");
-  if (kind === "Set") return lost("a Set", "pass [...set]");
-  if (kind === "ArrayBuffer" || ArrayBuffer.isView(object))
-    return lost(`a ${kind}`, "pass an array or Base64, or send bytes to a function without types");
-  if (kind === "Promise") return lost("a Promise", "await it");
-  if (kind === "Error") return lost("an Error", "pass its message");
+  if (kind === "Map" || kind === "Set") {
+    const remedy = kind === "Map" ? "pass Object.fromEntries(map) or [...map]" : "pass [...set]";
+    return lost(`a ${kind}`, remedy, (object as Set<unknown>).size > 0 ? "all" : "payload");
+  }
+  if (kind === "ArrayBuffer" || ArrayBuffer.isView(object)) {
+    // A typed array arrives as an object with its indexes as keys.
+    const remedy = "pass an array or Base64, or send bytes to a function without types";
+    return lost(`a ${kind}`, remedy, "length" in object ? undefined : "payload");
+  }
+  if (kind === "Promise") return lost("a Promise", "await it", "payload");
+  if (kind === "Error" || object instanceof Error) return lost("an Error", "pass its message");
+  const prototype = Object.getPrototypeOf(object);
   const { hasGetters, hasPrivateData } = traitsOf(prototype);
-  const opaque = (kind !== "Object" || hasGetters) && Object.keys(object).length === 0;
-  if (!opaque && !hasPrivateData) return undefined;
-  const name = quote(prototype.constructor?.name || kind);
-  return lost(`the hidden data of the class ${name}`, "pass a plain object, or give the class toJSON()");
+  const empty = Object.keys(object).length === 0;
+  if (!hasPrivateData && !(empty && (kind !== "Object" || hasGetters))) return undefined;
+  return lost(
+    `the hidden data of the class ${quote(prototype.constructor?.name || kind)}`,
+    "pass a plain object, or give the class toJSON()",
+    empty ? "payload" : undefined,
+  );
 }
 
 interface Traits {
@@ -134,17 +170,18 @@ function traitsOf(prototype: object): Traits {
 /** Matches every number that may exceed a double, and little else. */
 const LARGE_NUMBER = /(?:^|[\s:,[-])\d{16}|\d[eE]\+?\d{3}/;
 
-/** Like `JSON.parse`, but throws for an integer that would be rounded, as another language may send. */
+/** Like `JSON.parse`, but warns once of an integer that is rounded, as another language may send. */
 export function parseJson(text: string): unknown {
   const value = JSON.parse(text);
   if (!LARGE_NUMBER.test(text)) return value;
   let inString = false;
   for (const [token] of text.matchAll(/\\.|"|-?\d[\d.eE+-]*/g)) {
     if (token === '"') inString = !inString;
-    else if (!inString && !isExact(token))
-      throw new RangeError(
-        `the number ${quote(token)} does not fit into a JavaScript number: send it as a string, or read text()`,
-      );
+    else if (!inString && !isExact(token)) {
+      const remedy = "if you use that field, have it sent as a string, or read text()";
+      warnOnce("rounded", `json() has rounded an integer that a JavaScript number can't hold: ${remedy}`);
+      break;
+    }
   }
   return value;
 }

@@ -1,4 +1,6 @@
 import { quote } from "./check.js";
+import { warnOnce } from "./doubts.js";
+import type { Logger } from "./log.js";
 
 /** Lists all names of an options type. The compiler keeps the list complete. */
 export type Names<Options> = Record<keyof Options, true>;
@@ -7,24 +9,26 @@ export type Names<Options> = Record<keyof Options, true>;
  * Returns a function that throws for an option that `owner` does not have: ignoring it could end in a
  * hang, or in a task that runs early. `advice` is for names that users expect. An option that is
  * `undefined` asks for nothing, and passes. So do the `shared` names, which are for another user of the same
- * object and can mean nothing here.
+ * object. Those of them that have `advice` may be meant for this one, and are logged once.
  */
 export function onlyNames<Options>(
   owner: string,
   names: Names<Options>,
   advice: Record<string, string> = {},
   shared: object = {},
-): (options: Options | undefined) => void {
+): (options: Options | undefined, logger?: Logger) => void {
   const known = new Set(Object.keys(names));
-  return (options) => {
+  return (options, logger) => {
     if (options === undefined) return;
     if (typeof options !== "object" || options === null || Symbol.iterator in options)
       throw new TypeError(`invalid options of ${owner}: pass an object with ${[...known].join(", ")}`);
     if (options instanceof AbortSignal) throw new TypeError(`invalid options of ${owner}: pass { signal }`);
     for (const name in options) {
-      if (known.has(name) || options[name] === undefined || Object.hasOwn(shared, name)) continue;
-      const remedy = Object.hasOwn(advice, name) ? advice[name] : suggest(name, [...known]);
-      throw new TypeError(`${owner} has no option ${quote(name)}: ${remedy}`);
+      if (known.has(name) || options[name] === undefined) continue;
+      const remedy = Object.hasOwn(advice, name) ? advice[name] : undefined;
+      if (!Object.hasOwn(shared, name))
+        throw new TypeError(`${owner} has no option ${quote(name)}: ${remedy ?? suggest(name, [...known])}`);
+      if (remedy) warnOnce(`${owner} ${name}`, `${owner} ignores the option ${name}: ${remedy}`, logger);
     }
   };
 }

@@ -33,7 +33,7 @@ const checkNames = onlyNames<ClientOptions>(
   "createClient",
   { ...GRPC_NAMES, ...CLIENT_NAMES },
   {},
-  WORKER_NAMES,
+  { ...WORKER_NAMES, signals: true },
 );
 
 /**

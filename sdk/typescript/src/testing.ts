@@ -8,10 +8,12 @@ import { format } from "node:util";
 import { pause } from "./abort.js";
 import { EMPTY, encode, type Data } from "./content.js";
 import { TaskState } from "./gen/reparto/v1/task_pb.js";
+import { defaultLogger } from "./log.js";
 import { onlyNames } from "./names.js";
 import { Fail, Task, type WorkerContext, type WorkerHandler } from "./worker/handler.js";
 import { Input } from "./worker/inputs.js";
 import { dataOf } from "./worker/output.js";
+import { enterHandler } from "./worker/scope.js";
 
 export { FakeClient, type FakeClientOptions } from "./fake/fake-client.js";
 export type { RecordedTask } from "./fake/recorded.js";
@@ -67,7 +69,8 @@ export async function call<In, Out>(
     (overrides.inputs ?? []).map((value, i) => inputOf(`${id}.${i + 1}`, value)),
   );
   const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, ...overrides };
-  return handler(new Task<In>(assigned, await bytesOf(payload), undefined, inputs), {
+  const task = new Task<In>(assigned, await bytesOf(payload), undefined, inputs);
+  const context: WorkerContext = {
     signal,
     deadline,
     progress,
@@ -81,7 +84,13 @@ export async function call<In, Out>(
       if (overrides.client) return overrides.client;
       throw new Error("this context has no client: pass one among the overrides of call");
     },
-  });
+  };
+  const leave = enterHandler(defaultLogger, false);
+  try {
+    return await handler(task, context);
+  } finally {
+    leave?.();
+  }
 }
 
 async function bytesOf(value: Data): Promise<Uint8Array> {

@@ -11,7 +11,7 @@ import {
   Worker,
   type RunOptions,
 } from "@reparto/sdk/node";
-import { call, startBalancer } from "@reparto/sdk/testing";
+import { call, FakeClient, startBalancer } from "@reparto/sdk/testing";
 import { expect, test, vi } from "vitest";
 import { authFile, balancer, client, directory, echo, logger, worker } from "./setup.js";
 
@@ -49,11 +49,10 @@ test.each<[string, string, (options: never) => unknown]>([
 });
 
 test("options that another call would obey are refused, like values that are no options", async () => {
-  await expect(offline.submit("f", "", { onFinish: { function: "g" } } as never)).rejects.toThrow(
-    "use enqueue",
-  );
-  await expect(offline.enqueue("f", "", { timeout: 1 } as never)).rejects.toThrow("timeToLive");
-  await expect(offline.retry("a", { delay: "1h" } as never)).rejects.toThrow('no option "delay"');
+  for (const early of [{ delay: 1 }, { runAt: new Date() }, { after: "a" }])
+    await expect(offline.submit("f", "", early as never)).rejects.toThrow("use enqueue");
+  await expect(offline.run("f", "", { timeout: 1 } as never)).rejects.toThrow("timeToLive");
+  await expect(offline.cancel("a", { dryRun: true } as never)).rejects.toThrow('no option "dryRun"');
   await expect(first(offline.list({ view: "k" } as never))).rejects.toThrow("use signal, state, function");
   await expect(offline.submit("f", "", 5000 as never)).rejects.toThrow("pass an object");
   await expect(offline.wait("a", AbortSignal.abort() as never)).rejects.toThrow("pass { signal }");
@@ -80,6 +79,24 @@ test("one object serves a client and a worker, and another the calls about a tas
   const options: RunOptions = { id: "a", priority: 1 };
   await c.run("echo", "x", options);
   expect(await c.get("a", options)).toMatchObject({ state: "succeeded" });
+});
+
+test("one object serves all calls about tasks, and each warns once of what it may be expected to obey", async () => {
+  const warn = vi.fn();
+  const c = new FakeClient({ logger: { ...logger, warn } }).task("echo", echo);
+  const options = { key: "acme", timeout: "30s", retention: "1h", signal: undefined } as const;
+  for (let i = 0; i < 2; i++) {
+    await c.submit("echo", "", options);
+    await c.retry((await c.cancel(await c.enqueue("none", "", options), options)).id, options);
+    await first(c.list(options));
+  }
+  expect(warn.mock.calls.map(([line]) => line.split(":")[0])).toEqual([
+    "submit ignores the option retention",
+    ...["enqueue", "this call", "retry", "list"].map((call) => `${call} ignores the option timeout`),
+  ]);
+  const shared = { baseUrl: "http://127.0.0.1:2", balancer: "127.0.0.1:2", slots: 2 };
+  expect(() => createHttpClient(shared)).not.toThrow();
+  expect(new Retry("busy", Object.assign(new Error(), { code: "EBUSY" })).after).toBe(0);
 });
 
 test("no error grows with the input that it quotes", async () => {

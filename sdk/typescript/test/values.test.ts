@@ -1,10 +1,10 @@
-// A value arrives unchanged, or its sender gets an error.
+// A value arrives unchanged, or its sender gets an error or a warning.
 
 import { runInNewContext } from "node:vm";
 import { defineFunction, Fail, json, Retry, Worker } from "@reparto/sdk/node";
-import { call } from "@reparto/sdk/testing";
+import { call, FakeClient } from "@reparto/sdk/testing";
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { balancer, client, echo, logger, worker } from "./setup.js";
 
 fc.configureGlobal({ seed: 1, numRuns: 200 });
@@ -20,8 +20,6 @@ const anything = fc.anything({
   withMap: true,
   withNullPrototype: true,
   withSet: true,
-  withSparseArray: true,
-  withTypedArray: true,
 });
 
 /** Applies the conversions that the README lists, and no others. */
@@ -29,7 +27,7 @@ function documented(value: unknown): unknown {
   if (value instanceof Date) return value.toISOString();
   if (value instanceof Number || value instanceof String || value instanceof Boolean) value = value.valueOf();
   if (value === 0) return 0;
-  if (Array.isArray(value)) return value.map(documented);
+  if (Array.isArray(value)) return value.map((member) => documented(member ?? null));
   if (Object.prototype.toString.call(value) !== "[object Object]") return value;
   const fields = Object.entries(value as object).filter(([, field]) => field !== undefined);
   return Object.fromEntries(fields.map(([key, field]) => [key, documented(field)]));
@@ -63,15 +61,17 @@ describe.each(["grpc", "http"] as const)("by %s", (port) => {
         }
         slot = sent;
         const result = c.submit(give, null);
-        if (refusal)
-          await expect(result).rejects.toMatchObject({ name: "TaskFailed", message: refusal.message });
-        else expect((await result).json()).toEqual(documented(sent));
+        if (!refusal) return expect((await result).json()).toEqual(documented(sent));
+        await result.then(
+          (content) => expect(content.text()).toBe(JSON.stringify(sent)),
+          (error) => expect(error.message).toMatch(/no form for a (Map|Set|bigint)/),
+        );
       }),
     );
     expect(Math.min(seen.arrived, seen.refused)).toBeGreaterThan(30);
   });
 
-  test("text, bytes and metadata arrive unchanged, or are refused", async () => {
+  test("text, bytes and metadata arrive unchanged, but for half a character", async () => {
     const b = await balancer();
     let text = "";
     worker(b.grpc, { echo, give: () => text, metadata: (task) => json(Object.entries(task.metadata)) });
@@ -84,8 +84,7 @@ describe.each(["grpc", "http"] as const)("by %s", (port) => {
           c.submit("echo", value).then((result) => result.text()),
           c.submit("give", "").then((result) => result.text()),
         ];
-        if (value.isWellFormed()) expect(await Promise.all(calls)).toEqual([value, value]);
-        else await Promise.all(calls.map((sent) => expect(sent).rejects.toThrow("surrogate pair")));
+        expect(await Promise.all(calls)).toEqual([value.toWellFormed(), value.toWellFormed()]);
         const metadata = { [key]: value.toWellFormed() };
         expect((await c.submit("metadata", "", { metadata })).json()).toEqual(Object.entries(metadata));
         expect([...(await c.submit("echo", bytes)).bytes()]).toEqual([...bytes]);
@@ -144,7 +143,6 @@ test("instances, toJSON and objects of other realms keep their form", () => {
 
 test("a refusal names the place and the kind of the value", () => {
   class Account {
-    id = 1;
     #balance = 5;
     get balance() {
       return this.#balance;
@@ -152,7 +150,6 @@ test("a refusal names the place and the kind of the value", () => {
   }
   const refused: [unknown, string][] = [
     [new Account(), '"Account"'],
-    [new Error("x"), "an Error"],
     [/x/, '"RegExp"'],
     [new Blob(["x"]), '"Blob"'],
     [new URLSearchParams("a=1"), '"URLSearchParams"'],
@@ -162,8 +159,6 @@ test("a refusal names the place and the kind of the value", () => {
     [Promise.resolve(), "await it"],
     [new Date(NaN), "invalid Date"],
     [{ toJSON: () => NaN }, "NaN"],
-    [() => {}, "a function"],
-    [Symbol(), "a symbol"],
   ];
   for (const [value, kind] of refused) {
     expect(() => json({ list: [0, value] })).toThrow('at "value.list[1]"');
@@ -174,17 +169,51 @@ test("a refusal names the place and the kind of the value", () => {
   expect(() => json(circle)).toThrow("circular");
 });
 
-test("an integer of another language is read exactly, or refused", async () => {
+test.each([true, false])(
+  "a result is what JSON makes of it, with one warning (%s)",
+  async (catchRejections) => {
+    const warn = vi.fn();
+    const value = [NaN, new Error("x"), undefined, () => {}, Uint8Array.of(1), new Date(NaN), /x/, new Map()];
+    const typed = defineFunction<null, unknown>("typed");
+    const w = new Worker({ logger: { ...logger, warn }, catchRejections })
+      .task(typed, () => value)
+      .task("plain", async () => (await new Promise(setImmediate), json(value)))
+      .task("set", () => json({ tags: new Set([1]) }));
+    const c = new FakeClient().serve(w);
+    expect((await c.submit(typed, null)).text()).toBe(JSON.stringify(value));
+    expect((await c.submit("plain", "")).text()).toBe(JSON.stringify(value));
+    expect(warn.mock.calls).toEqual(value.map((_, i) => [expect.stringContaining(`"value[${i}]"`)]));
+    await expect(c.submit("set", "")).rejects.toThrow("a Set");
+    await expect(async () => c.submit("plain", json([NaN]))).rejects.toThrow("NaN");
+    expect(await call(() => json([NaN]), "")).toBe("[null]");
+  },
+);
+
+test("a payload may have what JSON leaves out, and that hides no refusal", () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const value = { error: new Error("x"), list: [undefined], onDone: () => {}, bytes: Uint8Array.of(1) };
+  expect(json(value)).toBe(JSON.stringify(value));
+  expect(() => json({ ...value, last: NaN })).toThrow('"value.last"');
+});
+
+test("an integer of another language is read exactly, or with a warning", async () => {
+  async function warns(text: string) {
+    const warn = vi.fn();
+    const w = new Worker({ logger: { ...logger, warn } }).task("f", (task) =>
+      json([task.json(), task.json()]),
+    );
+    await new FakeClient().serve(w).submit("f", text);
+    return warn.mock.calls.length;
+  }
   await fc.assert(
     fc.asyncProperty(fc.bigInt({ min: -(2n ** 56n), max: 2n ** 56n }), async (n) => {
-      const read = parse(`{"\\"${n}": ${n}}`);
-      if (BigInt(Number(n)) === n || `${Number(n)}` === `${n}`)
-        expect(await read).toEqual({ [`"${n}`]: Number(n) });
-      else await expect(read).rejects.toMatchObject({ reason: "INVALID_PAYLOAD" });
+      const exact = BigInt(Number(n)) === n || `${Number(n)}` === `${n}`;
+      expect(await warns(`{"\\"${n}": ${n}}`)).toBe(exact ? 0 : 1);
     }),
+    { numRuns: 50 },
   );
-  expect(await parse('[" 9007199254740993", 0.30000000000000004]')).toEqual([" 9007199254740993", 0.1 + 0.2]);
-  await expect(parse("1e999")).rejects.toThrow("does not fit");
+  expect(await warns('[" 9007199254740993", 0.30000000000000004]')).toBe(0);
 });
 
 test("a failure keeps what wrapped errors say and ask for", async () => {

@@ -68,7 +68,7 @@ export async function failureReasons(
   options: CallOptions,
 ): Promise<FailureReasons> {
   checkNames.filter(given);
-  checkNames.call(options);
+  checkNames.whole(options);
   const filter = filterOf(given);
   const request = { filter, pageToken: "" };
   const groups = new Map<string, FailureGroup>();

@@ -2,6 +2,7 @@ import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
 import type { Data, TypedFunction } from "../content.js";
 import { TaskView, type EnqueueTask, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
+import type { Logger } from "../log.js";
 import { milliseconds } from "../time.js";
 import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
 import type { Caller } from "./caller.js";
@@ -86,7 +87,7 @@ export class Client {
     options: SubmitOptions = {},
   ): Promise<Result<Out>> {
     try {
-      checkNames.submit(options);
+      checkNames.submit(options, this.#logger);
       const payload = payloadOf(fn, input);
       const { tracing } = this.#caller.settings;
       const stream = this.#stream;
@@ -113,7 +114,7 @@ export class Client {
     input: NoInfer<In>,
     options: EnqueueOptions = {},
   ): Promise<string> {
-    checkNames.enqueue(options);
+    checkNames.enqueue(options, this.#logger);
     const task = enqueueTask(fn, options);
     const payload = payloadOf(fn, input);
     if (!this.#caller.settings.tracing) await this.#enqueuer.one(task, payload, options.signal);
@@ -168,7 +169,7 @@ export class Client {
    * of the balancer until the signal aborts, which does not affect the task. `function` types the result.
    */
   async wait<Out = unknown>(id: string, options: TypedWait<Out> = {}): Promise<Result<Out>> {
-    checkNames.wait(options);
+    checkNames.wait(options, this.#logger);
     const task = await this.#waiter.wait(
       { taskId: string("id", id), waitMs: waitOf(options) },
       options.signal,
@@ -191,7 +192,7 @@ export class Client {
     ids: readonly string[],
     options: TypedWait<Out> = {},
   ): AsyncIterable<Outcome<Out>> {
-    checkNames.wait(options);
+    checkNames.wait(options, this.#logger);
     const { signal } = options;
     const waitMs = waitOf(options);
     const waits = {
@@ -211,7 +212,7 @@ export class Client {
     input: NoInfer<In>,
     options: RunOptions = {},
   ): Promise<Result<Out>> {
-    checkNames.run(options);
+    checkNames.run(options, this.#logger);
     const waitMs = waitOf(options);
     const task = enqueueTask(fn, options);
     const finished = await this.#traced([{ task }], async () => {
@@ -240,7 +241,7 @@ export class Client {
 
   /** Returns an enqueued task with its attempts and its progress, or rejects with TASK_NOT_FOUND. */
   async get(id: string, options: GetOptions = {}): Promise<TaskDetails> {
-    checkNames.get(options);
+    checkNames.get(options, this.#logger);
     const { signal, payload } = options;
     const request = { taskId: string("id", id), blobs: true, view: payload ? TaskView.FULL : undefined };
     const { task } = await this.#caller.call({ taskId: id, signal }, (call) =>
@@ -253,7 +254,7 @@ export class Client {
 
   /** Says why an enqueued task is in its state: for example, why it waits. */
   async explain(id: string, options: CallOptions = {}): Promise<Explanation> {
-    checkNames.read(options);
+    checkNames.call(options, this.#logger);
     const request = { taskId: string("id", id) };
     const policy = { taskId: id, signal: options.signal };
     return explanationOf(
@@ -276,7 +277,7 @@ export class Client {
    * TASK_NOT_FOUND may also mean that the call succeeded, but its first answer was lost.
    */
   async delete(id: string, options: CallOptions = {}): Promise<void> {
-    checkNames.call(options);
+    checkNames.call(options, this.#logger);
     const request = { taskId: string("id", id) };
     await this.#caller.call({ taskId: id, signal: options.signal, single: true }, (call) =>
       this.#caller.tasks.deleteTask(request, call),
@@ -308,7 +309,7 @@ export class Client {
 
   /** Yields enqueued tasks, by default by descending ID. It fetches pages as needed. */
   async *list(options: ListOptions = {}): AsyncIterable<TaskInfo> {
-    checkNames.list(options);
+    checkNames.list(options, this.#logger);
     yield* listOf(this.#caller, options);
   }
 
@@ -317,7 +318,7 @@ export class Client {
    * on over lost networks. It may repeat or skip a state, but never misses a final one.
    */
   async *watch(ids: readonly string[], options: CallOptions = {}): AsyncIterable<TaskInfo> {
-    checkNames.read(options);
+    checkNames.call(options, this.#logger);
     const taskIds = idsOf(ids);
     if (taskIds.length === 0) return;
     for await (const { task } of changesOf(this.#caller, { taskIds }, options.signal)) yield infoOf(task);
@@ -339,12 +340,16 @@ export class Client {
     this.#caller.close();
   }
 
+  get #logger(): Logger {
+    return this.#caller.settings.logger;
+  }
+
   #traced<T>(tasks: readonly { task: EnqueueTask }[], send: () => Promise<T>): Promise<T> {
     return tracedEnqueue(this.#caller.settings.tracing, tasks, send);
   }
 
   async #change(method: "cancelTask" | "retryTask", id: string, options: CallOptions) {
-    checkNames.call(options);
+    checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
     const request = { taskId: string("id", id) };
     const { task } = await this.#caller.call<{ task?: Task }>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },

@@ -10,7 +10,7 @@ import {
   type StreamTask,
   type SubmitRequest,
 } from "../gen/reparto/v1/task_pb.js";
-import { json } from "../json.js";
+import { jsonOf } from "../json.js";
 import { milliseconds, type Duration } from "../time.js";
 import { checkNames } from "./names.js";
 import type { After, EnqueueOptions, SubmitOptions, TaskOptions } from "./options.js";
@@ -20,7 +20,7 @@ export const MAX_DEPENDENCIES = 10_000;
 type AnyFunction = string | TypedFunction<unknown, unknown>;
 
 export function payloadOf(fn: AnyFunction, input: unknown): Uint8Array | Blob {
-  return encode("payload", typeof fn === "string" ? input : json(input));
+  return encode("payload", typeof fn === "string" ? input : jsonOf("payload", input));
 }
 
 export function parserOf<Out>(fn: string | TypedFunction<unknown, Out> | undefined) {

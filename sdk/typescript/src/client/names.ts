@@ -26,6 +26,23 @@ export const CLIENT_NAMES: Names<CommonClientOptions> = {
   fetch: true,
 };
 
+/** The options of a worker that mean nothing to a client. One object may serve both. */
+export const WORKER_ONLY = {
+  allAddresses: true,
+  id: true,
+  slots: true,
+  processes: true,
+  prefetch: true,
+  labels: true,
+  build: true,
+  maxPayload: true,
+  drainTimeout: true,
+  stallTimeout: true,
+  catchRejections: true,
+  captureConsole: true,
+  onError: true,
+} as const;
+
 const TASK: Names<TaskOptions> = {
   signal: true,
   id: true,
@@ -66,7 +83,20 @@ const DURABLE_ADVICE = {
   removeOnFail: "pass a time as failedRetention",
 };
 
+/** One object may serve all calls about tasks. Each call ignores the names of the others. */
+const SHARED = { ...DURABLE, timeout: true, failFast: true, function: true, state: true };
+
+function sharedWithout(...refused: (keyof typeof SHARED)[]): object {
+  return Object.fromEntries(Object.entries(SHARED).filter(([name]) => !refused.includes(name as never)));
+}
+
 const SUBMIT_ADVICE = Object.fromEntries(Object.keys(DURABLE).map((name) => [name, "use enqueue or run"]));
+
+const RETRY_ADVICE = {
+  ...CALL_ADVICE,
+  delay: "the task is queued at once",
+  runAt: "the task is queued at once",
+};
 
 const STEP = Object.fromEntries(
   Object.entries(DURABLE).filter(([name]) => !["signal", "wait", "idempotent"].includes(name)),
@@ -95,18 +125,25 @@ export const checkNames = {
     "submit",
     { ...TASK, timeout: true, failFast: true, idempotent: true },
     SUBMIT_ADVICE,
+    sharedWithout("delay", "runAt", "after"), // the task would run early
   ),
-  enqueue: onlyNames<DurableOptions>("enqueue", DURABLE, DURABLE_ADVICE),
-  run: onlyNames<DurableOptions>("run", DURABLE, DURABLE_ADVICE),
+  enqueue: onlyNames<DurableOptions>("enqueue", DURABLE, DURABLE_ADVICE, SHARED),
+  run: onlyNames<DurableOptions>("run", DURABLE, DURABLE_ADVICE, sharedWithout("timeout")),
   wait: onlyNames<DurableOptions & { function?: unknown }>(
     "wait",
     { ...DURABLE, function: true },
     CALL_ADVICE,
+    sharedWithout("timeout"), // the call would hang
   ),
-  list: onlyNames<ListOptions>("list", { signal: true, ...FILTER, order: true, pageSize: true }, CALL_ADVICE),
+  list: onlyNames<ListOptions>(
+    "list",
+    { signal: true, ...FILTER, order: true, pageSize: true },
+    { ...CALL_ADVICE, id: "use get, or pass idPrefix", priority: "it is no condition of a filter" },
+    sharedWithout("after"),
+  ),
   filter: onlyNames<Filter>("a filter", FILTER, { dryRun: SECOND, signal: SECOND }),
   bulk: onlyNames<BulkOptions>("this call", { signal: true, dryRun: true }, CALL_ADVICE),
-  get: onlyNames<GetOptions>("this call", { signal: true, payload: true }, CALL_ADVICE, DURABLE),
+  get: onlyNames<GetOptions>("this call", { signal: true, payload: true }, CALL_ADVICE, SHARED),
   watchAll: onlyNames<WatchAllOptions>("watchAll", { signal: true, after: true }, CALL_ADVICE),
   output: onlyNames<OutputOptions>(
     "output",
@@ -114,8 +151,9 @@ export const checkNames = {
     CALL_ADVICE,
   ),
   all: onlyNames<CallOptions>("enqueueAll", { signal: true }, GRAPH_ADVICE),
-  call: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE),
-  read: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE, DURABLE),
+  call: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE, SHARED),
+  retry: onlyNames<CallOptions>("retry", { signal: true }, RETRY_ADVICE, sharedWithout("after")),
+  whole: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE),
   graph: onlyNames<GraphOptions>("this call", { signal: true, id: true }, GRAPH_ADVICE),
   step: onlyNames<object>(
     "a task",

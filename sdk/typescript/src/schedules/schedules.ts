@@ -80,7 +80,7 @@ export class Schedules {
 
   /** Returns a schedule with its next ticks and its last runs. */
   async get(id: string, options: CallOptions = {}): Promise<ScheduleInfo> {
-    checkNames.call(options);
+    checkNames.whole(options);
     const request = { scheduleId: string("id", id) };
     const { signal } = options;
     const { schedule } = await this.#caller.call({ signal }, (call) =>
@@ -91,7 +91,7 @@ export class Schedules {
 
   /** Yields the schedules that you may read, by ID and without their payloads. */
   async *list(options: CallOptions = {}): AsyncIterable<ScheduleInfo> {
-    checkNames.call(options);
+    checkNames.whole(options);
     const { signal } = options;
     const request = { pageSize: 100, pageToken: "" };
     do {
@@ -103,7 +103,7 @@ export class Schedules {
 
   /** Deletes a schedule. Its tasks continue. SCHEDULE_NOT_FOUND may also mean that a first answer was lost. */
   async delete(id: string, options: CallOptions = {}): Promise<void> {
-    checkNames.call(options);
+    checkNames.whole(options);
     const request = { scheduleId: string("id", id) };
     const { signal } = options;
     await this.#caller.call({ signal, single: true }, (call) => this.#service.deleteSchedule(request, call));

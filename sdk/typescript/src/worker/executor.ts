@@ -6,7 +6,7 @@ import { encode, type Source } from "../content.js";
 import { messageOf } from "../causes.js";
 import { NoVerdict } from "../errors.js";
 import type { Download } from "../gen/reparto/v1/payload_pb.js";
-import { json } from "../json.js";
+import { jsonOf } from "../json.js";
 import { withConsole } from "./console.js";
 import { giveBack, overLimit, tooLarge } from "./failure.js";
 import { Cancelled, Fail, Retry, Task } from "./handler.js";
@@ -15,6 +15,7 @@ import { JobContext, type Host, type Job, type Outcome } from "./job.js";
 import type { Offer } from "./offer.js";
 import type { Settings } from "./options.js";
 import { callOnError, failureFor, framesOf, reportFailure } from "./report.js";
+import { enterHandler } from "./scope.js";
 import { stackOf } from "./stack.js";
 import { guarded, type StrayKind } from "./strays.js";
 import type { Watchdog } from "./watchdog.js";
@@ -64,14 +65,18 @@ export class Executor {
     const task = new Task(job.assigned, payload, typed?.input, inputs);
     const context = new JobContext(job, this.host, this.client);
     const invoke = this.#surround(job, context, () => handler(task, context));
+    const { logger, catchRejections } = this.settings;
+    const leave = enterHandler(logger, catchRejections);
     const onThrow = (error: unknown) => {
+      leave?.();
       this.watchdog.count(index, -1);
       if (!job.cancelled) reportFailure(this.settings, error, task);
       this.#fail(job, error, offer);
     };
     const onReturn = (value: unknown) => {
+      leave?.();
       try {
-        this.#succeed(job, encode("result", typed ? json(value) : value));
+        this.#succeed(job, encode("result", typed ? jsonOf("result", value, logger) : value, logger));
         this.watchdog.count(index, -1);
       } catch (error) {
         onThrow(error);
@@ -80,7 +85,8 @@ export class Executor {
     this.watchdog.count(index, 1);
     this.watchdog.current = index;
     try {
-      if (this.settings.catchRejections) job.owner = (kind, error) => this.#crash(job, task, kind, error);
+      if (catchRejections)
+        job.owner = { logger, onStray: (kind, error) => this.#crash(job, task, kind, error) };
       const value = guarded(job.owner, invoke);
       if (isThenable(value)) Promise.resolve(value).then(onReturn, onThrow);
       else onReturn(value);

@@ -20,7 +20,7 @@ export class Fail extends Error {
     options?: ErrorOptions,
   ) {
     super(message, options);
-    if (new.target === Fail) checkFail(options);
+    if (new.target === Fail && !(options instanceof Error)) checkFail(options);
   }
 }
 
@@ -48,7 +48,8 @@ export class Retry extends Fail {
 
   constructor(message: string, options: RetryOptions = {}) {
     super(options.reason ?? "HANDLER_ERROR", message, options);
-    if (new.target === Retry) checkRetry(options); // a subclass may pass on options of its own
+    // A subclass may pass on options of its own.
+    if (new.target === Retry && !(options instanceof Error)) checkRetry(options);
     this.after = milliseconds("after", options.after);
   }
 }

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 import type { BlobOptions } from "../blobs.js";
 import { integer, quote, string, strings } from "../check.js";
-import { CLIENT_NAMES } from "../client/names.js";
+import { CLIENT_NAMES, WORKER_ONLY } from "../client/names.js";
 import { endpointOf, GRPC_NAMES, type GrpcOptions } from "../grpc/connection.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames, type Names } from "../names.js";
@@ -82,28 +82,16 @@ export const WORKER_NAMES: Names<WorkerOptions> = {
   ...GRPC_NAMES,
   maxInMemory: true,
   fetch: true,
-  allAddresses: true,
-  id: true,
-  slots: true,
-  processes: true,
-  prefetch: true,
-  labels: true,
-  build: true,
-  maxPayload: true,
-  drainTimeout: true,
-  stallTimeout: true,
-  catchRejections: true,
-  captureConsole: true,
+  ...WORKER_ONLY,
   logger: true,
-  onError: true,
   tracing: true,
 };
 
 const checkNames = onlyNames<WorkerOptions>(
   "Worker",
   WORKER_NAMES,
-  { concurrency: "did you mean slots?" },
-  CLIENT_NAMES,
+  { concurrency: "did you mean slots?", signal: "pass it to run", signals: "pass it to run" },
+  { ...CLIENT_NAMES, signal: true, signals: true },
 );
 
 export type Settings = ReturnType<typeof settingsOf>;
@@ -111,7 +99,7 @@ export type Settings = ReturnType<typeof settingsOf>;
 /** Checks the options and fills in the defaults. */
 export function settingsOf(options: WorkerOptions) {
   const endpoint = endpointOf(options);
-  checkNames(options);
+  checkNames(options, options.logger);
   const processes = options.processes === undefined ? undefined : processSettingsOf(options.processes);
   const slots = processes
     ? integer("slots", options.slots ?? availableParallelism(), 1, MAX_PROCESSES)

@@ -4,11 +4,16 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
+import type { Logger } from "../log.js";
 
 export type StrayKind = "unhandled rejection" | "uncaught exception" | "exit";
 
-/** Receives what a handler has let escape. It must not throw. */
-export type Owner = (kind: StrayKind, error: unknown) => void;
+/** Stands for a handler, in all code that it has started. */
+export interface Owner {
+  readonly logger: Logger;
+  /** Receives what the handler has let escape. It must not throw. */
+  onStray(kind: StrayKind, error: unknown): void;
+}
 
 const owners = new AsyncLocalStorage<Owner | undefined>();
 /** The program's own listeners have seen an error of these owners, and may decide to exit. */
@@ -19,7 +24,7 @@ let workers = 0;
 let restore: (() => void)[] = [];
 
 function report(owner: Owner, kind: StrayKind, error: unknown): void {
-  if (kind === "exit" || !exits.has(error as object)) owners.run(undefined, owner, kind, error);
+  if (kind === "exit" || !exits.has(error as object)) owners.run(undefined, () => owner.onStray(kind, error));
 }
 
 function onRejection(reason: unknown): void {
@@ -92,6 +97,11 @@ export function catchStrays(mayExit: (owner: Owner) => boolean = () => false): (
     syncBuiltinESMExports();
     owners.disable();
   };
+}
+
+/** Returns the owner of the calling code. */
+export function currentOwner(): Owner | undefined {
+  return owners.getStore();
 }
 
 /** Calls `action`. What escapes from anything that it starts goes to `owner`, if there is one. */

@@ -11,7 +11,7 @@ import { captureConsole } from "./console.js";
 import { Executor, type Equipment } from "./executor.js";
 import type { WorkerHandler } from "./handler.js";
 import { Offer, type HandlerOptions, type Middleware } from "./offer.js";
-import { settingsOf, type Settings, type WorkerOptions } from "./options.js";
+import { settingsOf, WORKER_NAMES, type Settings, type WorkerOptions } from "./options.js";
 import { Pool } from "./pool.js";
 import { childRole, serveParent } from "./processes/parent.js";
 import { Processes } from "./processes/processes.js";
@@ -31,7 +31,12 @@ export interface WorkerRunOptions {
   signal?: AbortSignal;
 }
 
-const checkNames = onlyNames<WorkerRunOptions>("run", { signals: true, signal: true });
+const checkNames = onlyNames<WorkerRunOptions>(
+  "run",
+  { signals: true, signal: true },
+  Object.fromEntries(Object.keys(WORKER_NAMES).map((name) => [name, "pass it to new Worker"])),
+  WORKER_NAMES,
+);
 
 /**
  * Runs tasks for a balancer, on the event loop of the caller or in `processes`.
@@ -123,7 +128,7 @@ export class Worker {
    * a stopping worker leaves tasks unanswered: after `drainTimeout`, or 10 s without a balancer.
    */
   async run(options: WorkerRunOptions = {}): Promise<void> {
-    checkNames(options);
+    checkNames(options, this.#settings.logger);
     if (this.#running) throw new Error("run() was called twice: make a new Worker");
     if (this.#offers.size === 0) throw new Error("the worker offers no function: call task() before run()");
     if (options.signal && !options.signal.addEventListener)

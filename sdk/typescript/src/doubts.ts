@@ -1,0 +1,23 @@
+// Input that may be a mistake is accepted, with one warning for each kind.
+
+import { defaultLogger, type Logger } from "./log.js";
+
+/** More kinds than this are not logged. */
+const MAX_KINDS = 1000;
+
+const warned = new WeakMap<Logger, Set<string>>();
+
+/** A worker replaces `logger`, which returns its logger to the code of a handler, and nothing to other code. */
+export const handlerScope = { logger: (): Logger | undefined => undefined };
+
+/** Logs the message, unless the logger has had one of this kind. */
+export function warnOnce(
+  kind: string,
+  message: string,
+  logger: Logger = handlerScope.logger() ?? defaultLogger,
+): void {
+  const kinds = warned.get(logger) ?? new Set<string>();
+  if (kinds.has(kind) || kinds.size === MAX_KINDS) return;
+  warned.set(logger, kinds.add(kind));
+  logger.warn(message);
+}

@@ -61,7 +61,7 @@ describe.each(["grpc", "http"] as const)("by %s", (port) => {
         }
         slot = sent;
         const result = c.submit(give, null);
-        if (!refusal) return expect((await result).json()).toEqual(documented(sent));
+        if (!refusal) return void expect((await result).json()).toEqual(documented(sent));
         await result.then(
           (content) => expect(content.text()).toBe(JSON.stringify(sent)),
           (error) => expect(error.message).toMatch(/no form for a (Map|Set|bigint)/),

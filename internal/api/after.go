@@ -21,6 +21,7 @@ import (
 type Graphs interface {
 	Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error)
 	PlanRetry(ctx context.Context, r *task.Record) (steps [][]*task.Record, err error)
+	HoldTasks(ctx context.Context, tasks []task.Record) error
 }
 
 // afterFromWire converts the dependencies of a new task. The caller must check them.

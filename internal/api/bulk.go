@@ -56,23 +56,12 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 	}
 }
 
-func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*pb.CancelTasksResponse, error) {
-	b, err := s.changeAll(ctx, req, task.UnfinishedStates, everyTask, func(ctx context.Context, listed *task.Record) (bool, error) {
-		r, err := s.backend.CancelTask(ctx, listed.ID)
-		return err == nil && r.State == task.Cancelled, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &pb.CancelTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
-}
-
 func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
 	var ordered int64
 	retryable := func(r *task.Record) bool {
-		if !all && mayCause(who, &r.Task) != nil {
+		if !all && mayCause(who, &r.Task) != nil || r.Reason() == task.CancelSuperseded {
 			return false
 		}
 		lined, _ := s.backend.Lined(r.Function)

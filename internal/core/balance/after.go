@@ -49,12 +49,7 @@ func (s *State) admitWait(t *task.Task) error {
 // beginWait schedules a new or restored task that has open dependencies.
 func (s *State) beginWait(e *entry) {
 	w, a := &wait{}, *e.task.After()
-	if s.waits.byEntry == nil {
-		s.waits.byEntry = map[*entry]*wait{}
-	}
-	s.waits.byEntry[e] = w
-	s.waits.open += a.Open
-	s.waits.count(e, 1)
+	s.addWait(e, w)
 	if e.d.stored == task.None {
 		w.notes = task.OpenNotes(a.IDs)
 		a.IDs = slices.Clone(a.IDs[:min(len(a.IDs), task.ListedDependencies)])
@@ -64,6 +59,16 @@ func (s *State) beginWait(e *entry) {
 	a.Cause = nil // of the outcome before a retry
 	e.task.SetAfter(a)
 	s.schedule(e, e.task.Deadline)
+}
+
+// addWait counts a task that begins to wait for its open dependencies.
+func (s *State) addWait(e *entry, w *wait) {
+	if s.waits.byEntry == nil {
+		s.waits.byEntry = map[*entry]*wait{}
+	}
+	s.waits.byEntry[e] = w
+	s.waits.open += e.task.Open()
+	s.waits.count(e, 1)
 }
 
 // Waiting returns the owner and the dependencies of a task that waits for some, and otherwise nil.
@@ -99,6 +104,7 @@ func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {
 		a.Cause = end.Cause
 		e.task.SetAfter(a)
 		s.finish(now, e, task.Outcome{State: task.Cancelled, Failure: dependencyFailed(end)}, string(reason.DependencyFailed))
+		s.keepWithFailure(now, e, end)
 		return
 	case a.Pipe:
 		a.Bytes = min(end.ResultBytes, maxSize)
@@ -106,7 +112,7 @@ func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {
 		if e.task.Blob != nil { // it is not part of the message
 			size = 0
 		}
-		if a.Bytes += end.Bytes; size+a.Bytes > s.opt.MaxInputBytes {
+		if a.Bytes += end.Bytes; !a.OmitResults && size+a.Bytes > s.opt.MaxInputBytes {
 			s.finish(now, e, task.Outcome{State: task.Failed, Failure: notesTooLarge(end, size+a.Bytes, s.opt.MaxInputBytes)}, string(reason.NotesTooLarge))
 			return
 		}
@@ -236,7 +242,7 @@ func (s *State) checkWaits() error {
 		switch {
 		case w != nil && len(w.notes) > w.saving && !e.d.changed:
 			return fmt.Errorf("task %s has notes that nothing will write", e.task.ID)
-		case e.task.Open() > 0 && e.attempt > 0:
+		case e.task.Open() > 0 && (e.state == task.Running || e.attempt > 0 && !e.task.After().Always):
 			return fmt.Errorf("task %s was assigned with %d open dependencies", e.task.ID, e.task.Open())
 		case !e.waitsForTasks():
 		case w == nil || e.state != task.Scheduled || e.due.Before(e.task.Deadline):

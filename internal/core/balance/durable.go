@@ -93,7 +93,7 @@ func (s *State) record(e *entry, r *task.Record) {
 	}
 	if e.state.Terminal() {
 		r.Outcome, r.Finished = e.completion.outcome, s.wall.wallTime(e.completion.finished)
-		r.ForgetAt = r.Finished.Add(e.task.Durable.KeptFor(e.state, s.opt.FailedRetention))
+		r.ForgetAt = r.Finished.Add(s.retention(e))
 	}
 }
 
@@ -248,7 +248,7 @@ func (s *State) completeStored(now time.Time, e *entry) {
 	s.counts.durables--
 	if s.counts.resident -= e.residentBytes(); e.task.OwnID && !e.task.FreshID {
 		e.task.Payload = nil
-		forgetAt := e.completion.finished.Add(e.task.Durable.KeptFor(e.state, s.opt.FailedRetention))
+		forgetAt := e.completion.finished.Add(s.retention(e))
 		s.keep(now, e, e.completion.outcome, forgetAt)
 		return
 	}

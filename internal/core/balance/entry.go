@@ -101,7 +101,8 @@ type pastAttempt struct {
 type completion struct {
 	outcome   task.Outcome
 	finished  time.Time
-	keptUntil time.Time // zero until a durable outcome is on disk
+	keptFor   time.Duration // the least retention; see keepWithFailure
+	keptUntil time.Time     // zero until a durable outcome is on disk
 }
 
 // keptUntil returns until when a finished task is kept for a client that repeats it, or

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"reparto/gen/reason"
 )
@@ -32,7 +34,7 @@ func DependencyNotes(taskIDs ...string) NoteQuery {
 func OpenNotes(ids []string) []Note {
 	notes := make([]Note, len(ids))
 	for i, id := range ids {
-		notes[i] = Note{DependencyNote(i), (&Input{TaskID: id}).encode()}
+		notes[i] = OpenNote(i, id)
 	}
 	return notes
 }
@@ -56,18 +58,65 @@ func (in *Input) Bytes() int {
 	return n
 }
 
+// LeastBytes is Bytes without the message of a failure, which FitMessages may cut.
+func (in *Input) LeastBytes() int {
+	if in.Failure == nil {
+		return in.Bytes()
+	}
+	return in.Bytes() - len(in.Failure.Message)
+}
+
+// FitMessages cuts the messages of failures to equal lengths, if the inputs have more than room bytes.
+func FitMessages(inputs []Input, room int) {
+	whole, messages, failures := 0, 0, 0
+	for i := range inputs {
+		if whole += inputs[i].Bytes(); inputs[i].Failure != nil {
+			messages, failures = messages+len(inputs[i].Failure.Message), failures+1
+		}
+	}
+	if whole <= room {
+		return
+	}
+	for i := range inputs {
+		if f := inputs[i].Failure; f != nil {
+			f.Message = strings.ToValidUTF8(f.Message[:min(len(f.Message), max(room-whole+messages, 0)/failures)], "")
+		}
+	}
+}
+
+// Outdated reports whether the dependency was retried since its failure was copied. now is its record,
+// or nil if it has no outcome.
+func (in *Input) Outdated(now *Record) bool {
+	if now == nil || !now.State.Terminal() {
+		return in.Failure.Reason != string(reason.DependencyMissing) // else that wait was given up
+	}
+	f := now.input(true).Failure
+	return now.State != in.State || f.Reason != in.Failure.Reason || f.Message != in.Failure.Message
+}
+
 // Ending is the outcome of a dependency, prepared once for all tasks that wait for it.
 type Ending struct {
 	TaskID string
 	Note   []byte // the body of their notes
-	// Bytes is its size as an input, and ResultBytes as the payload of a task with After.Pipe.
+	// Bytes is its least size as an input, and ResultBytes as the payload of a task with After.Pipe.
 	Bytes, ResultBytes int
 	// Cause is nil after a success.
 	Cause *Cause
+	// KeptUntil is when the retention of the dependency ends, by the wall clock; zero if it is missing.
+	KeptUntil time.Time
 }
 
 // Ending returns the outcome of a finished task for those that wait for it.
 func (r *Record) Ending(omitResult bool) *Ending {
+	e := r.input(omitResult).ending()
+	if c := r.Cause(); c != nil {
+		e.Cause = c
+	}
+	e.KeptUntil = r.ForgetAt
+	return e
+}
+
+func (r *Record) input(omitResult bool) *Input {
 	in := Input{TaskID: r.ID, State: r.State}
 	if r.State != Succeeded {
 		in.Failure = &Failure{Reason: r.Reason()}
@@ -77,11 +126,7 @@ func (r *Record) Ending(omitResult bool) *Ending {
 	} else if !omitResult {
 		in.Result, in.Blob = r.Outcome.Result, r.Outcome.Blob
 	}
-	e := in.ending()
-	if c := r.Cause(); c != nil {
-		e.Cause = c
-	}
-	return e
+	return &in
 }
 
 // MissingEnding returns the outcome of a dependency that does not exist any more.
@@ -96,8 +141,19 @@ func RetriedEnding(id string) *Ending {
 	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
 }
 
+// CycleEnding returns the outcome of a dependency that can't end before the task that waits for it.
+func CycleEnding(id string) *Ending {
+	f := &Failure{Reason: string(reason.DependencyMissing), Message: "since a retry or the reuse of an id, it can't run before this task has ended: retry this task"}
+	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
+}
+
+// OpenNote returns the note of a dependency that has no outcome.
+func OpenNote(index int, id string) Note {
+	return Note{DependencyNote(index), (&Input{TaskID: id}).encode()}
+}
+
 func (in *Input) ending() *Ending {
-	e := &Ending{TaskID: in.TaskID, Note: in.encode(), Bytes: in.Bytes(), ResultBytes: len(in.Result)}
+	e := &Ending{TaskID: in.TaskID, Note: in.encode(), Bytes: in.LeastBytes(), ResultBytes: len(in.Result)}
 	if in.Blob != nil {
 		e.ResultBytes = int(in.Blob.Size)
 	}

@@ -166,6 +166,7 @@ func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
 	d.Waits().SetPeers(dependencyHolders{c})
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
+	holdTasks.serve(c, c.holdForPeer)
 	tellWorkers.serve(c, c.ranks.receive)
 	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 	b := &Backend{d, c}

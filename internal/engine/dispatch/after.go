@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
@@ -166,6 +167,23 @@ func (d *Dispatcher) PlanRetry(ctx context.Context, r *task.Record) ([][]*task.R
 	return waits.PlanRetry(ctx, retained{d}, r)
 }
 
+// holdTime is how long HoldTasks holds a task, in case its cancellation never comes.
+const holdTime = 2 * time.Minute
+
+// HoldTasks keeps tasks that are about to be cancelled from being released by the end of others: of
+// their dependencies, or of those before them in a line. It ignores the tasks of other balancers.
+func (d *Dispatcher) HoldTasks(_ context.Context, tasks []task.Record) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range tasks {
+		if ref, held := d.state.Find(tasks[i].ID); held {
+			d.state.HoldBehind(ref, d.now().Add(holdTime))
+			d.waits.Hold(waitKey(ref), time.Now().Add(holdTime))
+		}
+	}
+	return nil
+}
+
 // holder implements waits.Holder. Each read blocks for at most StoreLimit, and its error is a
 // *StoreError.
 type holder struct{ d *Dispatcher }
@@ -182,6 +200,18 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 		h.d.settle()
 		h.d.mu.Unlock()
 	}
+}
+
+func (h holder) Overtakers(keys []uint64) []uint64 {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !h.d.state.Overtakes((Ticket{Task: key}).ref()) })
+}
+
+func (h holder) Ahead(id string) string {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	return h.d.state.FirstBefore(id)
 }
 
 func (h holder) Get(ctx context.Context, id string) (*task.Record, error) {
@@ -209,6 +239,8 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 	for i, id := range ids {
 		if owner, held := h.d.state.Owner(id); held {
 			seen[i] = waits.Sighting{Exists: true, Owner: owner, InLine: h.d.state.InLine(id)}
+			ref, _ := h.d.state.Find(id)
+			_, seen[i].Waiting = h.d.state.Waiting(ref)
 		} else if r := h.d.committer.unrecorded[id]; r != nil {
 			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
 		} else if r := h.d.state.KeptSuccess(now, id); r != nil && !h.d.shared() { // another balancer may have deleted it

@@ -115,6 +115,7 @@ func Open(o Options) (*Dispatcher, error) {
 	d.phase.loops.Go(func() { d.clock.run(d.phase.stop, d.tick) })
 	if d.opt.Store != nil {
 		d.reader.goroutines.Go(func() { d.waits.Run(d.reader.ctx) })
+		d.reader.goroutines.Go(func() { d.waits.BreakCycles(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.committer.outputs.Run(d.reader.ctx) })
 	}
 	if d.opt.Forward != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 )
 
@@ -37,12 +38,13 @@ var (
 type fetch struct {
 	ses      *session
 	a        Assignment
-	carry    map[string]string // replaces some of the metadata in the store; nil: none
-	absent   bool              // payload and metadata must be read
-	after    *task.After       // if set, the inputs must be read
-	deadline time.Time         // of the read; zero before the read begins
-	overdue  bool              // the task was given back, but the read still hangs
-	fromBlob bool              // it is a read from the blob store, which keeps its own time limit
+	carry    map[string]string       // replaces some of the metadata in the store; nil: none
+	absent   bool                    // payload and metadata must be read
+	after    *task.After             // if set, the inputs must be read
+	outdated []balance.OutdatedInput // set by the read
+	deadline time.Time               // of the read; zero before the read begins
+	overdue  bool                    // the task was given back, but the read still hangs
+	fromBlob bool                    // it is a read from the blob store, which keeps its own time limit
 }
 
 // fetches are the reads of one session. Dispatcher.mu guards all fields except unsent and
@@ -224,7 +226,7 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 		f.a.Payload, f.a.Metadata = r.Payload, r.Metadata
 	}
 	if f.after != nil {
-		err = d.readInputs(ctx, &f.a, f.after)
+		err = d.readInputs(ctx, f)
 	}
 	return r, err
 }
@@ -238,6 +240,9 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 	}
 	if err != nil {
 		d.failFetch(f, err)
+		return
+	}
+	if d.awaitAgain(f) {
 		return
 	}
 	delete(ses.fetching, f.a.Token)

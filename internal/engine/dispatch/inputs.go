@@ -2,12 +2,14 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
 )
 
 // The inputs of a task are only in the store, in its notes. They are read for each attempt, like a
@@ -31,17 +33,18 @@ func InputBytes(inputs []Input) (n int) {
 // contentBytes returns the size of the payload and the inputs.
 func (a *Assignment) contentBytes() int { return len(a.Payload) + InputBytes(a.Inputs) }
 
-// neededNotes returns the dependencies of an assigned task if its worker gets their outcomes, and
-// otherwise nil.
+// neededNotes returns the dependencies of an assigned task if its worker gets their outcomes, or if these
+// may have changed. Otherwise it returns nil.
 func neededNotes(e *balance.Effect) *task.After {
-	if a := e.Task.After; a != nil && (a.Pipe || e.Session.Notes) {
+	if a := e.Task.After; a != nil && (a.Pipe || a.Always || e.Session.Notes) {
 		return a
 	}
 	return nil
 }
 
 // readInputs gives an assignment its inputs, or with After.Pipe its payload.
-func (d *Dispatcher) readInputs(ctx context.Context, a *Assignment, after *task.After) error {
+func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
+	a, after := &f.a, f.after
 	notes, err := d.opt.Store.Notes(ctx, task.DependencyNotes(a.TaskID))
 	if err != nil {
 		return err
@@ -57,11 +60,66 @@ func (d *Dispatcher) readInputs(ctx context.Context, a *Assignment, after *task.
 		a.Payload, a.Blob = inputs[0].Result, inputs[0].Blob
 		return nil
 	}
+	if f.outdated, err = d.outdatedInputs(ctx, a.TaskID, inputs); err != nil || !f.ses.core.Notes {
+		return err
+	}
+	room := d.opt.MaxPayload
+	if most := f.ses.core.MaxPayload; most > 0 {
+		room = min(room, most)
+	}
+	task.FitMessages(inputs, room-len(a.Payload))
 	a.Inputs = make([]Input, len(inputs))
 	for i := range inputs {
 		a.Inputs[i].Input = inputs[i]
 	}
 	return nil
+}
+
+// outdatedInputs returns the failures among the inputs of a task whose dependencies were retried since.
+func (d *Dispatcher) outdatedInputs(ctx context.Context, id string, inputs []task.Input) (outdated []balance.OutdatedInput, _ error) {
+	ids, places := []string{id}, []int{-1}
+	for i := range inputs {
+		if inputs[i].Failure != nil {
+			ids, places = append(ids, inputs[i].TaskID), append(places, i)
+		}
+	}
+	if len(ids) == 1 {
+		return nil, nil
+	}
+	var seen []waits.Sighting
+	for part := range slices.Chunk(ids, lookStep) {
+		some, err := (holder{d}).Look(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+		seen = append(seen, some...)
+	}
+	for i := 1; i < len(seen); i++ {
+		if s, in := seen[i], &inputs[places[i]]; s.Exists && s.Owner == seen[0].Owner && in.Outdated(s.Stored) {
+			outdated = append(outdated, balance.OutdatedInput{Index: places[i], TaskID: in.TaskID, Bytes: in.LeastBytes()})
+		}
+	}
+	return outdated, nil
+}
+
+var errInputsOutdated = errors.New("a dependency was retried")
+
+// awaitAgain takes back an assignment that has outdated inputs, and reports whether it did. The caller
+// holds d.mu.
+func (d *Dispatcher) awaitAgain(f *fetch) bool {
+	if len(f.outdated) == 0 {
+		return false
+	}
+	ref, _ := d.state.Find(f.a.TaskID)
+	// A dependency that stands behind the task in its line gets no new outcome before the task has run.
+	outdated := slices.DeleteFunc(f.outdated, func(in balance.OutdatedInput) bool { return d.state.Blocks(ref, in.TaskID) })
+	if len(outdated) == 0 {
+		return false
+	}
+	d.undoFetch(d.now(), f, errInputsOutdated, readRetryPause)
+	d.state.AwaitAgain(ref, outdated)
+	d.settle()
+	return true
 }
 
 // usesBlobs reports whether the payload or an input is in the blob store.

@@ -19,6 +19,8 @@ type Peers interface {
 	// Ask asks the holders of journals to report when tasks finish; see Tracker.Reported. The
 	// request may be lost.
 	Ask(ctx context.Context, ids map[uint32][]string)
+	// Ahead is Holder.Ahead for a task of another balancer; empty if that does not answer.
+	Ahead(ctx context.Context, r *task.Record) string
 }
 
 // SetPeers makes the Tracker ask other balancers for the outcomes of their tasks.

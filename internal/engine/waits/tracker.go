@@ -19,6 +19,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"reparto/internal/core/task"
 )
@@ -38,6 +39,10 @@ type Holder interface {
 	Get(ctx context.Context, id string) (*task.Record, error)
 	// Resolve gives outcomes to the tasks that wait for them.
 	Resolve(resolved []Resolution)
+	// Overtakers returns those of the waiting tasks that are first in a line with an older task.
+	Overtakers(keys []uint64) []uint64
+	// Ahead returns the ID of the first task in the line of one in the Holder's memory, unless it is that.
+	Ahead(id string) string
 }
 
 // Sighting is what is known of a task.
@@ -51,6 +56,8 @@ type Sighting struct {
 	Whole bool
 	// InLine means that the task is in the Holder's memory, in the line of its key.
 	InLine bool
+	// Waiting is the After of a task in the Holder's memory, if that has open dependencies.
+	Waiting *task.After
 }
 
 // Task is a task that waits.
@@ -92,6 +99,7 @@ type waiter struct {
 	Task
 	open  []*dependency // by index; nil where there is no subscription
 	left  int           // how many of them are not nil
+	held  time.Time     // it gets no outcome before then; see Hold
 	since uint64        // Tracker.reads when it subscribed; only later reads count for it
 }
 
@@ -168,6 +176,16 @@ func (t *Tracker) Remove(key uint64) {
 			t.unsubscribe(subscriber{w, i})
 			t.tidy(d)
 		}
+	}
+}
+
+// Hold gives a task no outcome before the given time; a sweep finds them afterwards. It ignores an
+// unknown key.
+func (t *Tracker) Hold(key uint64, until time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w := t.waiters[key]; w != nil {
+		w.held = until
 	}
 }
 
@@ -254,7 +272,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolut
 	for _, s := range d.subscribers {
 		var e *task.Ending
 		switch w := s.waiter; {
-		case !s.live() || w.since >= f.read:
+		case !s.live() || w.since >= f.read || !w.held.IsZero() && time.Now().Before(w.held):
 			continue
 		case f.missing || f.owner != w.Owner:
 			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })

@@ -163,7 +163,7 @@ func (t *transaction) queueNew(conflicts bool) {
 	now := time.Now()
 	for _, e := range c.entries {
 		switch r := &e.change.Record.Task; {
-		case mayBeUsed(r, now):
+		case mayBeUsed(r, now), r.OwnID && r.After() != nil: // a dependency may prolong its retention
 			used = append(used, e.id)
 		case r.OwnID && r.Durable != nil:
 			usual, failed := forgetDay(now, r.Durable.Retention), forgetDay(now, r.Durable.KeptFor(task.Failed, t.s.o.FailedRetention))

@@ -1,0 +1,148 @@
+package dispatch
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/store/memory"
+)
+
+func alwaysAfter(id string, after ...string) task.Task {
+	t := dependent(id, after...)
+	t.Durable.After.Always = true
+	return t
+}
+
+func ofFunction(function string, t task.Task) task.Task {
+	t.Function = function
+	return t
+}
+
+// failNode fails the next task of a function with a worker of its own.
+func failNode(t *testing.T, d *Dispatcher, function, message string) {
+	t.Helper()
+	ses, err := d.attach(Registration{Slots: 1, Functions: []string{function}, Notes: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ses.Results([]Result{{Token: assigned(t, ses).Token, Failure: &task.Failure{Reason: "BAD", Message: message}}})
+	synctest.Wait()
+	ses.Detach(ErrLeft)
+}
+
+func retryNode(t *testing.T, d *Dispatcher, id string) {
+	t.Helper()
+	if _, err := d.RetryTask(t.Context(), id); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAfter_FailedDependencyIsRetried_JoinWaitsForItsNewOutcome(t *testing.T) {
+	for _, ranBefore := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := open(t, Options{Store: memory.New()})
+			enqueueGraph(t, d, dependent("page"), alwaysAfter("book", "page"))
+			failNode(t, d, "page", "")
+			if ranBefore {
+				failNode(t, d, "book", "")
+				retryNode(t, d, "book")
+			}
+			retryNode(t, d, "page")
+			ses, _ := d.attach(Registration{Slots: 1, Functions: []string{"book"}, Notes: true})
+			synctest.Wait()
+			if r, _ := d.Task(t.Context(), "book"); !r.Waiting() {
+				t.Fatalf("the join is %v while its dependency is queued", r.State)
+			}
+			runNode(t, d, "page")
+			a := assigned(t, ses)
+			wantInputs(t, a, "page")
+			answer(ses, a, "")
+			synctest.Wait()
+			ses.Detach(ErrLeft)
+			checkEmpty(t, d)
+		})
+	}
+}
+
+func TestAfter_FailureIsKeptLonger_SoAreTheTasksThatItCancelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: memory.New()})
+		charge := dependent("charge")
+		charge.Durable.FailedRetention = 2 * time.Hour
+		enqueueGraph(t, d, charge, dependent("ship", "charge"), dependent("invoice", "ship"))
+		failNode(t, d, "charge", "")
+		time.Sleep(90 * time.Minute)
+		wantCause(t, d, "invoice", "charge", "BAD")
+	})
+}
+
+func TestAfter_MessagesOfFailuresExceedTheLimit_AreCutAndTheJoinRuns(t *testing.T) {
+	for omit, n := range map[bool]int{false: 20, true: 200} {
+		synctest.Test(t, func(t *testing.T) {
+			d := open(t, Options{Store: memory.New(), MaxPayload: 4096})
+			var ids []string
+			for i := range n {
+				ids = append(ids, fmt.Sprint("page-", i))
+				enqueueGraph(t, d, ofFunction("page", dependent(ids[i])))
+			}
+			join := alwaysAfter("book", ids...)
+			join.Durable.After.OmitResults = omit
+			enqueueGraph(t, d, join)
+			ses, _ := d.attach(Registration{Slots: 1, Functions: []string{"page"}})
+			for range n {
+				ses.Results([]Result{{Token: assigned(t, ses).Token, Failure: &task.Failure{Reason: "BAD", Message: strings.Repeat("x", 2000)}}})
+			}
+			synctest.Wait()
+			if r, _ := d.Task(t.Context(), "book"); r.State != task.Queued {
+				t.Fatalf("the join is %v", r.State)
+			}
+			a := runNode(t, d, "book")
+			if len(a.Inputs) != n || !omit && (InputBytes(a.Inputs) > 4096 || a.Inputs[0].Failure.Message == "") {
+				t.Errorf("%d inputs of %d bytes", len(a.Inputs), InputBytes(a.Inputs))
+			}
+		})
+	}
+}
+
+func TestAfter_RetryClosesACycleThroughAnotherFunction_WaitIsGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": {KeyOrder: task.StrictOrder}}})
+		enqueueGraph(t, d, ofFunction("step", dependent("first")), dependent("between", "first"), ofFunction("step", dependent("last", "between")))
+		time.Sleep(time.Minute)
+		if r, _ := d.Task(t.Context(), "last"); !r.Waiting() {
+			t.Fatalf("without a cycle, last is %v", r.State)
+		}
+		_ = d.HoldTasks(t.Context(), []task.Record{{Task: task.Task{ID: "between"}}}) // so it misses the failure
+		failNode(t, d, "step", "")
+		retryNode(t, d, "first")
+		time.Sleep(5 * time.Second)
+		wantCause(t, d, "last", "between", "DEPENDENCY_MISSING")
+		if a := runNode(t, d, "step"); a.TaskID != "first" {
+			t.Errorf("%s runs", a.TaskID)
+		}
+	})
+}
+
+func TestHoldTasks_OthersAreCancelled_HeldOnesStartOnlyAfterTheHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: memory.New(), FileLimits: map[string]task.FunctionLimits{"step": {KeyOrder: task.StrictOrder}}})
+		enqueueGraph(t, d, ofFunction("step", dependent("first")), ofFunction("step", dependent("second")), alwaysAfter("join", "first"))
+		held := []task.Record{{Task: task.Task{ID: "second"}}, {Task: task.Task{ID: "join"}}}
+		_ = d.HoldTasks(t.Context(), held)
+		if _, err := d.CancelTask(t.Context(), "first"); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []task.State{task.Scheduled, task.Queued} {
+			time.Sleep(holdTime - time.Second)
+			for _, h := range held {
+				if r, _ := d.Task(t.Context(), h.ID); r.State != want {
+					t.Errorf("%s is %v, want %v", h.ID, r.State, want)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,127 @@
+package waits
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// A task waits for its dependencies, which are older, and for the first of its line, which usually is
+// too. A retry puts a task behind newer ones, and can so close a cycle through any keys, functions and
+// balancers. Such a cycle contains the first of a line with an older task, so searches begin there.
+
+// cyclePause is the least time between two searches.
+const cyclePause = 2 * time.Second
+
+// BreakCycles fails each dependency that waits for its own dependent through a line, until ctx ends.
+func (t *Tracker) BreakCycles(ctx context.Context) {
+	timer := time.NewTimer(cyclePause)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		began := time.Now()
+		t.mu.Lock()
+		keys := slices.Collect(maps.Keys(t.waiters))
+		t.mu.Unlock()
+		slices.Sort(keys)
+		for part := range slices.Chunk(keys, readStep) {
+			for _, key := range t.holder.Overtakers(part) {
+				t.breakCycle(ctx, key)
+			}
+		}
+		timer.Reset(min(max(cyclePause, idleToBusy*time.Since(began)), time.Minute))
+	}
+}
+
+// breakCycle fails the first open dependency of a task that leads back to it.
+func (t *Tracker) breakCycle(ctx context.Context, key uint64) {
+	t.mu.Lock()
+	w, peers := t.waiters[key], t.peers
+	var open []*dependency
+	if w != nil {
+		open = slices.Clone(w.open)
+	}
+	t.mu.Unlock()
+	// origin has, for each task that was reached, the index of the dependency that leads to it.
+	origin := map[string]int{}
+	var next []string
+	for i, d := range open {
+		if d != nil {
+			origin[d.id], next = i, append(next, d.id)
+		}
+	}
+	for len(next) > 0 {
+		part := next[:min(len(next), readStep)]
+		next = next[len(part):]
+		seen, err := t.holder.Look(ctx, part)
+		for i := 0; i < len(seen) && err == nil; i++ {
+			var awaited []string
+			awaited, err = t.awaitedBy(ctx, peers, part[i], seen[i])
+			index := origin[part[i]]
+			if slices.Contains(awaited, w.ID) {
+				t.giveUp(subscriber{w, index}, open[index])
+				return
+			}
+			for _, id := range awaited {
+				if _, reached := origin[id]; !reached {
+					origin[id], next = index, append(next, id)
+				}
+			}
+		}
+		if err != nil {
+			return // the sweep logs such errors, and the next search reads again
+		}
+	}
+}
+
+// awaitedBy returns the tasks that must end before one can start.
+func (t *Tracker) awaitedBy(ctx context.Context, peers Peers, id string, s Sighting) (ids []string, _ error) {
+	after, first := s.Waiting, t.holder.Ahead(id)
+	if r := s.Stored; r != nil && r.State == task.Scheduled {
+		if r.Waiting() {
+			after = r.After()
+		}
+		if peers != nil {
+			first = peers.Ahead(ctx, r)
+		}
+	}
+	if first != "" {
+		ids = append(ids, first)
+	}
+	if after == nil {
+		return ids, nil
+	}
+	notes, err := t.holder.Notes(ctx, task.DependencyNotes(id))
+	if err != nil {
+		return nil, err
+	}
+	inputs, err := task.ParseInputs(notes[id], after.Count)
+	for i := range inputs {
+		if inputs[i].State == task.None {
+			ids = append(ids, inputs[i].TaskID)
+		}
+	}
+	return ids, err
+}
+
+// giveUp ends a subscription to d with a failure, unless it has ended meanwhile.
+func (t *Tracker) giveUp(s subscriber, d *dependency) {
+	t.mu.Lock()
+	live := s.live()
+	if live {
+		t.unsubscribe(s)
+		t.tidy(d)
+	}
+	t.mu.Unlock()
+	if live {
+		t.log.Warn("tasks wait for each other; the dependency counts as failed", "task_id", s.waiter.ID, "dependency", d.id)
+		t.holder.Resolve([]Resolution{{Key: s.waiter.Key, Index: s.index, Ending: task.CycleEnding(d.id)}})
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
+	"reparto/internal/api/taskheader"
 	"reparto/internal/wire/method"
 )
 
@@ -70,7 +71,7 @@ func (b *Border) serveMethod(handler http.Handler, r *request) error {
 	if err := b.services.CheckMethod(ctx, r.URL.Path); err != nil {
 		return b.services.Refusals.Call(ctx, err)
 	}
-	if err := cmp.Or(names{}.checkQuery(r.Request), checkConnect(r.Request)); err != nil { // CallMethod checks the headers
+	if err := cmp.Or(names{misplaced: taskheader.Names(taskheader.Service)}.checkQuery(r.Request), checkConnect(r.Request)); err != nil { // CallMethod checks the headers
 		return err
 	}
 	if strings.Contains(strings.ToLower(r.Header.Get("Content-Type")), "json") {

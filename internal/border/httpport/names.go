@@ -3,7 +3,6 @@ package httpport
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -23,20 +22,19 @@ const headerPrefix = "Reparto-"
 // anyName ends a name that stands for all headers with its beginning.
 const anyName = "NAME"
 
-// names are the options of a route. A request with any other is refused, because its sender
-// expects an effect.
+// names are the options of a route. A request with another Reparto- header, or with a query parameter
+// that resembles one of ours, is refused, because its sender expects an effect. Other parameters,
+// such as those that bypass a cache, are ignored.
 type names struct {
 	headers []string // without headerPrefix
 	query   []string
 	// instead continues an error, if the options of the route are elsewhere.
 	instead string
-	// only limits the query parameters that are refused to those that resemble one of these.
-	// Default: all unknown ones are refused.
-	only []string
+	// misplaced are further names that a sender may take for query parameters of the route.
+	misplaced []string
+	// foreign is called for each query parameter that is ignored. Default: none.
+	foreign func(name string)
 }
-
-// cacheBuster is the parameter to which libraries for browsers give a random value.
-const cacheBuster = "_"
 
 func (n names) check(r *http.Request) error {
 	for name := range r.Header {
@@ -72,17 +70,33 @@ func (n names) checkQuery(r *http.Request) error {
 	if r.URL.RawQuery == "" {
 		return nil
 	}
-	query, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil { // URL.Query would omit the parameter
-		return badParameter("query", fmt.Sprintf("%v; write %% as %%25 and ; as %%3B", err))
+	if strings.Count(r.URL.RawQuery, "&") >= maxParameters {
+		return badParameter("query", fmt.Sprintf("has more than %d parameters", maxParameters))
 	}
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if name != cacheBuster && !slices.Contains(n.query, name) && (n.only == nil || parse.Nearest(name, n.only) != "") {
-			return badParameter(fmt.Sprintf("%.100q", name), "this request has no such query parameter"+n.queryAdvice(name))
+	ours := slices.Concat(n.query, n.headers, n.misplaced)
+	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
+		_, malformed := url.ParseQuery(pair) // URL.Query omits such a pair
+		for part := range strings.SplitSeq(pair, ";") {
+			name, _, _ := strings.Cut(part, "=")
+			if plain, err := url.QueryUnescape(name); err == nil {
+				name = plain
+			}
+			switch known := slices.Contains(n.query, name); {
+			case known && malformed != nil:
+				return badParameter("query", fmt.Sprintf("%v; write %% as %%25 and ; as %%3B", malformed))
+			case known || name == "":
+			case resembles(name, ours):
+				return badParameter(fmt.Sprintf("%.100q", name), "this request has no such query parameter"+n.queryAdvice(name))
+			case n.foreign != nil:
+				n.foreign(name)
+			}
 		}
 	}
 	return nil
 }
+
+// maxParameters is the most parameters that net/url reads. It drops all of a longer query.
+const maxParameters = 10_000
 
 func (n names) queryAdvice(name string) string {
 	if near := parse.Suggestion(name, n.query); near != "" {
@@ -110,8 +124,8 @@ var connectQuery = []string{"message", "encoding", "base64", "compression", "con
 // checkCall returns the check of a request for an RPC with this message.
 func checkCall(request protoreflect.MessageDescriptor) func(*http.Request) error {
 	const instead = "; the options of this call are fields of its message"
-	post := names{instead: instead}
-	get := names{instead: instead, query: connectQuery, only: fieldNames(request)} // Connect's specification allows others
+	post := names{instead: instead, misplaced: fieldNames(request)}
+	get := names{instead: instead, query: connectQuery, misplaced: post.misplaced}
 	return func(r *http.Request) error {
 		if r.Method == http.MethodGet {
 			return cmp.Or(get.check(r), checkConnect(r))
@@ -121,9 +135,9 @@ func checkCall(request protoreflect.MessageDescriptor) func(*http.Request) error
 }
 
 // fieldNames returns the names of the fields of a request, and of the contract's messages in
-// it. The result is not nil.
+// it.
 func fieldNames(m protoreflect.MessageDescriptor) []string {
-	all := []string{}
+	var all []string
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		all = append(all, string(f.Name()))

@@ -4,8 +4,8 @@ info:
   version: "1"
   description: >
     Routes for clients without a library. The same port serves every other call by Connect
-    and gRPC-Web; docs/guides/http.md describes both. Query parameters and Reparto- headers that a
-    route does not have are refused with 400.
+    and gRPC-Web; docs/guides/http.md describes both. A route refuses with 400 a Reparto- header
+    that it does not have, and a query parameter that resembles one of its options. It ignores others.
 servers:
   - url: http://localhost:8080
 security:

@@ -34,7 +34,7 @@ func TestOptions_UnknownOrInvalid_AreRefusedByName(t *testing.T) {
 		{run, []string{"Prefer: respond_async"}, "is respond-async meant?"},
 		{run + "?delay=1h", []string{async}, "is the header Reparto-Delay meant?"},
 		{"GET /v1/tasks?reson=X", nil, "is reason meant?"},
-		{"GET /v1/tasks?zebra", nil, "it has state, function"},
+		{"GET /v1/tasks?status=failed", nil, "is state meant?"},
 		{"GET /v1/tasks?state=failed&state=queued", nil, "several values"},
 		{"GET /v1/tasks?reason=50%", nil, "write % as %25"},
 		{"GET /v1/tasks?waiting=false", nil, "want true"},
@@ -55,7 +55,7 @@ func TestOptions_UnknownOrInvalid_AreRefusedByName(t *testing.T) {
 	}
 	for pattern := range p.border.plain() {
 		method, path, _ := strings.Cut(strings.NewReplacer("{id}", "a", "{function...}", "sum").Replace(pattern), " ")
-		if a, b := p.do(method, path+"?zebra=1", ""), p.do(method, path, "", "Reparto-Zebra: 1"); a.code != 400 || b.code != 400 {
+		if a, b := p.do(method, path+"?reparto_zebra=1", ""), p.do(method, path, "", "Reparto-Zebra: 1"); a.code != 400 || b.code != 400 {
 			t.Errorf("%s: %d and %d", pattern, a.code, b.code)
 		}
 	}

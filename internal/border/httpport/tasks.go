@@ -30,8 +30,8 @@ type route struct {
 func (b *Border) plain() map[string]route {
 	waits := names{query: []string{waitParameter.name}}
 	return map[string]route{
-		"POST /v1/functions/{function...}": {b.runFunction, names{headers: functionHeaders}},
-		"GET /v1/tasks":                    {b.listTasks, names{query: append(namesOf(listParameters), "metadata")}},
+		"POST /v1/functions/{function...}": {b.runFunction, names{headers: functionHeaders, misplaced: []string{waitParameter.name, "async", "idempotency_key"}}},
+		"GET /v1/tasks":                    {b.listTasks, names{query: append(namesOf(listParameters), "metadata"), misplaced: []string{"status"}}},
 		"GET /v1/tasks/{id}":               {b.getTask, waits},
 		"GET /v1/tasks/{id}/result":        {b.getResult, waits},
 		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
@@ -45,6 +45,7 @@ func (b *Border) plain() map[string]route {
 
 func (b *Border) addRoutes() {
 	for pattern, route := range b.plain() {
+		route.foreign = warnOnce(b.o.Log, pattern)
 		b.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			err := route.check(r)
 			if err == nil {

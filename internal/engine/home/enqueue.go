@@ -125,15 +125,16 @@ func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqu
 func (r *Router) forward(ctx, limited context.Context, journal uint32, tasks []*dispatch.Enqueuing) {
 	p := &parcel{ctx: limited, done: make(chan struct{}), tasks: make([]newTask, len(tasks))}
 	for i, b := range tasks {
-		t := newTask{Task: b.Task, Swap: b.Swap}
-		if !t.Task.OwnID && t.Swap == nil { // a message may be handled twice
-			dispatch.MakeRepeatable(&t.Task)
-			b.Task.ID = t.Task.ID
+		sent := b.Task
+		if !sent.OwnID && b.Swap == nil { // a message may be handled twice
+			dispatch.MakeRepeatable(&sent)
+			b.Task.ID = sent.ID
 		}
+		t := newTask{Task: wireTaskOf(&sent), Swap: wireSwapOf(b.Swap)}
 		if i == 0 || b.Request != tasks[i-1].Request {
 			t.BeginsRequest = true
 		}
-		p.tasks[i], p.bytes = t, p.bytes+t.Task.Bytes()
+		p.tasks[i], p.bytes = t, p.bytes+sent.Bytes()
 	}
 	r.outbox.add(journal, p)
 	err := errNoAnswer

@@ -15,7 +15,7 @@ import (
 
 // Requests and answers are encoded by gob, which keeps strings that are not UTF-8, such as
 // fingerprints. It matches fields by their names, between different versions: so only add fields
-// to the types here and to those in them.
+// to the types here and in wire.go.
 
 // request is a message to a home. One field is set.
 type request struct {
@@ -27,8 +27,8 @@ type request struct {
 
 // newTask is the input of a dispatch.Enqueuing.
 type newTask struct {
-	Task          task.Task
-	Swap          *task.Swap
+	Task          wireTask
+	Swap          *wireSwap
 	BeginsRequest bool // it came in another request than the task before it
 }
 
@@ -72,7 +72,7 @@ func (r *Router) enqueueForPeer(ctx context.Context, tasks []newTask) []verdict 
 		if t.BeginsRequest {
 			number++
 		}
-		batch[i] = dispatch.Enqueuing{Task: t.Task, Swap: t.Swap, Request: number}
+		batch[i] = dispatch.Enqueuing{Task: t.Task.task(), Swap: t.Swap.swap(), Request: number}
 	}
 	r.local.Enqueue(ctx, batch)
 	verdicts := make([]verdict, len(batch))
@@ -109,10 +109,10 @@ func encode(v any) ([]byte, error) {
 type refusal struct {
 	Text     string
 	Sentinel string // a key of sentinels
-	Full     *dispatch.QueueFullError
-	Limit    *dispatch.LimitError
-	Refused  *dispatch.RefusedError
-	Earlier  *dispatch.EarlierRefusedError
+	Full     *wireQueueFull
+	Limit    *wireLimit
+	Refused  *wireRefused
+	Earlier  *wireEarlierRefused
 	// Dependency and Cause are the fields of a *waits.DependencyError.
 	Dependency string
 	Cause      *refusal
@@ -149,10 +149,18 @@ func (r *Router) refusalOf(err error) *refusal {
 	if e, ok := errors.AsType[*waits.DependencyError](err); ok {
 		to.Dependency, to.Cause = e.TaskID, r.refusalOf(e.Refusal)
 	}
-	to.Full, _ = errors.AsType[*dispatch.QueueFullError](err)
-	to.Limit, _ = errors.AsType[*dispatch.LimitError](err)
-	to.Refused, _ = errors.AsType[*dispatch.RefusedError](err)
-	to.Earlier, _ = errors.AsType[*dispatch.EarlierRefusedError](err)
+	if e, ok := errors.AsType[*dispatch.QueueFullError](err); ok {
+		to.Full = &wireQueueFull{Limit: e.Limit, Max: e.Max, Own: e.Own}
+	}
+	if e, ok := errors.AsType[*dispatch.LimitError](err); ok {
+		to.Limit = &wireLimit{Reason: e.Reason, Message: e.Message, RetryAfter: e.RetryAfter}
+	}
+	if e, ok := errors.AsType[*dispatch.RefusedError](err); ok {
+		to.Refused = &wireRefused{Reason: e.Reason}
+	}
+	if e, ok := errors.AsType[*dispatch.EarlierRefusedError](err); ok {
+		to.Earlier = &wireEarlierRefused{TaskID: e.TaskID}
+	}
 	return to
 }
 
@@ -164,15 +172,15 @@ func (f *refusal) err() error {
 	case sentinels[f.Sentinel] != nil:
 		return sentinels[f.Sentinel]
 	case f.Full != nil:
-		return f.Full
+		return &dispatch.QueueFullError{Limit: f.Full.Limit, Max: f.Full.Max, Own: f.Full.Own}
 	case f.Limit != nil:
-		return f.Limit
+		return &dispatch.LimitError{Reason: f.Limit.Reason, Message: f.Limit.Message, RetryAfter: f.Limit.RetryAfter}
 	case f.Refused != nil:
-		return f.Refused
+		return &dispatch.RefusedError{Reason: f.Refused.Reason}
 	case f.Dependency != "":
 		return &waits.DependencyError{TaskID: f.Dependency, Refusal: f.Cause.err()}
 	case f.Earlier != nil:
-		return f.Earlier
+		return &dispatch.EarlierRefusedError{TaskID: f.Earlier.TaskID}
 	}
 	return &dispatch.StoreError{Cause: errors.New("at the home of the function: " + f.Text)}
 }

@@ -1,0 +1,166 @@
+package home
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// The types of this file travel between balancers of different versions, and gob matches their
+// fields by name. Add fields, but never rename or retype one. Each mirrors the type of its name in
+// package task or dispatch, which may therefore change freely.
+
+type wireTask struct {
+	ID, Owner, Key, Function, Fingerprint                      string
+	OwnID, FreshID, FailFast, TakesBlob, AtMostOnce, HasOutput bool
+	Foreign, ForeignInputs                                     int32
+	Payload                                                    []byte
+	Blob                                                       *wireBlob
+	Metadata                                                   map[string]string
+	Deadline                                                   time.Time
+	AttemptTimeout                                             time.Duration
+	MaxAttempts, Priority                                      int
+	Durable                                                    *wireDurable
+}
+
+type wireBlob struct {
+	Key    string
+	Size   int64
+	SHA256 [32]byte
+}
+
+type wireDurable struct {
+	RunAt                           time.Time
+	Delayed                         bool
+	Backoff                         wireBackoff
+	TTL, Retention, FailedRetention time.Duration
+	OnFinish                        *wireCallback
+	After                           *wireAfter
+	Unknown                         string
+}
+
+type wireBackoff struct {
+	Initial, Maximum   time.Duration
+	Multiplier, Jitter float64
+}
+
+type wireCallback struct {
+	Function, TaskID string
+	Metadata         map[string]string
+	MaxAttempts      int
+	TTL              time.Duration
+}
+
+type wireAfter struct {
+	IDs                       []string
+	Count, Open, Bytes        int
+	Always, Pipe, OmitResults bool
+	Cause                     *wireCause
+}
+
+type wireCause struct {
+	TaskID, Reason, Message string
+	State                   task.State // its numbers are stored, so they never change
+}
+
+type wireSwap struct {
+	Kind     task.SettingKind // likewise
+	Name     string
+	From, To []byte
+	Announce bool
+}
+
+type wireQueueFull struct {
+	Limit string
+	Max   int
+	Own   bool
+}
+
+type wireLimit struct {
+	Reason, Message string
+	RetryAfter      time.Duration
+}
+
+type wireRefused struct{ Reason string }
+
+type wireEarlierRefused struct{ TaskID string }
+
+func wireTaskOf(t *task.Task) wireTask {
+	w := wireTask{
+		ID: t.ID, Owner: t.Owner, Key: t.Key, Function: t.Function, Fingerprint: string(t.Fingerprint),
+		OwnID: t.OwnID, FreshID: t.FreshID, FailFast: t.FailFast, TakesBlob: t.TakesBlob, AtMostOnce: t.AtMostOnce, HasOutput: t.HasOutput,
+		Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
+		AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Durable: wireDurableOf(t.Durable),
+	}
+	if b := t.Blob; b != nil {
+		w.Blob = &wireBlob{Key: b.Key, Size: b.Size, SHA256: b.SHA256}
+	}
+	return w
+}
+
+func (w *wireTask) task() task.Task {
+	t := task.Task{
+		ID: w.ID, Owner: w.Owner, Key: w.Key, Function: w.Function, Fingerprint: task.Fingerprint(w.Fingerprint),
+		OwnID: w.OwnID, FreshID: w.FreshID, FailFast: w.FailFast, TakesBlob: w.TakesBlob, AtMostOnce: w.AtMostOnce, HasOutput: w.HasOutput,
+		Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
+		AttemptTimeout: w.AttemptTimeout, MaxAttempts: w.MaxAttempts, Priority: w.Priority, Durable: w.Durable.durable(),
+	}
+	if b := w.Blob; b != nil {
+		t.Blob = &task.Blob{Key: b.Key, Size: b.Size, SHA256: b.SHA256}
+	}
+	return t
+}
+
+func wireDurableOf(d *task.Durable) *wireDurable {
+	if d == nil {
+		return nil
+	}
+	w := &wireDurable{
+		RunAt: d.RunAt, Delayed: d.Delayed, TTL: d.TTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
+		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
+	}
+	if c := d.OnFinish; c != nil {
+		w.OnFinish = &wireCallback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
+	}
+	if a := d.After; a != nil {
+		w.After = &wireAfter{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}
+		if c := a.Cause; c != nil {
+			w.After.Cause = &wireCause{TaskID: c.TaskID, Reason: c.Reason, Message: c.Message, State: c.State}
+		}
+	}
+	return w
+}
+
+func (w *wireDurable) durable() *task.Durable {
+	if w == nil {
+		return nil
+	}
+	d := &task.Durable{
+		RunAt: w.RunAt, Delayed: w.Delayed, TTL: w.TTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
+		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
+	}
+	if c := w.OnFinish; c != nil {
+		d.OnFinish = &task.Callback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
+	}
+	if a := w.After; a != nil {
+		d.After = &task.After{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}
+		if c := a.Cause; c != nil {
+			d.After.Cause = &task.Cause{TaskID: c.TaskID, Reason: c.Reason, Message: c.Message, State: c.State}
+		}
+	}
+	return d
+}
+
+func wireSwapOf(s *task.Swap) *wireSwap {
+	if s == nil {
+		return nil
+	}
+	return &wireSwap{Kind: s.Kind, Name: s.Name, From: s.From, To: s.To, Announce: s.Announce}
+}
+
+func (w *wireSwap) swap() *task.Swap {
+	if w == nil {
+		return nil
+	}
+	return &task.Swap{Kind: w.Kind, Name: w.Name, From: w.From, To: w.To, Announce: w.Announce}
+}

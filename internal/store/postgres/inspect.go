@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/store/postgres/pginspect"
+	"reparto/internal/store/record"
 )
 
 // Inspection describes a database as the balancers would use it.
@@ -47,7 +48,7 @@ func (s *Store) inspect(ctx context.Context, conn *pgx.Conn, i *Inspection, clus
 	if i.HasTables, i.NeedsTables, readsFrom, i.Tables = version(ctx, conn, cluster); i.Tables != nil || i.HasTables == 0 {
 		return nil
 	}
-	if readsFrom > i.NeedsTables {
+	if readsFrom > record.Generation {
 		i.Tables = tooNew(i.HasTables)
 		return nil
 	}

@@ -10,12 +10,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/store/postgres/pgindex"
+	"reparto/internal/store/record"
 )
 
 // step is a change of the tables from one version to the next.
 type step struct {
 	sql string
-	// readsFrom is the oldest version of a balancer that can use the tables afterwards.
+	// readsFrom is the oldest record.Generation of a balancer that can use the tables afterwards.
 	// Let a release that still works with the old tables pass before you raise it.
 	readsFrom int
 }
@@ -65,7 +66,9 @@ func Migrate(ctx context.Context, location, cluster string) (from, to int, err e
 	if err != nil {
 		return 0, 0, err
 	}
-	from, to, err = v.upgrade(ctx, cmp.Or(cluster, DefaultCluster))
+	if from, to, err = v.upgrade(ctx, cmp.Or(cluster, DefaultCluster)); err == nil {
+		err = v.surveyReaders(ctx)
+	}
 	return from, to, v.explain(ctx, "change the tables", err)
 }
 
@@ -80,7 +83,7 @@ func (s *Store) checkTables(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case readsFrom > len(steps):
+	case readsFrom > record.Generation:
 		return tooNew(from)
 	case to <= from && hasIndexes(ctx, conn):
 		return nil
@@ -163,7 +166,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, cluster string, steps []step) 
 				return err
 			}
 		}
-		_, err := tx.Exec(ctx, "UPDATE reparto.meta SET version = $1, reads_from = $2", to, steps[to-1].readsFrom)
+		_, err := tx.Exec(ctx, "UPDATE reparto.meta SET version = $1, reads_from = greatest(reads_from, $2)", to, steps[to-1].readsFrom)
 		return err
 	})
 	return from, to, err

@@ -66,6 +66,9 @@ func (s *Store) upgradeAside(ctx context.Context) {
 		if err == nil {
 			err = s.noticeUpgrade(s.life)
 		}
+		if err == nil && from < to { // 0.3.0 did not note what its tasks need
+			err = s.surveyReaders(s.life)
+		}
 		switch {
 		case s.life.Err() != nil:
 		case err != nil:

@@ -165,6 +165,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 		t.counts.Add(e.id, &e.change, conflicts || e.change.Swap != nil)
 	}
 	t.begin()
+	t.queueReaders(entries)
 	t.notes.Queue(&t.batch, t.journals)
 	t.queueDeletions()
 	notes := s.notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -10,6 +11,9 @@ import (
 //
 //	go build -ldflags '-X reparto/internal/cli.version=v1.2.3 -X reparto/internal/cli.commit=…' ./cmd/...
 var version, commit string
+
+// Development is the version of a build that is on its way to the next release.
+const Development = "v0.4.0-dev"
 
 // Version returns the program's version for people: the version of the release or
 // build, the commit, and the Go version.
@@ -25,17 +29,29 @@ func Version() string {
 	return ShortVersion() + " (" + strings.Join(about, ", ") + ")"
 }
 
-// ShortVersion returns only the version of the release or build, or "devel" if it is
-// not known.
+// ShortVersion returns only the version of the release, or Development.
 func ShortVersion() string {
 	if version != "" {
 		return version
 	}
-	// Since Go 1.24 the module's version carries the commit.
-	if b, ok := debug.ReadBuildInfo(); ok && b.Main.Version != "" && b.Main.Version != "(devel)" {
-		return b.Main.Version
+	if b, ok := debug.ReadBuildInfo(); ok {
+		return versionOfModule(b.Main.Version)
 	}
-	return "devel"
+	return Development
+}
+
+// pseudoVersion matches the time and the commit in a version that Go has made for a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`\d{14}-[0-9a-f]{12}(\+dirty)?$`)
+
+// versionOfModule returns the version of a build whose main module has the given one.
+func versionOfModule(v string) string {
+	if v == "" || v == "(devel)" {
+		return Development
+	}
+	if at := pseudoVersion.FindString(v); at != "" {
+		return Development + ".0." + at
+	}
+	return v
 }
 
 // Commit returns the commit that the program was built from, or "" if it is not known.

@@ -10,6 +10,8 @@ import (
 // the tables afterwards, and the SHA-256 of the SQL. Add lines, and never change one.
 var releasedSteps = []string{
 	"1 2a987636ac1291129e5972bfb85d1684ad3b2e274b4d797bdab44a149b878cb7",
+	"1 59c9f9e1228bace65d3e78ab22b1c78e8f4691db53550e000a7fe47bdec1d370",
+	"1 d55f99a51059fbdb325f2a3f62f57414800de882153e80195e9cd0d0c525f90b",
 }
 
 // releasedMeta is the SHA-256 of the SQL that comes before the first step.

@@ -8,12 +8,12 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// TestBacklog_JournalPassesThroughTheLastRelease_NoColdTaskIsOverlooked: that release knows no cold
+// TestBacklog_JournalPassesThroughTheSecondRelease_NoColdTaskIsOverlooked: that release knows no cold
 // tasks. It must load them all, and today's balancer must count them again afterwards.
-func TestBacklog_JournalPassesThroughTheLastRelease_NoColdTaskIsOverlooked(t *testing.T) {
+func TestBacklog_JournalPassesThroughTheSecondRelease_NoColdTaskIsOverlooked(t *testing.T) {
 	t.Parallel()
 	const tasks, group = 500, 100
-	old, next := released(t, lastRelease(t)), today(t)
+	old, next := released(t, "2fe0fd13"), today(t)
 	flags := []string{"--node", "a", "--store", servers.SharedPostgres(t).Database(t)}
 	dial := func(b *balancer) *client.Client {
 		c := must(client.Dial(b.address))(t)

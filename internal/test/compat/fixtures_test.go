@@ -5,6 +5,7 @@ package compat
 import (
 	"archive/zip"
 	"bytes"
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"os"
@@ -32,15 +33,44 @@ func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
 	t.Parallel()
 	for _, path := range fixtures(t, "*") {
 		name := strings.TrimSuffix(filepath.Base(path), ".zip")
+		parts := strings.Split(name, "-")
+		if parts[0] == "outbox" || !testkit.Scale(false, true) && hasReleasedTwin(t, parts) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			files := must(zip.OpenReader(path))(t)
 			defer files.Close()
 			dir := t.TempDir()
 			check(t, os.CopyFS(dir, files))
-			parts := strings.Split(name, "-")
 			verify(t, parts[2], kinds[parts[0]], dir)
 		})
+	}
+}
+
+// hasReleasedTwin reports whether a fixture is from between two releases, and a release has one
+// of the same kind and version.
+func hasReleasedTwin(t *testing.T, name []string) bool {
+	all := releases(t)
+	return !slices.Contains(all, name[2]) && slices.ContainsFunc(all, func(commit string) bool {
+		return len(fixtures(t, name[0]+"-"+name[1]+"-"+commit)) > 0
+	})
+}
+
+// A release's fixtures are made after its commit, so git can't compare them with it.
+func TestFixtures_OfReleases_KeepTheirChecksums(t *testing.T) {
+	listed := string(must(os.ReadFile("released.sha256"))(t))
+	found := 0
+	for _, commit := range releases(t) {
+		for _, path := range fixtures(t, "*-"+commit) {
+			found++
+			if line := fmt.Sprintf("%x  %s\n", sha256.Sum256(must(os.ReadFile(path))(t)), path); !strings.Contains(listed, line) {
+				t.Errorf("restore the fixture, or if it is new, add this line to released.sha256: %s", line)
+			}
+		}
+	}
+	if want := strings.Count(listed, "\n"); found != want {
+		t.Errorf("released.sha256 lists %d fixtures, and there are %d", want, found)
 	}
 }
 
@@ -126,7 +156,11 @@ func TestStore_JustWrittenByRelease_OpensWhole(t *testing.T) {
 // writeFixture is the main part of .ci/fixture.
 func writeFixture(t *testing.T, name string, by programs) {
 	dir := t.TempDir()
-	version := write(t, by, kinds[name], dir)
+	pack(t, name, write(t, by, kinds[name], dir), by, dir)
+}
+
+// pack keeps a directory as a fixture.
+func pack(t *testing.T, name string, version int, by programs, dir string) {
 	var packed bytes.Buffer
 	files := zip.NewWriter(&packed)
 	check(t, files.AddFS(os.DirFS(dir)))

@@ -12,11 +12,11 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// The last release knows neither the columns nor the indexes of listings, before or after they are added.
-func TestList_TasksOfTheLastReleaseOnTheSameDatabase_AreListedByTimeAndKey(t *testing.T) {
+// 0.2.0 knows neither the columns nor the indexes of listings, before or after they are added.
+func TestList_TasksOfTheSecondReleaseOnTheSameDatabase_AreListedByTimeAndKey(t *testing.T) {
 	t.Parallel()
 	flags := []string{"--store", servers.SharedPostgres(t).Database(t)}
-	old := startNode(t, released(t, lastRelease(t)), "old", flags)
+	old := startNode(t, released(t, "2fe0fd13"), "old", flags)
 	run := func(n *node, id string) {
 		must(n.client.Enqueue(t.Context(), client.DurableTask{ID: id, Function: n.name, Key: "k"}))(t)
 		must(n.client.Wait(t.Context(), id))(t)

@@ -16,8 +16,8 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// TestSharedStore_BalancerWithoutKeyOrder_KeepsItAndExchangesMail starts the last release without
-// key orders on a database that has one.
+// TestSharedStore_BalancerWithoutKeyOrder_KeepsItAndExchangesMail starts 0.2.0, which has no
+// key orders, on a database that has one.
 func TestSharedStore_BalancerWithoutKeyOrder_KeepsItAndExchangesMail(t *testing.T) {
 	t.Parallel()
 	release, url := released(t, "2fe0fd13"), servers.SharedPostgres(t).Database(t)

@@ -19,7 +19,7 @@ import (
 	"reparto/internal/test/testkit"
 )
 
-var binaries = testkit.Binaries{Programs: []string{"balancer", "client", "worker", "adapter"}}
+var binaries = testkit.Binaries{Programs: []string{"balancer", "client", "worker", "adapter", "outbox"}}
 
 func TestMain(m *testing.M) {
 	testkit.Overlap(4)
@@ -39,12 +39,6 @@ func releases(t *testing.T) (commits []string) {
 		t.Fatal(".ci/releases lists no commit")
 	}
 	return commits
-}
-
-func lastRelease(t *testing.T) string {
-	t.Helper()
-	all := releases(t)
-	return all[len(all)-1]
 }
 
 // programs is a directory with the programs of one version.

@@ -24,12 +24,18 @@ import (
 	"reparto/internal/test/testkit/servers"
 )
 
-// TestRollingUpgrade_FromLastRelease_NoClientNotices upgrades two balancers on one PostgreSQL,
+// TestRollingUpgrade_FromRelease_NoClientNotices upgrades two balancers on one PostgreSQL,
 // and then their workers, while clients of both versions use both balancers. Each function has
 // its worker at one balancer only, so tasks cross the link in both directions.
-func TestRollingUpgrade_FromLastRelease_NoClientNotices(t *testing.T) {
+func TestRollingUpgrade_FromRelease_NoClientNotices(t *testing.T) {
 	t.Parallel()
-	old := released(t, lastRelease(t))
+	all := releases(t)
+	for _, commit := range testkit.Scale(all[len(all)-1:], all[1:]) { // the first release has no shared store
+		t.Run(commit, func(t *testing.T) { upgradeUnderLoad(t, released(t, commit)) })
+	}
+}
+
+func upgradeUnderLoad(t *testing.T, old programs) {
 	next := today(t)
 	flags := []string{"--store", servers.SharedPostgres(t).Database(t), "--link", servers.SharedRabbitMQ(t).URL(""), "--cluster", uuid.NewString()}
 	a, b := startNode(t, old, "a", flags), startNode(t, old, "b", flags)

@@ -24,6 +24,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"reparto/internal/cli"
 )
 
 // programs lists the commands in cmd/ that are installed.
@@ -148,7 +150,7 @@ func (r *release) identify(ctx context.Context) error {
 	}
 	r.commit = commit
 	if r.version == "" {
-		r.version = "v0.0.0-" + r.date.UTC().Format("20060102150405") + "-" + commit[:12] // Go's pseudo-version of the commit
+		r.version = cli.Development + ".0." + r.date.UTC().Format("20060102150405") + "-" + commit[:12] // Go's pseudo-version of the commit
 	}
 	return nil
 }

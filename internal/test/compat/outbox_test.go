@@ -1,0 +1,110 @@
+//go:build unix
+
+package compat
+
+import (
+	"archive/zip"
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
+)
+
+// outboxRows wait in a fixture of the outbox. They must not age.
+const outboxRows = `
+SELECT reparto_outbox.enqueue('plain', 'año');
+SELECT reparto_outbox.enqueue_bytes('detailed', '\x00ff', '{"task_id":"detailed","key":"tenant ñ","priority":2,"max_attempts":7,
+	"metadata":{"größe":"10 €"},"delay":"1892160000s","attempt_timeout":"60s","retention":"3600s","failed_retention":"7200s",
+	"backoff":{"initial":"5s","multiplier":3,"maximum":"60s"},"on_finish":{"function":"notify"}}');
+SELECT reparto_outbox.enqueue('timed', '', '{"taskId":"timed","runAt":"2090-01-31T18:00:00+01:00"}');
+SELECT reparto_outbox.enqueue('join', '', '{"task_id":"join","after":{"task_ids":["detailed","timed"],"always":true}}');
+SELECT reparto_outbox.enqueue('orphan', '', '{"task_id":"refused","after":{"task_ids":["missing"]}}');`
+
+// releasedOutboxSteps are the SHA-256 of the released files in internal/border/outbox/schema. Add
+// lines, and never change one.
+var releasedOutboxSteps = []string{
+	"17c7fb346fd8e7e7934765aa2e0bf8d5e71fddac0e6d21b51f62393f2a5e3b14",
+}
+
+func TestOutboxSteps_Released_NeverChange(t *testing.T) {
+	for i, want := range releasedOutboxSteps {
+		sql := must(os.ReadFile(fmt.Sprintf("../../border/outbox/schema/%d.sql", i+1)))(t)
+		if got := fmt.Sprintf("%x", sha256.Sum256(sql)); got != want {
+			t.Errorf("step %d has the sum %s, and was released with %s: undo the change, and add a step", i+1, got, want)
+		}
+	}
+}
+
+// With -fixture.by, the test adds a fixture instead: an outbox with rows, and the tasks that the
+// relay of its version made of them.
+func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
+	t.Run("outbox", func(t *testing.T) {
+		if *fixtureBy == "" {
+			for i := range must(filepath.Glob("../../border/outbox/schema/*.sql"))(t) {
+				if len(fixtures(t, fmt.Sprintf("outbox-%d-*", i+1))) == 0 {
+					t.Errorf("version %d has no fixture: run .ci/fixture COMMIT outbox with a commit that writes it", i+1)
+				}
+			}
+			return
+		}
+		by, url, dir := programs(*fixtureBy), servers.SharedPostgres(t).Database(t), t.TempDir()
+		conn := installOutbox(t, by, url)
+		must(conn.Exec(t.Context(), outboxRows))(t)
+		var version int
+		check(t, conn.QueryRow(t.Context(), "SELECT reparto_outbox.version()").Scan(&version))
+		check(t, os.WriteFile(filepath.Join(dir, "outbox.sql"), servers.SharedPostgres(t).Dump(t, url), 0o600))
+		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, url, conn).tasks))(t)
+		check(t, os.WriteFile(filepath.Join(dir, "tasks.json"), tasks, 0o600))
+		pack(t, "outbox", version, by, dir)
+	})
+}
+
+func TestOutbox_OfEarlierVersion_RelaysTheSameTasks(t *testing.T) {
+	t.Parallel()
+	for _, path := range fixtures(t, "outbox-*") {
+		files := must(zip.OpenReader(path))(t)
+		url, want := servers.SharedPostgres(t).Restore(t, must(fs.ReadFile(files, "outbox.sql"))(t)), newContents()
+		check(t, protojson.Unmarshal(must(fs.ReadFile(files, "tasks.json"))(t), want.tasks))
+		check(t, files.Close())
+		got := relayAll(t, today(t), url, installOutbox(t, today(t), url))
+		compare(t, got.tasks.Tasks, want.tasks.Tasks, (*pb.Task).GetTaskId, want.fields())
+	}
+}
+
+func installOutbox(t *testing.T, by programs, url string) *pgx.Conn {
+	t.Helper()
+	if p := by.start(t, "outbox", "install", url); p.Exit() != 0 {
+		t.Fatal(p.Output())
+	}
+	conn := must(pgx.Connect(t.Context(), url))(t)
+	t.Cleanup(func() { conn.Close(t.Context()) })
+	return conn
+}
+
+// relayAll returns the tasks of an outbox, without the times that depend on when they were relayed.
+func relayAll(t *testing.T, by programs, url string, conn *pgx.Conn) contents {
+	t.Helper()
+	b := by.startBalancer(t, anyPort, "--http", "", "--store", "memory:", "--max-ttl", lifetime.String())
+	by.start(t, "outbox", "--from", url, "--balancer", b.address)
+	testkit.Eventually(t, "only the refused row is left", func() (done bool) {
+		check(t, conn.QueryRow(t.Context(), "SELECT count(*) = 1 AND count(refusal) = 1 FROM reparto_outbox.task").Scan(&done))
+		return done
+	})
+	c := b.contents()
+	for _, task := range c.tasks.Tasks {
+		task.EnqueueTime, task.ExpireTime = nil, nil
+		if task.Waiting != nil {
+			task.RunAt = nil
+		}
+	}
+	return c
+}

@@ -1,0 +1,9 @@
+functions:
+  ordered:
+    scope: cluster
+    key-order: strict
+    default-max-attempts: 5
+    default-attempt-timeout: 1m
+    default-retention: 1h
+  debounced:
+    key-debounce: 1m

@@ -34,6 +34,9 @@ type TaskError struct {
 	// Stack is where the handler failed. Only the Attempts that Get returns have it, and not for
 	// end users. A task keeps the newest 64 KiB of its stacks.
 	Stack string `json:",omitempty"`
+	// ErrorType is the type of the handler's error in the worker's language, such as KeyError or
+	// *fs.PathError; empty if it has none.
+	ErrorType string `json:",omitempty"`
 }
 
 func (e *TaskError) Error() string { return cmp.Or(e.Message, e.Reason, "the task failed") }

@@ -24,6 +24,8 @@ type Filter struct {
 	WorkerID string
 	// Reason is why the task has no result, as in TaskError.Reason and Error.Reason.
 	Reason string
+	// ErrorType is as in TaskError; "-" selects the failures without one.
+	ErrorType string
 	// IDPrefix is the beginning of the ID.
 	IDPrefix string
 	// From and Before limit when the task was enqueued: at or after From, before Before.
@@ -41,6 +43,7 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 	}
 	to := &pb.TaskFilter{
 		State: state, Function: f.Function, Owner: f.Owner, Key: f.Key, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
+		ErrorType: f.ErrorType,
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)

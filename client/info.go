@@ -191,7 +191,7 @@ func errOf(t *pb.Task) error {
 func failureOf(id string, f *pb.Failure, attempt int, worker string) *TaskError {
 	return &TaskError{
 		TaskID: id, Reason: f.GetReason(), Message: f.GetMessage(), Retry: f.GetRetry(), Attempt: attempt, WorkerID: worker,
-		RetryAfter: time.Duration(f.GetRetryAfterMs()) * time.Millisecond, Stack: f.GetStack(),
+		RetryAfter: time.Duration(f.GetRetryAfterMs()) * time.Millisecond, Stack: f.GetStack(), ErrorType: f.GetErrorType(),
 	}
 }
 

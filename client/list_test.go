@@ -13,15 +13,16 @@ import (
 func TestNeeds_OrderKeyAndFailedRetention_AreFeatures(t *testing.T) {
 	key, kept := &pb.TaskFilter{Key: "k"}, &pb.EnqueueTask{FailedRetention: durationpb.New(1)}
 	for request, want := range map[any]feature.Set{
-		&pb.ListTasksRequest{Order: pb.TaskOrder_TASK_ORDER_ID}:       0,
-		&pb.ListTasksRequest{Order: pb.TaskOrder_TASK_ORDER_ENQUEUED}: feature.TaskOrder,
-		&pb.ListTasksRequest{Order: pb.TaskOrder_TASK_ORDER_FINISHED}: feature.TaskOrder,
-		&pb.ListTasksRequest{Filter: key}:                             feature.KeyFilter,
-		&pb.CancelTasksRequest{Filter: key}:                           feature.KeyFilter,
-		&pb.RetryTasksRequest{Filter: key}:                            feature.KeyFilter,
-		&pb.DeleteTasksRequest{Filter: key}:                           feature.KeyFilter,
-		&pb.RunTaskRequest{Task: kept}:                                feature.FailedRetention,
-		&pb.PutScheduleRequest{Schedule: &pb.Schedule{Task: kept}}:    feature.FailedRetention,
+		&pb.ListTasksRequest{Order: pb.TaskOrder_TASK_ORDER_ID}:        0,
+		&pb.ListTasksRequest{Order: pb.TaskOrder_TASK_ORDER_ENQUEUED}:  feature.TaskOrder,
+		&pb.ListTasksRequest{Order: pb.TaskOrder_TASK_ORDER_FINISHED}:  feature.TaskOrder,
+		&pb.ListTasksRequest{Filter: key}:                              feature.KeyFilter,
+		&pb.CancelTasksRequest{Filter: key}:                            feature.KeyFilter,
+		&pb.DeleteTasksRequest{Filter: &pb.TaskFilter{ErrorType: "-"}}: feature.ErrorTypes,
+		&pb.RetryTasksRequest{Filter: key}:                             feature.KeyFilter,
+		&pb.DeleteTasksRequest{Filter: key}:                            feature.KeyFilter,
+		&pb.RunTaskRequest{Task: kept}:                                 feature.FailedRetention,
+		&pb.PutScheduleRequest{Schedule: &pb.Schedule{Task: kept}}:     feature.FailedRetention,
 	} {
 		if got := needs(request) &^ feature.Unannounced; got != want {
 			t.Errorf("%T %[1]v needs %v, want %v", request, got.Names(), want.Names())

@@ -52,7 +52,7 @@ func durableNeeds(t *pb.EnqueueTask) feature.Set {
 }
 
 func filterNeeds(f *pb.TaskFilter) feature.Set {
-	return feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "")
+	return feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "") | feature.ErrorTypes.If(f.GetErrorType() != "")
 }
 
 func (t *Task) needs() feature.Set {

@@ -17,13 +17,14 @@ import (
 type filterFlags struct {
 	state                                        cli.Choice
 	function, key, owner, worker, reason, prefix string
+	errorType                                    string
 	newer, older                                 time.Duration
 	waiting                                      bool
 	metadata                                     cli.Pairs
 }
 
 // filterNames are the names of the flags.
-var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "id-prefix", "newer-than", "older-than", "waiting", "metadata"}
+var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "metadata"}
 
 // addTo adds the flags to a command, with state limited to some states.
 func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
@@ -38,6 +39,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.owner, "owner", "", "only tasks that this principal enqueued")
 	s.StringVar(&f.worker, "worker", "", "only tasks whose last attempt was at this worker")
 	s.StringVar(&f.reason, "reason", "", "only tasks that ended for this reason, such as WORKER_LOST")
+	s.StringVar(&f.errorType, "error-type", "", "only tasks that ended with an error of this type, such as KeyError; - for those without one")
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
@@ -53,7 +55,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 func (f *filterFlags) filter() client.Filter {
 	to := client.Filter{
 		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
-		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting,
+		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType,
 	}
 	if f.newer > 0 {
 		to.From = time.Now().Add(-f.newer)

@@ -177,6 +177,9 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 // failure formats an error with its reason, in at most this many characters.
 func (c *caller) failure(err error, most int) string {
 	e := failureOf(err)
+	if e.ErrorType != "" {
+		e.Message += " (" + e.ErrorType + ")"
+	}
 	return c.short(e.Reason+": "+e.Message, most)
 }
 

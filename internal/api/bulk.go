@@ -153,17 +153,17 @@ func (s *Tasks) ListFailureReasons(ctx context.Context, req *pb.ListFailureReaso
 		return nil, Invalid("state", "is not FAILED; only failed tasks are counted")
 	}
 	q.State = task.Failed
-	type key struct{ function, reason string }
+	type key struct{ function, reason, errorType string }
 	groups := map[key]*pb.FailureReason{}
 	last := map[*pb.FailureReason]time.Time{}
 	resp := &pb.ListFailureReasonsResponse{}
 	resp.NextPageToken, err = s.scan(ctx, q, req.GetPageToken(), everyTask, func(found []task.Record) error {
 		for i := range found {
 			r := &found[i]
-			k := key{r.Function, r.Reason()}
+			k := key{r.Function, r.Reason(), r.ErrorType()}
 			g := groups[k]
 			if g == nil {
-				g = &pb.FailureReason{Function: k.function, Reason: k.reason}
+				g = &pb.FailureReason{Function: k.function, Reason: k.reason, ErrorType: k.errorType}
 				groups[k], resp.Reasons = g, append(resp.Reasons, g)
 			}
 			if g.Tasks++; g.Tasks == 1 || r.Finished.After(last[g]) {
@@ -179,7 +179,7 @@ func (s *Tasks) ListFailureReasons(ctx context.Context, req *pb.ListFailureReaso
 		return nil, err
 	}
 	slices.SortFunc(resp.Reasons, func(a, b *pb.FailureReason) int {
-		return cmp.Or(cmp.Compare(b.Tasks, a.Tasks), cmp.Compare(a.Function, b.Function), cmp.Compare(a.Reason, b.Reason))
+		return cmp.Or(cmp.Compare(b.Tasks, a.Tasks), cmp.Compare(a.Function, b.Function), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.ErrorType, b.ErrorType))
 	})
 	room := newPageRoom()
 	for i, g := range resp.Reasons {

@@ -21,10 +21,11 @@ const (
 
 // failure is the body of a reply without a result.
 type failure struct {
-	State   string `json:"state"`
-	Reason  string `json:"reason"`
-	Message string `json:"message"`
-	TaskID  string `json:"task_id"`
+	State     string `json:"state"`
+	Reason    string `json:"reason"`
+	Message   string `json:"message"`
+	TaskID    string `json:"task_id"`
+	ErrorType string `json:"error_type,omitempty"`
 }
 
 func reasonOf(err error) string {
@@ -54,7 +55,7 @@ func withoutResult(err error) bool {
 func failureOf(id string, err error) (f failure, ok bool) {
 	f = failure{State: string(client.Failed), Reason: reasonOf(err), Message: err.Error(), TaskID: id}
 	if t, failed := errors.AsType[*client.TaskError](err); failed {
-		f.Reason = t.Reason
+		f.Reason, f.ErrorType = t.Reason, t.ErrorType
 		return f, true
 	}
 	switch e, _ := errors.AsType[*client.Error](err); {

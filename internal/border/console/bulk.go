@@ -142,6 +142,14 @@ type failureRow struct {
 	Last                                                           template.HTML
 }
 
+// cause returns the reason of a failure, with the type of its error if it has one.
+func cause(reason, errorType string) string {
+	if errorType == "" || errorType == "-" {
+		return short(reason, 128)
+	}
+	return short(reason, 128) + " · " + short(errorType, 128)
+}
+
 func (p *page) failures() (any, error) {
 	f := p.filter()
 	selected, err := f.wire()
@@ -160,13 +168,13 @@ func (p *page) failures() (any, error) {
 			continue
 		}
 		group := *f
-		group.State, group.Function, group.Reason = "FAILED", g.Function, g.Reason
+		group.State, group.Function, group.Reason, group.ErrorType = "FAILED", g.Function, g.Reason, g.ErrorType
 		remove := ""
 		if g.Reason != "" && g.Reason == strings.TrimSpace(g.Reason) { // else the filter would select other groups
 			remove = bulkPath("delete", &group)
 		}
 		d.Groups = append(d.Groups, failureRow{
-			Function: g.Function, Reason: short(g.Reason, 128), Count: p.number(g.Tasks), Tasks: "/console/tasks?" + group.query().Encode(),
+			Function: g.Function, Reason: cause(g.Reason, g.ErrorType), Count: p.number(g.Tasks), Tasks: "/console/tasks?" + group.query().Encode(),
 			Retry: bulkPath("retry", &group), Delete: remove, LastID: g.LastTaskId, Message: cmp.Or(short(g.LastMessage, 200), g.LastTaskId), Last: moment(g.LastTime),
 		})
 	}

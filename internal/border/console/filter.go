@@ -19,7 +19,7 @@ import (
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's
 // address, so it can be shared as a link.
-type filter struct{ ID, State, Function, Key, Reason, Owner, Worker, From, To, Metadata string }
+type filter struct{ ID, State, Function, Key, Reason, ErrorType, Owner, Worker, From, To, Metadata string }
 
 // parameters are the names of the filter's fields in forms and addresses, and in words.
 func (f *filter) parameters() []struct {
@@ -32,7 +32,7 @@ func (f *filter) parameters() []struct {
 	}{
 		{"id", "IDBegins", &f.ID}, {"state", "State", &f.State}, {"function", "Function", &f.Function}, {"reason", "Reason", &f.Reason},
 		{"key", "Key", &f.Key}, {"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
-		{"metadata", "Metadata", &f.Metadata},
+		{"metadata", "Metadata", &f.Metadata}, {"error_type", "ErrorType", &f.ErrorType},
 	}
 }
 
@@ -64,7 +64,7 @@ func (p *page) checkQuery() error {
 func (f *filter) Any() bool { return *f != filter{} }
 
 // More reports whether a field is set that the form hides at first.
-func (f *filter) More() bool { return f.Owner+f.Worker+f.From+f.To+f.Metadata != "" }
+func (f *filter) More() bool { return f.Owner+f.Worker+f.From+f.To+f.Metadata+f.ErrorType != "" }
 
 // query returns the fields that are set.
 func (f *filter) query() url.Values {
@@ -99,7 +99,7 @@ func parseTime(s string) (*timestamppb.Timestamp, error) {
 func (f *filter) wire() (to *pb.TaskFilter, err error) {
 	to = &pb.TaskFilter{
 		State: pb.TaskState(pb.TaskState_value["TASK_STATE_"+f.State]), Function: f.Function, Owner: f.Owner, WorkerId: f.Worker,
-		Key: f.Key, Reason: f.Reason, IdPrefix: f.ID,
+		Key: f.Key, Reason: f.Reason, ErrorType: f.ErrorType, IdPrefix: f.ID,
 	}
 	if f.State != "" && to.State == 0 { // which would select all
 		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))

@@ -71,7 +71,7 @@ func (p *page) task() (any, error) {
 	p.Title = p.T["Task"] + " " + t.TaskId
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
 	if t.Failure != nil {
-		d.Failure, d.NoRetry = &named{short(t.Failure.Reason, 128), clean(t.Failure.Message)}, p.noRetry(t)
+		d.Failure, d.NoRetry = &named{cause(t.Failure.Reason, t.Failure.ErrorType), clean(t.Failure.Message)}, p.noRetry(t)
 	}
 	d.Facts, d.Attempts = p.facts(t), p.attempts(t)
 	d.Stack = p.lastStack(d.Attempts)

@@ -34,7 +34,7 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 		row := attemptRow{
 			Number: a.GetAttempt(), Worker: a.GetWorkerId(), Started: moment(a.GetStartTime()), Took: p.duration(end(a).Sub(start)), Class: "succeeded",
 			Points: bar(min(from, 0.99*whole), max(to, from+0.01*whole), whole), // visible, however short
-			Reason: short(f.GetReason(), 128), Message: clean(f.GetMessage()), Stack: clean(f.GetStack()),
+			Reason: cause(f.GetReason(), f.GetErrorType()), Message: clean(f.GetMessage()), Stack: clean(f.GetStack()),
 		}
 		switch {
 		case a.GetEndTime() == nil:

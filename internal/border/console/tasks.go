@@ -64,7 +64,7 @@ func (p *page) listTasks() (any, error) {
 			d.Tasks = append(d.Tasks, taskRow{
 				Key: t.Key, Finished: moment(t.FinishTime),
 				ID: t.TaskId, Function: t.Function, State: p.stateOf(t.State, t.Waiting), Enqueued: moment(t.EnqueueTime),
-				Reason: short(t.Failure.GetReason(), 128), Message: short(t.Failure.GetMessage(), 200),
+				Reason: cause(t.Failure.GetReason(), t.Failure.GetErrorType()), Message: short(t.Failure.GetMessage(), 200),
 			})
 		}
 		token = resp.NextPageToken

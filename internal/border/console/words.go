@@ -179,6 +179,7 @@ var commonWords = map[string]text{
 	"CANCELLED":       {"cancelled", "cancelada"},
 	"EXPIRED":         {"expired", "caducada"},
 	"IDBegins":        {"Id begins with", "El id empieza por"},
+	"ErrorType":       {"Type of error", "Tipo de error"},
 	"Reason":          {"Reason", "Motivo"},
 	"MoreFilters":     {"More filters", "Más filtros"},
 	"Owner":           {"Owner", "Propietario"},

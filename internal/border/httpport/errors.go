@@ -44,10 +44,11 @@ func toConnect(err error) *connect.Error {
 // problem is an error under /v1. Its code is one of Connect's, and its reason one of the
 // contract's.
 type problem struct {
-	Code    string `json:"code,omitempty"`
-	Reason  string `json:"reason"`
-	Message string `json:"message"`
-	TaskID  string `json:"task_id,omitempty"`
+	Code      string `json:"code,omitempty"`
+	Reason    string `json:"reason"`
+	Message   string `json:"message"`
+	TaskID    string `json:"task_id,omitempty"`
+	ErrorType string `json:"error_type,omitempty"`
 }
 
 // statusOf maps codes to HTTP as Connect does.

@@ -58,6 +58,7 @@ paths:
         - {name: owner, in: query, schema: {type: string}, description: "The principal that enqueued the task."}
         - {name: worker_id, in: query, schema: {type: string}, description: "The worker of the last attempt."}
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
+        - {name: error_type, in: query, schema: {type: string}, description: "The type of the handler's error; - for failures without one."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
         - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks. false is refused."}
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
@@ -181,6 +182,7 @@ components:
       properties:
         code: {type: string, description: "One of Connect's codes; absent if the task failed."}
         reason: {type: string, description: "For programs, such as QUEUE_FULL; see proto/reparto/v1/reason.proto."}
+        error_type: {type: string, description: "Of a failed task: the type of the handler's error, such as KeyError."}
         message: {type: string, description: For people.}
         task_id: {type: string}
     TaskState:
@@ -198,7 +200,7 @@ components:
         function: {type: string}
         state: {type: string, examples: [TASK_STATE_SUCCEEDED]}
         result: {type: string, contentEncoding: base64}
-        failure: {type: object, properties: {reason: {type: string}, message: {type: string}}}
+        failure: {type: object, properties: {reason: {type: string}, message: {type: string}, error_type: {type: string}}}
         no_retry:
           type: string
           description: Why no attempt followed the last one, if the task has failed or expired.
@@ -216,4 +218,5 @@ components:
                 properties:
                   reason: {type: string}
                   message: {type: string}
+                  error_type: {type: string}
                   stack: {type: string, description: "Where the handler failed. Only from GET /v1/tasks/{id}, and not for end users."}

@@ -98,6 +98,7 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"owner", func(l *pb.ListTasksRequest, v string) error { l.Filter.Owner = v; return nil }},
 	{"worker_id", func(l *pb.ListTasksRequest, v string) error { l.Filter.WorkerId = v; return nil }},
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
+	{"error_type", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorType = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
 	{"waiting", setWaiting},
 	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error {

@@ -154,6 +154,8 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 		s.fail(now, e, failed)
 	case f.Reason == task.ReasonCancelled && f.Retry && e.task.AtMostOnce: // it may have begun
 		s.loseOnlyAttempt(now, e, attempt, worker)
+	case f.Snoozes():
+		s.snooze(now, e, r.Token, failed)
 	case f.Reason == task.ReasonCancelled && f.Retry:
 		// It was not asked to stop: the worker returns the task.
 		e.ended(s.Wall(now), r.Token, f)

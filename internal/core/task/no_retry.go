@@ -24,6 +24,8 @@ func (r *Record) NoRetry() NoRetry {
 		return 0
 	case f.Reason == ReasonWorkerLost && !f.Retry && r.LostAttempts > 0:
 		return WorkersLost
+	case f.Reason == ReasonSnoozed && f.Retry && r.FailedAttempts < r.MaxAttempts:
+		return TimeToLiveEnded
 	case r.FailedAttempts == 0:
 		return 0
 	case !f.Retry:

@@ -21,6 +21,8 @@ type Query struct {
 	Worker string
 	// Reason is why the task ended without a result; see Record.Reason.
 	Reason string
+	// ErrorType is the type of the error; see Record.ErrorType.
+	ErrorType string
 	// Prefix is the beginning of the ID.
 	Prefix string
 	// EnqueuedFrom and EnqueuedBefore select tasks that were enqueued at or after the
@@ -49,6 +51,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Owner == "" || q.Owner == r.Owner) &&
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
 		(q.Reason == "" || q.Reason == r.Reason()) &&
+		(q.ErrorType == "" || q.ErrorType == r.ErrorType()) &&
 		(!q.Waiting || r.Waiting()) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&

@@ -161,7 +161,7 @@ type Outcome struct {
 func (o *Outcome) Bytes() int {
 	n := overhead + len(o.Result) + MetadataBytes(o.Metadata)
 	if o.Failure != nil {
-		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status) + len(o.Failure.Stack)
+		n += len(o.Failure.Reason) + len(o.Failure.Message) + len(o.Failure.Status) + len(o.Failure.Stack) + len(o.Failure.ErrorType)
 	}
 	return n
 }
@@ -190,6 +190,8 @@ type Failure struct {
 	Status string
 	// Stack is where the handler failed; see BoundStack. Stores keep it only in attempts.
 	Stack string
+	// ErrorType is the type of the handler's error in the worker's language; see CleanErrorType.
+	ErrorType string
 }
 
 // Reasons of failures and cancellations, as they are sent to clients and workers.

@@ -217,7 +217,7 @@ func (s *session) Results(results []Result) {
 			r.Output = nil
 		} else if f := r.Failure; f != nil {
 			f.Reason, f.Message = cut(f.Reason, task.MaxFailureReason), cut(f.Message, task.MaxFailureMessage)
-			f.Stack = task.BoundStack(f.Stack)
+			f.Stack, f.ErrorType = task.BoundStack(f.Stack), task.CleanErrorType(f.ErrorType)
 		}
 		if s.d.logTasks {
 			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)

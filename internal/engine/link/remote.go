@@ -252,6 +252,7 @@ func failureFromWire(f *linkpb.Failure) *task.Failure {
 	}
 	return &task.Failure{
 		Reason: f.Reason, Message: f.Message, Retry: f.Retry, RetryAfter: time.Duration(f.RetryAfterUs) * time.Microsecond, Status: string(f.Status), Stack: f.Stack,
+		ErrorType: f.ErrorType,
 	}
 }
 

@@ -118,6 +118,9 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	if flags&hasResultBlob != 0 && want == All {
 		r.Outcome.Blob = d.blob()
 	}
+	if flags&hasErrorTypes != 0 {
+		d.errorTypes(r)
+	}
 	return flags&hasResultApart != 0, d.err
 }
 

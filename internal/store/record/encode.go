@@ -50,8 +50,9 @@ const (
 	isDelayed       // Durable.Delayed; no part follows, and an older balancer ignores it
 	hasPayloadBlob  // since blobEncoding, like hasResultBlob
 	hasResultBlob
-	hasCallback // since callbackEncoding; it follows the other fields of Durable
-	hasOutput   // like isDelayed, so that an older balancer still reads a task with output
+	hasCallback   // since callbackEncoding; it follows the other fields of Durable
+	hasOutput     // like isDelayed, so that an older balancer still reads a task with output
+	hasErrorTypes // they end the value; see appendErrorTypes
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -162,6 +163,9 @@ func Append(b []byte, r *task.Record, resultApart bool) []byte {
 	if flags&hasResultBlob != 0 {
 		b = appendBlob(b, r.Outcome.Blob)
 	}
+	if flags&hasErrorTypes != 0 {
+		b = appendErrorTypes(b, r)
+	}
 	return b
 }
 
@@ -200,6 +204,7 @@ func flagsOf(r *task.Record) uint64 {
 		{o.Blob != nil, hasResultBlob},
 		{r.OnFinish() != nil, hasCallback},
 		{r.HasOutput, hasOutput},
+		{anyErrorType(r), hasErrorTypes},
 	} {
 		if f.set {
 			flags |= f.bit

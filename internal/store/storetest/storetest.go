@@ -161,14 +161,14 @@ func Full(id string, state task.State) *task.Record {
 		FailedAttempts: 2, LostAttempts: 1, CountedLost: 1, PayloadBytes: len("payload\x00\xff"),
 		Attempts: []task.Attempt{
 			{Number: 1, Token: 1<<64 - 1, WorkerID: "w@10.0.0.1:9", Started: Epoch, Ended: Epoch.Add(1),
-				Failure: &task.Failure{Reason: "R", Message: "mm", Retry: true, RetryAfter: time.Second}},
+				Failure: &task.Failure{Reason: "R", Message: "mm", ErrorType: "OSError", Retry: true, RetryAfter: time.Second}},
 			{Number: 2, Token: 9, WorkerID: "w2", Started: Epoch.Add(2)},
 		},
 	}
 	r.Fingerprint = r.Content()
 	if state.Terminal() {
 		r.Outcome = task.Outcome{State: state, Result: []byte("result"), Attempt: 2, WorkerID: "w2", WasRunning: true,
-			Failure: &task.Failure{Reason: "X", Message: "why", Retry: true, RetryAfter: time.Minute}}
+			Failure: &task.Failure{Reason: "X", Message: "why", ErrorType: "KeyError", Retry: true, RetryAfter: time.Minute}}
 		r.Finished, r.ForgetAt = Epoch.Add(time.Hour), Epoch.Add(25*time.Hour)
 	}
 	return r

@@ -27,6 +27,7 @@ const (
 	Output
 	KeepPaused
 	FunctionDefaults
+	ErrorTypes
 
 	end
 )
@@ -65,6 +66,7 @@ var features = []Feature{
 	{"output", "the output of a task"},
 	{"keep-paused", "keeping the pause of a schedule"},
 	{"function-defaults", "a default for the tasks of a function"},
+	{"error-types", "a filter by the type of an error"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

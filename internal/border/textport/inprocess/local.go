@@ -52,7 +52,7 @@ func verdict(o *pb.StreamOutcome) (client.Outcome, error) {
 	}
 	if f := o.Failure; f != nil {
 		return client.Outcome{}, &client.TaskError{
-			TaskID: o.TaskId, Reason: f.Reason, Message: f.Message, Retry: f.Retry, Attempt: int(o.Attempt), WorkerID: o.WorkerId,
+			TaskID: o.TaskId, Reason: f.Reason, Message: f.Message, ErrorType: f.ErrorType, Retry: f.Retry, Attempt: int(o.Attempt), WorkerID: o.WorkerId,
 			RetryAfter: time.Duration(f.RetryAfterMs) * time.Millisecond,
 		}
 	}

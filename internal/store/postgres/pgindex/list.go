@@ -103,7 +103,7 @@ func (s *Statement) candidates(q *task.Query, r listing.Range, from string, inde
 	wanted := max(q.Limit, 1)
 	looks := max(wanted, maxLooks)
 	timed := !q.EnqueuedFrom.IsZero() || !q.EnqueuedBefore.IsZero()
-	if q.Worker != "" || q.Reason != "" || q.Waiting || len(q.Metadata) > 0 || timed && !indexed {
+	if q.Worker != "" || q.Reason != "" || q.ErrorType != "" || q.Waiting || len(q.Metadata) > 0 || timed && !indexed {
 		wanted, looks = maxDecoding, maxDecoding
 	}
 	time, order := "0::bigint", idOf(r)+" DESC"

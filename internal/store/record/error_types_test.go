@@ -1,0 +1,30 @@
+package record
+
+import (
+	"reflect"
+	"testing"
+
+	"reparto/internal/core/task"
+)
+
+func TestRecord_ErrorTypes_AreKeptInAnOldEncoding(t *testing.T) {
+	r := &task.Record{State: task.Failed, Outcome: task.Outcome{State: task.Failed, Failure: &task.Failure{Reason: "R", ErrorType: "KeyError"}}}
+	r.Attempts = []task.Attempt{{Number: 1, Failure: &task.Failure{ErrorType: "OSError"}}, {Number: 2}, {Number: 3, Failure: &task.Failure{}}}
+	value := Append(nil, r, false)
+	if value[0] != encoding {
+		t.Errorf("the encoding is %d, which older balancers may not read", value[0])
+	}
+	var d Decoder
+	var all, listed task.Record
+	if _, err := d.Record(value, &all, All); err != nil || !reflect.DeepEqual(&all, r) {
+		t.Errorf("got %+v, %v", all, err)
+	}
+	if _, err := d.Record(value, &listed, Listed); err != nil || listed.ErrorType() != "KeyError" {
+		t.Errorf("a listing has the type %q, %v", listed.ErrorType(), err)
+	}
+	for n := range len(value) {
+		if _, err := d.Record(value[:n], &task.Record{}, All); err == nil {
+			t.Errorf("%d of %d bytes were decoded", n, len(value))
+		}
+	}
+}

@@ -60,14 +60,15 @@ const maxLine = 4 << 10
 // line that is not blank. Write accepts all data, so that a command is never stopped
 // by its own error output.
 type lineLogger struct {
-	ctx     context.Context // of the task that the output belongs to
-	log     *slog.Logger
-	toTask  bool   // lines also go to the task's output
-	tail    []byte // the end of all that was written; at most 2 × maxTail bytes
-	room    int
-	line    []byte // an incomplete line
-	last    string
-	dropped int // bytes
+	ctx      context.Context // of the task that the output belongs to
+	log      *slog.Logger
+	toTask   bool   // lines also go to the task's output
+	tail     []byte // the end of all that was written; at most 2 × maxTail bytes
+	room     int
+	line     []byte // an incomplete line
+	returned bool   // a carriage return follows line
+	last     string
+	dropped  int // bytes
 }
 
 // maxTail is how much of standard error a failure has as its stack, in bytes.
@@ -91,18 +92,32 @@ func (l *lineLogger) Write(p []byte) (int, error) {
 		l.tail = append(l.tail[:0], l.tail[len(l.tail)-3*maxTail/2:]...)
 	}
 	for rest := p; len(rest) > 0; {
-		part, after, ended := bytes.Cut(rest, []byte{'\n'})
-		if keep := min(len(part), maxLine-len(l.line)); keep > 0 {
-			l.line = append(l.line, part[:keep]...)
-			l.dropped += len(part) - keep
-		} else {
-			l.dropped += len(part)
+		end := bytes.IndexAny(rest, "\r\n")
+		if end < 0 {
+			l.add(rest)
+			break
 		}
-		if rest = after; ended {
+		l.add(rest[:end])
+		if l.returned = rest[end] == '\r'; !l.returned {
 			l.endLine()
 		}
+		rest = rest[end+1:]
 	}
 	return len(p), nil
+}
+
+// add continues the line. Text after a carriage return replaces the line, as a progress bar does on
+// a terminal; spaces that only erase it do not.
+func (l *lineLogger) add(part []byte) {
+	if l.returned {
+		if len(bytes.TrimSpace(part)) == 0 {
+			return
+		}
+		l.line, l.returned = l.line[:0], false
+	}
+	keep := min(len(part), maxLine-len(l.line))
+	l.line = append(l.line, part[:keep]...)
+	l.dropped += len(part) - keep
 }
 
 func (l *lineLogger) endLine() {

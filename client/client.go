@@ -44,6 +44,7 @@ type Client struct {
 	life    context.Context    // ends with Close; the context of requests that serve several callers
 	end     context.CancelFunc // ends life
 	closing sync.Once
+	lent    bool                        // to handlers; only their worker closes it
 	calls   sync.Pool                   // of Submit; not global, like batches.pool
 	batches batches                     // of Enqueue
 	waits   *retry.Waits                // of Wait and Run
@@ -154,8 +155,15 @@ func newClient(conn grpc.ClientConnInterface, o options) *Client {
 // Close ends the Client. It cancels the tasks in flight at the balancer; enqueued tasks
 // continue. All current and later calls return an *Error with reason CLIENT_CLOSED. Close
 // waits for the Client's goroutines and for done functions, so don't call it from a done
-// function. Closing twice is safe.
+// function. Closing twice is safe. Close does nothing for the Client of FromContext.
 func (c *Client) Close() error {
+	if c.lent {
+		return nil
+	}
+	return c.closeOnce()
+}
+
+func (c *Client) closeOnce() error {
 	var err error
 	c.closing.Do(func() { err = c.close() })
 	return err

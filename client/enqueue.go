@@ -171,6 +171,7 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 	if ctx.Err() != nil {
 		return nil, errContext(ctx, t.ID)
 	}
+	t = c.opt.prepared(ctx, t)
 	if err := (&Task{Function: t.Function, ID: t.ID, Key: t.Key, Metadata: t.Metadata}).check(); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 // that is derived from it. It returns nil for any other context.
 //
 // The Client uses the worker's connection and credentials, so the worker's principal needs the
-// right to submit, and owns the tasks. All handlers of a worker.Run share it, and Run closes it.
+// right to submit, and owns the tasks. All handlers of a worker.Run share it, and only Run closes it.
 //
 // A handler must not wait for the tasks that it enqueues: once such handlers fill the slots, those
 // tasks never run. Enqueue a task that comes After them; see MapJoin and worker.Task.ChildID.
@@ -20,6 +20,15 @@ func FromContext(ctx context.Context) *Client {
 	if shared == nil {
 		return nil
 	}
-	c, _ := shared.Client(func() io.Closer { return New(shared.Conn, WithTracerProvider(shared.Tracers)) }).(*Client)
-	return c
+	l, _ := shared.Client(func() io.Closer {
+		c := New(shared.Conn, WithTracerProvider(shared.Tracers))
+		c.lent = true
+		return lender{c}
+	}).(lender)
+	return l.client
 }
+
+// lender closes a Client that handlers can't close.
+type lender struct{ client *Client }
+
+func (l lender) Close() error { return l.client.closeOnce() }

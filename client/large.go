@@ -58,6 +58,7 @@ func (c *Client) SubmitLarge(ctx context.Context, t Task, payload io.Reader) (*O
 	if ctx.Err() != nil {
 		return nil, errContext(ctx, t.ID)
 	}
+	c.opt.prepare(ctx, &t)
 	if err := t.check(); err != nil {
 		return nil, err
 	}

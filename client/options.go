@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -35,6 +36,7 @@ type options struct {
 	tracer         trace.Tracer // nil: no spans
 	http           *http.Client
 	sent           func(bytes, total int64)
+	middleware     []func(context.Context, *Outgoing)
 }
 
 // WithDialOptions adds gRPC options for Dial's connection. They override Dial's own. New

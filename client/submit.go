@@ -25,6 +25,7 @@ func (c *Client) Submit(ctx context.Context, t Task) (Outcome, error) {
 	if ctx.Err() != nil {
 		return Outcome{}, errContext(ctx, t.ID)
 	}
+	c.opt.prepare(ctx, &t)
 	k := c.spare()
 	k.deadline = t.begin(ctx)
 	k.task = t
@@ -79,6 +80,7 @@ func (c *Client) submitFunc(ctx context.Context, t *Task, done func(Outcome, err
 	if done == nil {
 		done = func(Outcome, error) {}
 	}
+	c.opt.prepare(ctx, t)
 	deadline := t.begin(ctx)
 	if c.opt.tracer != nil {
 		done = t.trace(ctx, &c.opt, done)

@@ -45,7 +45,7 @@ func RunAll(ctx context.Context, b Balancers, h Handlers, o Options) error {
 		b.DialOptions = DialOptions(nil)
 	}
 	var registered atomic.Bool
-	return name.Serve(ctx, addresses.Options{
+	each := addresses.Options{
 		Resolver: b.Resolver, Log: o.Log,
 		Dial: func(only grpc.DialOption) (*grpc.ClientConn, error) {
 			return grpc.NewClient(b.Target, append(slices.Clip(b.DialOptions), only)...)
@@ -61,5 +61,6 @@ func RunAll(ctx context.Context, b Balancers, h Handlers, o Options) error {
 			}
 			return own.run(ctx, conn, h)
 		},
-	})
+	}
+	return o.withHooks(ctx, func() error { return name.Serve(ctx, each) })
 }

@@ -114,7 +114,7 @@ func (p *pool) putBack(f *frame) {
 func answerBytes(a *pb.TaskResult) int {
 	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + 48
 	if f := a.Failure; f != nil {
-		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + 48
+		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType) + 56
 	}
 	if len(a.ResultMetadata) > 0 {
 		n += method.Bytes(a.ResultMetadata) + 16*len(a.ResultMetadata)

@@ -191,11 +191,15 @@ func (j *job) run() (abandon error) {
 			// nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow.
 			err = j.recordPanic(recover())
 		}
+		f := j.answer.Failure
+		if snoozes(f) {
+			f, err = nil, nil
+		}
 		if err != nil && j.pool.onError != nil {
 			j.callOnError(ctx, t, err)
 		}
 		if j.pool.tracing != nil {
-			tracing.End(ctx, j.answer.Failure, abandon)
+			tracing.End(ctx, f, abandon)
 		}
 	}()
 	var result []byte

@@ -31,8 +31,10 @@ type noLog struct{ slog.Handler }
 
 func (n noLog) WithAttrs([]slog.Attr) slog.Handler { return n }
 
+func (l errorLog) logger() *slog.Logger { return cmp.Or(l.log, slog.Default()) }
+
 func (l errorLog) write(j *job, message, stack string) {
-	cmp.Or(l.log, slog.Default()).Error("task failed", "task_id", j.answer.TaskId, "function", j.function, "attempt", j.answer.Attempt, "error", message, "stack", stack)
+	l.logger().Error("task failed", "task_id", j.answer.TaskId, "function", j.function, "attempt", j.answer.Attempt, "error", message, "stack", stack)
 }
 
 // recordError stores the failure that follows from a handler's error. If the handler
@@ -42,7 +44,14 @@ func (j *job) recordError(err error) (abandon error) {
 	if e.Abandon {
 		return err
 	}
+	if j.pool.stoppedWithWorker(j, &e) {
+		j.answer.Failure = givenBack(fmt.Sprintf("the handler's program was stopped together with its worker: %v", err))
+		return nil
+	}
 	f, ended := e.Failure(), j.Err()
+	if e.Snooze {
+		j.pool.checkSnooze()
+	}
 	switch {
 	case ended != nil || !e.Unexpected():
 		j.pool.log.Debug("task failed", "task_id", j.answer.TaskId, "reason", f.GetReason())
@@ -99,6 +108,9 @@ func (j *job) recordPanic(value any) error {
 	err := &PanicError{value, debug.Stack()}
 	j.answer.Failure = failure.New(reasonPanic, "the handler panicked") // stays if a method of value calls runtime.Goexit
 	f := failure.New(reasonPanic, err.Error())
+	if cause, ok := value.(error); ok {
+		f.ErrorType = failure.TypeOf(cause)
+	}
 	logged := f.GetMessage()
 	if _, byRuntime := value.(runtime.Error); j.pool.errorLog.redacts && value != nil && !byRuntime {
 		logged = fmt.Sprintf("the handler panicked with a %T; the task's failure has its text", value)

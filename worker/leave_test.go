@@ -228,6 +228,7 @@ func TestDrain_BalancerReachable_Continues(t *testing.T) {
 		}}, Options{Slots: 3})
 		k := b.accept(t)
 		k.assign("big", 1, 2, 3)
+		synctest.Wait()
 		b.hold(k)
 		close(open)
 		synctest.Wait()

@@ -67,6 +67,12 @@ type Options struct {
 	// once if a proxy answers 404 or the balancer refuses the token. Set it if the connection's
 	// address and credentials are known to have worked.
 	Reconnecting bool
+	// OnStart is called once, before the worker connects, for example to open a pool or load a
+	// model. If it fails, Run returns its error, and does not call OnStop. nil: not called.
+	OnStart func(ctx context.Context) error
+	// OnStop is called once, when the handlers have returned or DrainTimeout has passed. Its
+	// context has the values of Run's, and does not end. Run returns its error. nil: not called.
+	OnStop func(ctx context.Context) error
 	// OnRegistered is called after each registration, so again after each reconnect. It
 	// must not block: the session handles no tasks until it returns. nil: not called.
 	OnRegistered func(Registration)

@@ -20,7 +20,9 @@ const (
 
 // Retry wraps err to ask for another attempt at the task: after the given time or, if
 // that is 0 or less, after the balancer's own backoff. The client sets the maximum number
-// of attempts. Without Retry or a RetryPolicy, an error fails the task at once. Retry(nil, …) is nil.
+// of attempts. Without Retry or a RetryPolicy, an error fails the task at once.
+//
+// Retry(nil, …) is nil, so the task succeeds. To wait without using an attempt, return Snooze.
 func Retry(err error, after time.Duration) error {
 	return failure.Wrap(err, failure.Error{Retry: failure.Yes, After: max(after, 0)})
 }
@@ -48,6 +50,13 @@ func Abandon(err error) error { return failure.Wrap(err, failure.Error{Abandon: 
 // default it has the chain of err's causes, and where Retry, Fatal or Fail first wrapped one. The
 // middle of a stack above 8 KiB is cut. WithStack(nil, …) is nil.
 func WithStack(err error, stack string) error { return failure.Wrap(err, failure.Error{Stack: &stack}) }
+
+// WithErrorType wraps err to set the type of the failure, by which operators group and select failed
+// tasks. By default it is the Go type of the outermost error that is not from errors.New, errors.Join
+// or fmt.Errorf. It has at most 128 bytes. WithErrorType(nil, …) is nil.
+func WithErrorType(err error, name string) error {
+	return failure.Wrap(err, failure.Error{Type: &name})
+}
 
 func resultTooLarge(size, limit int) *pb.Failure {
 	return failure.New(reasonResultTooLarge, fmt.Sprintf("the result has %d bytes; at most %d are allowed", size, limit))

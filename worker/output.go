@@ -27,18 +27,25 @@ func Emit(ctx context.Context, data []byte) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	output.RecorderIn(ctx).Emit(data)
 	return streamOf(ctx).Emit(ctx, data)
 }
 
 // Log adds each line of text to the task's output, and to no other log. It does nothing where Emit
 // drops its data. It never blocks: where Emit would, lines are dropped, and a later one has their
 // number. A line is cut at 16 KiB.
-func Log(ctx context.Context, text string) { streamOf(ctx).Log(text) }
+func Log(ctx context.Context, text string) {
+	output.RecorderIn(ctx).Log(text)
+	streamOf(ctx).Log(text)
+}
 
 // Logger returns a logger for the handler that has this context. It writes to Options.Log, and
 // from the level INFO to the task's output, as Log does. For any other context it returns
 // slog.Default().
 func Logger(ctx context.Context) *slog.Logger {
+	if r := output.RecorderIn(ctx); r != nil {
+		return slog.New(slog.NewTextHandler(r, nil))
+	}
 	j, ok := ctx.Value(jobKey{}).(*job)
 	if !ok {
 		return slog.Default()

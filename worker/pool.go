@@ -36,12 +36,17 @@ type pool struct {
 	ready chan struct{}
 	// overdue counts the handlers that were logged for outliving their attempts, and still run.
 	overdue atomic.Int32
+	// stopping is closed when the worker begins to stop.
+	stopping <-chan struct{}
+	// balancerSnoozes is Ack.snoozes of the last session.
+	balancerSnoozes, snoozeWarned atomic.Bool
 
 	mu           sync.Mutex
 	jobs         table.Of[*job] // by token, until they are sent and, if keeps is set, acknowledged
 	sent         int            // how many of jobs are sent but not acknowledged
 	keeps        bool           // the balancer acknowledges answers
 	waiting      list
+	contact      contact
 	finished     list
 	withProgress []*job // jobs with unsent progress
 	output       output.Queue
@@ -147,7 +152,7 @@ func (p *pool) forget(token uint64) {
 // caller holds p.mu.
 func (p *pool) wake() {
 	switch {
-	case p.runners.waking || p.waiting.first == nil:
+	case p.runners.waking || p.waiting.first == nil || p.contact.doubted():
 	case p.runners.idle > 0:
 		p.runners.idle--
 		p.runners.waking = true
@@ -189,7 +194,8 @@ func (p *pool) next(done *job, fresh bool) *job {
 		if p.closed {
 			return nil
 		}
-		if j := p.waiting.pop(); j != nil {
+		if p.waiting.first != nil && p.contact.allowsStart(time.Now()) {
+			j := p.waiting.pop()
 			j.state = running
 			p.running++
 			p.wake()

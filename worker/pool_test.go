@@ -159,7 +159,13 @@ func TestSession_ProtocolViolation_Ends(t *testing.T) {
 					t.Errorf("the stream ended with %v", err)
 				}
 				k = b.accept(t)
-				if n := len(k.register.GetRunning()); n > 3 {
+				n := 0
+				for _, claim := range k.register.GetRunning() {
+					if !claim.GetFinished() {
+						n++
+					}
+				}
+				if n > 3 {
 					t.Errorf("lists %d tasks as running in 3 slots", n)
 				}
 				close(g.open)

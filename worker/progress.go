@@ -7,6 +7,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/names"
+	"reparto/worker/internal/output"
 )
 
 // maxProgressLen is the protocol's limit for the message, in bytes.
@@ -21,18 +22,15 @@ const maxProgressLen = 1024
 // most five reports a second, and always the last one. ReportProgress never blocks and may be
 // called often and from any goroutine.
 func ReportProgress(ctx context.Context, percent float64, message string) {
-	j, ok := ctx.Value(jobKey{}).(*job)
-	if !ok {
-		return
-	}
 	if math.IsNaN(percent) {
 		percent = 0
 	}
-	j.pool.setProgress(j, &pb.Progress{
-		Token:   j.answer.Token,
-		Percent: min(max(percent, 0), 100),
-		Message: names.Text(message, maxProgressLen),
-	})
+	percent, message = min(max(percent, 0), 100), names.Text(message, maxProgressLen)
+	if j, ok := ctx.Value(jobKey{}).(*job); ok {
+		j.pool.setProgress(j, &pb.Progress{Token: j.answer.Token, Percent: percent, Message: message})
+	} else {
+		output.RecorderIn(ctx).Progress(percent, message)
+	}
 }
 
 func (p *pool) setProgress(j *job, report *pb.Progress) {

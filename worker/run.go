@@ -66,6 +66,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 	r.pool.blobs.Transferer = transfer.New(conn, transfer.Options{Client: o.HTTPClient})
 	ctx, r.stop = context.WithCancel(ctx)
 	defer r.stop()
+	r.pool.stopping = ctx.Done()
 	if c, ok := conn.(interface{ Target() string }); ok {
 		r.address = c.Target()
 	}

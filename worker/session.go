@@ -31,9 +31,10 @@ type session struct {
 	log    *slog.Logger
 	limits limits
 	// interval is the heartbeat interval: each side sends something at least this often.
-	interval time.Duration
-	started  time.Time  // when the balancer accepted it
-	ended    chan error // the receiver's error
+	interval   time.Duration
+	started    time.Time  // when the balancer accepted it
+	registered time.Time  // when the registration was sent
+	ended      chan error // the receiver's error
 
 	// These ask the writer for a heartbeat or a Drain.
 	heartbeat, drain atomic.Bool
@@ -82,7 +83,11 @@ func (r *runner) session(ctx, base context.Context, openBy time.Time) ending {
 	r.inSession.Store(true)
 	defer r.inSession.Store(false)
 	var wg sync.WaitGroup
-	wg.Go(func() { s.ended <- s.receive(first) })
+	wg.Go(func() {
+		err := s.receive(first)
+		r.pool.endContact()
+		s.ended <- err
+	})
 	wg.Go(s.send)
 	drained, err := s.watch(ctx)
 	s.cancel(nil)
@@ -126,6 +131,8 @@ func (r *runner) open(ctx context.Context, s *session, openBy time.Time) (*pb.Wo
 	s.started = time.Now()
 	r.pool.acked(first.GetAckedTokens()) // before unacknowledged answers are sent again
 	r.pool.beginSession(ack.GetAcknowledgesResults())
+	r.pool.beginContact(s.interval, s.registered)
+	r.pool.balancerSnoozes.Store(ack.GetSnoozes())
 	s.stop = r.stop
 	r.reportRegistration(ack)
 	return first, nil
@@ -176,6 +183,7 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 	}
 	r.log.Debug("registering")
 	r.registrations++
+	s.registered = time.Now()
 	err := s.stream.Send(&pb.WorkRequest{Register: &pb.Register{
 		WorkerId: r.opt.ID, RunId: r.runID, Attempt: r.registrations, Functions: r.functions, Slots: int32(slots),
 		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.Repeatable,
@@ -220,6 +228,7 @@ func (s *session) cause(err error) error {
 func (s *session) receive(frame *pb.WorkResponse) error {
 	for {
 		s.handling.Store(true)
+		s.pool.frameRead(time.Now())
 		err := s.handle(frame)
 		s.lastReceived.Store(int64(time.Since(s.started)))
 		s.handling.Store(false)

@@ -57,7 +57,8 @@ type Task struct {
 // out, or the worker is stopping and DrainTimeout has passed. context.Cause returns the
 // reason. If the handler then returns an error, the task's failure has reason CANCELLED,
 // or ATTEMPT_TIMEOUT if only this attempt timed out; if it returns a result, the worker
-// still sends it. A handler occupies its slot until it returns; the worker logs a warning
+// still sends it, and the task succeeds. So a handler that stops early must return ctx.Err().
+// A handler occupies its slot until it returns; the worker logs a warning
 // if that takes more than 5 s after the balancer has cancelled the attempt.
 //
 // Handlers run concurrently, up to Options.Slots at a time. A panic or runtime.Goexit only
@@ -116,7 +117,7 @@ func (h Handlers) With(middleware ...func(Handler) Handler) Handlers {
 // After any other error, Run logs it and reconnects: within 200 ms after a stream broke,
 // then with pauses that grow from 0.1 to 10 s, with jitter. Handlers continue meanwhile:
 // Run reports the running tasks to the balancer and delivers their results in the next
-// session.
+// session. It gives back the tasks that have not begun, since another worker may have them by then.
 //
 // When Run returns, all its goroutines have ended, including the handlers. The only
 // exception is handlers that still run after DrainTimeout: the error contains their
@@ -130,7 +131,7 @@ func Run(ctx context.Context, conn grpc.ClientConnInterface, h Handlers, o Optio
 	if ctx.Err() != nil {
 		return nil
 	}
-	return o.run(ctx, conn, h)
+	return o.withHooks(ctx, func() error { return o.run(ctx, conn, h) })
 }
 
 // Limits and times that users can't change.

@@ -8,6 +8,7 @@
 package typed
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,10 +22,13 @@ import (
 // Its methods for clients take a task with further options, and set its Function and Payload. They
 // block and fail as those of client.Client do. They also fail if the task names another function
 // or has a payload, if the payload can't be encoded, or if the result can't be decoded.
-type Function[In, Out any] struct{ name string }
+type Function[In, Out any] struct {
+	name     string
+	defaults Defaults
+}
 
 // Define returns the function with this name.
-func Define[In, Out any](name string) Function[In, Out] { return Function[In, Out]{name} }
+func Define[In, Out any](name string) Function[In, Out] { return Function[In, Out]{name: name} }
 
 // Name returns the function's name.
 func (f Function[In, Out]) Name() string { return f.name }
@@ -41,6 +45,7 @@ func (f Function[In, Out]) Submit(ctx context.Context, c *client.Client, in In, 
 		return out, err
 	}
 	t.Function = f.name
+	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
 	return f.Result(c.Submit(ctx, t))
 }
 
@@ -69,6 +74,8 @@ func (f Function[In, Out]) Wait(ctx context.Context, c *client.Client, id string
 func (f Function[In, Out]) Task(in In, t client.DurableTask) (client.DurableTask, error) {
 	payload, err := f.encode(in, t.Function, t.Payload)
 	t.Function, t.Payload = f.name, payload
+	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
+	t.Backoff = cmp.Or(t.Backoff, f.defaults.Backoff)
 	return t, err
 }
 

@@ -15,7 +15,7 @@ import (
 
 var reconnectRows = []Row{
 	{"reconnect/backoff-has-jitter-and-cap", "Waits between attempts grow to half of `claim_window_ms`, and vary at random there too.", must | timed, backoff},
-	{"reconnect/claims", "After a cut, handlers continue, and `register` lists running, prefetched and finished tasks.", must, func(x *scene) {
+	{"reconnect/claims", "After a cut, handlers continue, and `register` lists running and finished tasks. Prefetched ones are given back, and never begin.", must, func(x *scene) {
 		s := x.worker(script.Worker{Slots: 1, Prefetch: 2})
 		finished, running, waiting, marker := s.probe(), s.running(hang), s.do(quick), s.do(quick)
 		s.cancel(marker)
@@ -24,10 +24,11 @@ var reconnectRows = []Row{
 		s = x.registration()
 		s.wantClaim(finished, claimedFinished)
 		s.wantClaim(running, claimedRunning)
-		s.wantClaim(waiting, claimedRunning)
+		s.wantClaim(waiting, claimedFinished)
 		s.accept()
 		x.release(running)
-		s.succeeded(finished, running, waiting)
+		s.succeeded(finished, running)
+		s.neverBegan(waiting)
 	}},
 	{"reconnect/claims-bounded", "A registration with very many claims stays within the last `max_message_bytes`.", must, func(x *scene) {
 		const limit = 128 << 10
@@ -78,6 +79,11 @@ func cutAtEachFrame(x *scene) {
 		}
 		x.cut()
 		s = x.registration().accept()
+		if n == 2 && s.claim(t) == claimedFinished { // the cut came before its handler began
+			s.neverBegan(t)
+			s.acknowledge(t)
+			t = x.task(hang)
+		}
 		if s.claim(t) == unclaimed { // the assignment was lost; if it was not, the task begins twice
 			s.assign(t)
 		}

@@ -110,7 +110,7 @@ func ParseExec(spec string) (name, command string, err error) {
 //
 // Exit status 0 means success, 75 a failure with a request for another attempt, and any
 // other a final failure. The failure's message is the last line of standard error, its
-// stack the end of that, and its reason EXIT_STATUS.
+// stack the end of that, its reason EXIT_STATUS, and its type exit-N for the status N.
 //
 // If the command can't be started (the shell exits with 126, not executable, or 127, not
 // found), another attempt is requested too, because another worker may have the command:
@@ -265,11 +265,15 @@ func (o ExecOptions) result(ctx context.Context, status int, err error, stdout *
 	if text == "" {
 		text = err.Error() // exit status 3, signal: killed
 	}
+	failed := errors.New(text)
+	if status > 0 {
+		failed = worker.WithErrorType(failed, "exit-"+strconv.Itoa(status))
+	}
 	switch status {
 	case exitRetry:
-		return worker.Retry(worker.Fail(reasonExitStatus, errors.New(text)), 0)
+		return worker.Retry(worker.Fail(reasonExitStatus, failed), 0)
 	case exitNotExecutable, exitNotFound:
-		return worker.Retry(worker.Fail(reasonExecFailed, errors.New(text)), 0)
+		return worker.Retry(worker.Fail(reasonExecFailed, failed), 0)
 	}
-	return worker.Fail(reasonExitStatus, errors.New(text))
+	return worker.Fail(reasonExitStatus, failed)
 }

@@ -30,6 +30,10 @@ type Error struct {
 	// Stack, if not nil, replaces the chain of causes and Callers.
 	Stack   *string
 	Callers []uintptr
+	// Type, if not nil, replaces the result of TypeOf.
+	Type *string
+	// Snooze gives the task back for the time in After.
+	Snooze bool
 }
 
 // Choice is whether a handler asks for another attempt.
@@ -63,13 +67,13 @@ func Combine(err error) Error {
 			return sum
 		}
 		if sum.Retry == Unset {
-			sum.Retry, sum.After = e.Retry, e.After
+			sum.Retry, sum.After, sum.Snooze = e.Retry, e.After, e.Snooze
 		}
 		if sum.Status == nil {
 			sum.Status = e.Status
 		}
 		sum.Reason, sum.Stack, sum.Abandon = cmp.Or(sum.Reason, e.Reason), cmp.Or(sum.Stack, e.Stack), sum.Abandon || e.Abandon
-		err = e.Err
+		sum.Type, err = cmp.Or(sum.Type, e.Type), e.Err
 	}
 }
 
@@ -79,7 +83,11 @@ func (e *Error) Unexpected() bool { return e.Reason == "" && e.Retry == Unset &&
 // Failure converts a result of Combine for the wire.
 func (e *Error) Failure() *pb.Failure {
 	f := New(e.Reason, e.Err.Error())
-	f.Status, f.Stack = e.Status, e.Trace()
+	if e.Snooze {
+		f.Reason = string(reason.Cancelled)
+	} else {
+		f.Status, f.Stack, f.ErrorType = e.Status, e.Trace(), e.errorType()
+	}
 	if e.Retry == Yes {
 		f.Retry = true
 		// Rounded up: 0 would mean the balancer's own backoff.

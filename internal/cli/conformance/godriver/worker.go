@@ -77,6 +77,10 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 		return nil, worker.Fail(a.Reason, errors.New(a.Message))
 	case "retry":
 		return nil, worker.Retry(errors.New(a.Message), duration(a.AfterMs))
+	case "typed":
+		return nil, fmt.Errorf("%s: %w", a.Message, ExamError{})
+	case "snooze":
+		return nil, worker.Snooze(duration(a.AfterMs))
 	case "panic":
 		panic(a.Message)
 	case "bad_text":
@@ -102,6 +106,11 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 	}
 	return []byte(a.Value), nil
 }
+
+// ExamError is the error of the action typed.
+type ExamError struct{}
+
+func (ExamError) Error() string { return "an error of the exam" }
 
 func hang(ctx context.Context, a script.Action, released <-chan struct{}) ([]byte, error) {
 	select {

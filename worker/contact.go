@@ -1,0 +1,73 @@
+package worker
+
+import (
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/failure"
+)
+
+// contact decides whether a task may start, by when the frames of its session were read; see
+// STARTING in worker.proto. The zero value allows every start.
+type contact struct {
+	interval time.Duration // of heartbeats
+	heard    time.Time     // when the last frame was read
+	// doubtUntil is set by a frame that ends a gap. It and those behind it may be from before the
+	// balancer gave up the session, so only a frame after this time shows that the session exists.
+	doubtUntil time.Time
+}
+
+// gap reports whether the balancer may have given up the session since the last frame. The
+// worker's last heartbeat may be one interval older than that frame.
+func (c *contact) gap(now time.Time) bool {
+	// The monotonic clock stops while the machine is suspended.
+	silence := max(now.Sub(c.heard), now.Round(0).Sub(c.heard))
+	return c.interval > 0 && silence >= (silentAfter-1)*c.interval
+}
+
+func (c *contact) doubted() bool { return !c.doubtUntil.IsZero() }
+
+func (c *contact) allowsStart(now time.Time) bool { return !c.doubted() && !c.gap(now) }
+
+func (c *contact) read(now time.Time) {
+	if c.gap(now) {
+		c.doubtUntil = now.Add(c.interval)
+	} else if !now.Before(c.doubtUntil) {
+		c.doubtUntil = time.Time{}
+	}
+	c.heard = now
+}
+
+// beginContact is called before the first frame of a session is handled.
+func (p *pool) beginContact(interval time.Duration, registered time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.contact = contact{interval: interval, heard: registered}
+}
+
+// frameRead is called before each frame is handled.
+func (p *pool) frameRead(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.contact.read(now)
+	p.wake()
+}
+
+// endContact gives back the jobs that have not begun when their session ends. A claim would not
+// show that they are still this worker's: another balancer accepts claims of tasks that it does not
+// know.
+func (p *pool) endContact() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for j := p.waiting.pop(); j != nil; j = p.waiting.pop() {
+		j.answer.Failure = givenBack("the worker's session ended before the task began")
+		p.finish(j)
+	}
+}
+
+// givenBack returns the answer that returns a task to the balancer, without a failed attempt.
+func givenBack(why string) *pb.Failure {
+	f := failure.New(reasonCancelled, why)
+	f.Retry = true
+	return f
+}

@@ -1,0 +1,45 @@
+package failure
+
+import (
+	"errors"
+	"fmt"
+
+	"reparto/worker/internal/names"
+)
+
+const maxTypeLen = 128
+
+// TypeOf returns the type of the outermost error that is more than a text or a wrapper; empty if
+// there is none. Of joined errors the first one counts.
+func TypeOf(err error) string {
+	const deepest = 100 // an error may wrap itself
+	for range deepest {
+		switch name := fmt.Sprintf("%T", err); name {
+		case "<nil>", "*errors.errorString":
+			return ""
+		case "*failure.Error", "*fmt.wrapError":
+			err = errors.Unwrap(err)
+		case "*errors.joinError", "*fmt.wrapErrors":
+			joined, ok := err.(interface{ Unwrap() []error })
+			if !ok || len(joined.Unwrap()) == 0 {
+				return ""
+			}
+			err = joined.Unwrap()[0]
+		default:
+			return names.Text(name, maxTypeLen)
+		}
+	}
+	return ""
+}
+
+// errorType returns the type for the failure of a result of Combine. A status is a method's answer,
+// and has none.
+func (e *Error) errorType() string {
+	switch {
+	case e.Type != nil:
+		return names.Text(*e.Type, maxTypeLen)
+	case e.Status != nil:
+		return ""
+	}
+	return TypeOf(e.Err)
+}

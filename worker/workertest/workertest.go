@@ -1,0 +1,35 @@
+// Package workertest lets a unit test call a handler without a worker or a balancer.
+//
+//	ctx, out := workertest.Context(t.Context())
+//	result, err := resize(ctx, worker.Task{ID: "t", Attempt: 1, Payload: p})
+//	percent, _ := out.Progress()
+//
+// client.FromContext returns nil for such a context: test a handler that enqueues with repartotest.
+package workertest
+
+import (
+	"context"
+
+	"reparto/worker/internal/output"
+)
+
+// Output is what a handler has sent so far. Its methods may be called while the handler runs.
+type Output struct{ recorder output.Recorder }
+
+// Context returns a context for a handler, which ends with parent, and the handler's output.
+func Context(parent context.Context) (context.Context, *Output) {
+	o := &Output{}
+	return o.recorder.In(parent), o
+}
+
+// Data returns all data of worker.Emit, joined.
+func (o *Output) Data() []byte { return o.recorder.Recorded().Data }
+
+// Lines returns the lines of worker.Log, and those of worker.Logger in slog's text format.
+func (o *Output) Lines() []string { return o.recorder.Recorded().Lines }
+
+// Progress returns the last report of worker.ReportProgress.
+func (o *Output) Progress() (percent float64, message string) {
+	r := o.recorder.Recorded()
+	return r.Percent, r.Message
+}

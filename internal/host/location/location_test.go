@@ -16,6 +16,22 @@ func TestLocation(t *testing.T) {
 	testkit.Forms(t, Location, map[string]string{
 		"POSTGRES://U:P@Host/D": "postgres://U:P@Host/D", "Memory:": "memory:", "FILE:Data": "file:Data", "file:///abs": "file:///abs", "": "",
 		"file:~/data": "file:/home/u/data", "file:~backup": "file:~backup", `C:\data`: `C:\data`,
-		"file://d3": "!file:d3 for a directory below this one, or file:/d3", "file:~/old": "!want ./~/old or /home/u/old",
+		"file://d3": "!file:d3 for a directory below this one, or file:/d3", "file:~/old": "file:./~/old",
+	})
+}
+
+func TestLocation_AmbiguousForm_IsTheOnlyDirectoryThatExists(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Chdir(t.TempDir())
+	for _, dir := range []string{"~/both", home + "/both", home + "/old", "." + home + "/both"} {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testkit.Forms(t, Location, map[string]string{
+		"file:~/both":             "!want ./~/both or " + home + "/both",
+		"file:/" + home + "/old":  "file:" + home + "/old",
+		"file:/" + home + "/both": "!two slashes are ambiguous",
 	})
 }

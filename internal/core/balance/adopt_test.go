@@ -32,7 +32,7 @@ func TestAdoption_PagesInAnyOrder_TasksAreInOrderOfAge(t *testing.T) {
 		}
 	}
 	commit(t, s, start)
-	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
+	rand.New(rand.NewPCG(1, 2)).Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
 	now := start.Add(300 * time.Second)
 	a := s.Adopt(now)
 	for len(records) > 0 {

@@ -18,9 +18,9 @@ func TestTokens_PublishedVector(t *testing.T) {
 }
 
 func TestTokens_LeadBack(t *testing.T) {
-	k := newTokens([16]byte{1})
+	k, r := newTokens([16]byte{1}), rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
-		n := rand.Uint64()
+		n := r.Uint64()
 		if got := k.open(k.seal(n)); got != n {
 			t.Fatalf("%x became %x", n, got)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -32,7 +33,8 @@ func TestAttempts_AnythingFails_MatchTheWorkers(t *testing.T) {
 // simulation is three balancers on one store. The first has no worker.
 type simulation struct {
 	t       *testing.T
-	rng     *rand.Rand
+	seed    uint64
+	rng     *rand.Rand // for the test's own goroutine
 	network *network
 	store   *memory.Store
 	nodes   [3]*node
@@ -51,8 +53,9 @@ type run struct {
 }
 
 func simulate(t *testing.T, seed uint64) {
-	s := &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 0)), network: newNetwork(), store: memory.New(), runs: map[string][]run{}}
-	s.network.disturb(func(string, string, *linkpb.Message) fate { return fate{lose: rand.IntN(100) == 0} })
+	s := &simulation{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), network: newNetwork(), store: memory.New(), runs: map[string][]run{}}
+	fates := rand.New(rand.NewPCG(seed, 1)) // the network's lock guards it
+	s.network.disturb(func(string, string, *linkpb.Message) fate { return fate{lose: fates.IntN(100) == 0} })
 	for i := range s.nodes {
 		s.startBalancer(i)
 	}
@@ -95,16 +98,23 @@ func (s *simulation) startWorker(i int) {
 	s.started++
 	id := fmt.Sprint("w", s.started)
 	s.workers[i] = s.nodes[i].work(s.t, id, 8, func(a dispatch.Assignment) dispatch.Result {
-		r := run{a.Attempt, id, rand.IntN(3) == 0}
+		chance := chanceOf(s.seed, a.TaskID, a.Attempt)
+		r := run{a.Attempt, id, chance.IntN(3) == 0}
 		s.mu.Lock()
 		s.runs[a.TaskID] = append(s.runs[a.TaskID], r)
 		s.mu.Unlock()
-		time.Sleep(rand.N(40 * time.Second))
+		time.Sleep(time.Duration(chance.Int64N(int64(40 * time.Second))))
 		if r.fails {
 			return dispatch.Result{Failure: &task.Failure{Reason: "AGAIN", Retry: true}}
 		}
 		return dispatch.Result{Output: []byte("done")}
 	}, "f")
+}
+
+// chanceOf returns a generator for one attempt. Handlers that shared a generator would draw from it
+// in an order that the seed does not determine.
+func chanceOf(seed uint64, name string, attempt int) *rand.Rand {
+	return rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(name)))<<32|uint64(attempt)))
 }
 
 // strike disturbs a balancer, its link or its worker.

@@ -100,6 +100,7 @@ func (l *idleness) submitted(task int) {
 
 // watch looks every millisecond until stop is closed.
 func (l *idleness) watch(stop chan struct{}) {
+	r := rand.New(rand.NewPCG(1, 2))
 	for {
 		select {
 		case <-stop:
@@ -140,7 +141,7 @@ func (l *idleness) join(t *testing.T, b *node, slots int) {
 		l.free--
 		l.waiting = slices.DeleteFunc(l.waiting, func(i int) bool { return i == task })
 		l.mu.Unlock()
-		time.Sleep(time.Duration(1+rand.IntN(99)) * time.Millisecond)
+		time.Sleep(time.Duration(1+chanceOf(1, string(a.Payload), a.Attempt).IntN(99)) * time.Millisecond)
 		l.mu.Lock()
 		l.free++
 		l.mu.Unlock()
@@ -163,7 +164,7 @@ func (l *idleness) move(t *testing.T, nodes []*node, stop chan struct{}) {
 		l.free -= w.slots
 		l.mu.Unlock()
 		w.node.DrainWorker(w.WorkerID())
-		l.join(t, nodes[rand.IntN(len(nodes))], w.slots)
+		l.join(t, nodes[r.IntN(len(nodes))], w.slots)
 		time.Sleep(200 * time.Millisecond) // its tasks end
 		w.Detach(dispatch.ErrLeft)
 	}

@@ -40,8 +40,8 @@ func failAtRandom(t *testing.T, seed uint64) {
 	o := Options{Grace: 5 * time.Second}
 	nodes := []*node{start(t, n, "a", dispatch.Options{Store: memory.New()}, o), start(t, n, "b", dispatch.Options{}, o), start(t, n, "c", dispatch.Options{}, o)}
 	for i, b := range nodes[1:] {
-		b.work(t, fmt.Sprint("w", i), 4, func(dispatch.Assignment) dispatch.Result {
-			time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond)
+		b.work(t, fmt.Sprint("w", i), 4, func(a dispatch.Assignment) dispatch.Result {
+			time.Sleep(time.Duration(chanceOf(seed, cmp.Or(string(a.Payload), a.TaskID), a.Attempt).IntN(400)) * time.Millisecond)
 			return dispatch.Result{Output: []byte("done")}
 		}, "f")
 	}
@@ -58,8 +58,10 @@ func failAtRandom(t *testing.T, seed uint64) {
 		return f
 	})
 	clients := []*client{newClient(), newClient(), newClient()}
+	cuts := rand.New(rand.NewPCG(seed, 1))
 	for i := range tasks {
 		tk := newTask("f")
+		tk.Payload = fmt.Append(nil, i) // its ID is random
 		if i%7 == 0 { // its results may be late
 			tk.AttemptTimeout, tk.MaxAttempts = 200*time.Millisecond, 100
 		}
@@ -69,9 +71,9 @@ func failAtRandom(t *testing.T, seed uint64) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		if i%100 == 50 {
-			b := nodes[rand.IntN(3)]
+			b := nodes[cuts.IntN(3)]
 			b.end.connect(false)
-			time.AfterFunc(time.Duration(rand.IntN(8000))*time.Millisecond, func() { b.end.connect(true) })
+			time.AfterFunc(time.Duration(cuts.IntN(8000))*time.Millisecond, func() { b.end.connect(true) })
 		}
 	}
 	for i := range tasks {

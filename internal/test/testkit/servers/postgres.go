@@ -120,7 +120,7 @@ func startPostgres(fill func(*Postgres) error) (p *Postgres, err error) {
 	if bin == "" {
 		return nil, fmt.Errorf("PostgreSQL is %w", ErrNotInstalled)
 	}
-	dir, err := os.MkdirTemp("", "reparto-pg-")
+	dir, err := scratchDir("reparto-pg-")
 	if err != nil {
 		return nil, err
 	}

@@ -86,7 +86,7 @@ func StartRabbitMQ() (_ *RabbitMQ, err error) {
 	if r.bin == "" {
 		return nil, fmt.Errorf("RabbitMQ is %w", ErrNotInstalled)
 	}
-	if r.Dir, err = os.MkdirTemp("", "reparto-mq-"); err != nil {
+	if r.Dir, err = scratchDir("reparto-mq-"); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -132,13 +132,19 @@ func (r *RabbitMQ) configure() error {
 			return err
 		}
 	}
+	erlang := "-kernel inet_dist_use_interface {127,0,0,1}"
+	if onlyTests() {
+		// Erlang's schedulers wait for each other while code is loaded, and RabbitMQ binds each to a
+		// processor. On a busy machine a start then takes up to a minute.
+		erlang += " +S 1 +stbt u"
+	}
 	r.env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + r.Dir, "LANG=C.UTF-8",
 		"RABBITMQ_NODENAME=" + r.node(), "RABBITMQ_MNESIA_BASE=" + r.Dir, "RABBITMQ_LOG_BASE=" + r.Dir,
 		"RABBITMQ_CONFIG_FILE=" + filepath.Join(r.Dir, "rabbitmq.conf"), "RABBITMQ_CONF_ENV_FILE=" + filepath.Join(r.Dir, "none"),
 		"RABBITMQ_ENABLED_PLUGINS_FILE=" + filepath.Join(r.Dir, "plugins"), "RABBITMQ_PID_FILE=" + r.pidFile(),
 		"RABBITMQ_DIST_PORT=" + ports[1], "ERL_EPMD_PORT=" + ports[2], "ERL_EPMD_ADDRESS=127.0.0.1",
-		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}",
+		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=" + erlang,
 	}
 	r.mapper = r.command("epmd")
 	r.mapper.SysProcAttr = inGroup(0)

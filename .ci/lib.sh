@@ -148,3 +148,18 @@ install_peers() {
     echo 'SKIPPED: tests on a small disk, as no file system can be mounted here'
   fi
 }
+
+# install_all installs everything that a Go test of the main module could miss.
+install_all() {
+  install_peers
+  build_releases
+  .ci/grpc-go "$tmp"
+  PATH=$tmp:$PATH
+  need releases grpc-go
+  if have micromamba; then # Debian has no Traefik
+    conda_program traefik
+    need traefik
+  else
+    echo 'SKIPPED: tests with Traefik, unless it is on the PATH: micromamba would install it'
+  fi
+}

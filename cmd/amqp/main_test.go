@@ -105,7 +105,7 @@ func open(t *testing.T, r *servers.RabbitMQ) (ch *amqp.Channel, queue, replies s
 // TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce: whatever the program was doing when it
 // was killed, each message gets its reply, and its task runs once.
 func TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	r := servers.SharedRabbitMQ(t)
 	ch, queue, replies := open(t, r)
 	var mu sync.Mutex

@@ -295,8 +295,8 @@ func TestBlobs_OlderPrograms_GetBytesUpToTheLimit(t *testing.T) {
 
 // A balancer that is started without the blob store keeps the tasks that need it.
 func TestBlobs_FlagRemoved_TaskWaits(t *testing.T) {
+	testkit.Long(t) // the balancer tries such a task again after 10 s
 	t.Parallel()
-	testkit.Slow(t) // the balancer tries such a task again after 10 s
 	store, blobs := "file:"+t.TempDir(), "file:"+t.TempDir()
 	var id string
 	t.Run("with", func(t *testing.T) {

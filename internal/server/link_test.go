@@ -215,6 +215,7 @@ func TestLink_OwnerKilled_TasksAreCancelled(t *testing.T) {
 // TestLink_Disturbed_TasksKeepRunningOnce: a peer has a task when something goes wrong, and
 // ends it before that is over. The result arrives later, and local work goes on.
 func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel: all notice a full memory
+	testkit.Long(t)
 	r := servers.SharedRabbitMQ(t)
 	for _, c := range []struct {
 		name  string

@@ -335,7 +335,7 @@ func TestRun_RabbitMQRestarts_GoesOn(t *testing.T) {
 }
 
 func TestRun_RabbitMQHangs_ReturnsOrTriesAgain(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	log, stop := m.door(b, "echo")

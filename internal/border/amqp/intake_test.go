@@ -48,6 +48,7 @@ func TestRun_NoBalancer_TakesNoMessage(t *testing.T) {
 
 // A balancer that is full is healthy, and each new consumer would use up another delivery.
 func TestRun_BalancerFullBeyondConsumerTimeout_UsesUpOneDelivery(t *testing.T) {
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	m.shortenConsumerTimeout()
 	b := startBalancer(t, balance.Options{MaxDurableTasks: 1})
@@ -96,6 +97,7 @@ func TestRun_BalancerFullBeyondConsumerTimeout_UsesUpOneDelivery(t *testing.T) {
 }
 
 func TestRun_BalancerFull_StopsConsumingAndLosesNothing(t *testing.T) {
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{MaxDurableTasks: 20})
 	log, _ := m.door(b, "echo")
@@ -122,6 +124,7 @@ func TestRun_BalancerFull_StopsConsumingAndLosesNothing(t *testing.T) {
 }
 
 func TestRun_QueueAllowsNoGet_IsConsumedAgainAfterAPause(t *testing.T) {
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	m.queue += ".single"
 	m.declare(m.queue, amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true})

@@ -166,7 +166,7 @@ func (r found) cutAfterASecond(t *testing.T, check string) {
 }
 
 func TestHAProxy_CutsIdleStreams_AdvisesTimeouts(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	b := freshBalancer(t)
 	before := b.holds(t)
@@ -222,7 +222,7 @@ func TestHAProxy_ScattersCalls_IsReported(t *testing.T) {
 }
 
 func TestNginx_Defaults_AdvisesLimits(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	b := freshBalancer(t)
 	before := b.holds(t)
@@ -312,7 +312,7 @@ func TestNginx_EndsTLS_ReportsItsCertificate(t *testing.T) {
 // TestCaddy_EndsStreams_IsReported: Caddy's limits apply to the whole duration of a request,
 // with or without heartbeats.
 func TestCaddy_EndsStreams_IsReported(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, limit := range testkit.Scale([]string{"read_body 1s"}, []string{"read_body 1s", "write 1s"}) {
 		b := freshBalancer(t)

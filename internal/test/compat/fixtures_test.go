@@ -142,6 +142,7 @@ func TestFixtures_EachRelease_HasItsOwn(t *testing.T) {
 // Right after an upgrade, the IDs that SDKs have made are still fresh, and a balancer treats
 // their repeats differently. No fixture stays that young.
 func TestStore_JustWrittenByRelease_OpensWhole(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, commit := range releases(t) {
 		t.Run(commit, func(t *testing.T) {

@@ -28,6 +28,7 @@ import (
 // and then their workers, while clients of both versions use both balancers. Each function has
 // its worker at one balancer only, so tasks cross the link in both directions.
 func TestRollingUpgrade_FromRelease_NoClientNotices(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	all := releases(t)
 	for _, commit := range testkit.Scale(all[len(all)-1:], all[1:]) { // the first release has no shared store

@@ -19,7 +19,7 @@ import (
 // The balancer is killed again and again while it stores outcomes. The test reads the data
 // directory after each kill, so that no restart can repair what the kill has left.
 func TestCallback_BalancerIsKilled_EachStoredOutcomeHasOne(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	const tasksPerKill = 60
 	dir := t.TempDir()

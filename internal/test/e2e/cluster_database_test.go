@@ -76,7 +76,7 @@ func submitting(ctx context.Context, b *balancer, done *atomic.Int64) {
 // tasks go on. Each accepted durable task runs once, no balancer ends, and none adopts the
 // tasks of the other.
 func TestDatabaseFaults_TwoBalancers_LoseNothing(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	server := servers.NewPostgres(t)
 	disk := filepath.Join(server.Dir, "disk")

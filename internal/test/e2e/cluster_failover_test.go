@@ -108,7 +108,7 @@ func (b *balancer) waits(id string) <-chan codes.Code {
 // TestFailover_AsynchronousStandby_LosesWhatItHadNotReceived: clients can enqueue the lost
 // tasks again, and tasks whose outcome was lost run again. Nothing else is lost.
 func TestFailover_AsynchronousStandby_LosesWhatItHadNotReceived(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	f := startFailover(t, false)
 	finished := f.enqueue("finished", 5)

@@ -322,7 +322,7 @@ func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
 // A worker finishes a task of a balancer that is cut off from the database. The balancer
 // ends and is started again, and passes the result on to the one that has the task now.
 func TestCluster_ResultDuringSeparation_CountsAfterTheAdoption(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	a, b := startRemote(t, database, "a"), startNode(t, database, "b", "--claim-window", "60s")
@@ -358,7 +358,7 @@ func TestCluster_TwoProcessesOfOneName_BothWork(t *testing.T) {
 
 // What a task has gone through, and when it is due, survive its balancer.
 func TestCluster_BalancerIsKilled_TasksKeepTheirHistory(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	a := startNode(t, database, "a", "--max-lost-durable", "4")
@@ -429,7 +429,7 @@ func (b *balancer) loseWorker(function string) {
 
 // A balancer dies while it adopts the tasks of another one. A third one adopts both.
 func TestCluster_AdopterIsKilled_AnotherAdopts(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	a, b := startNode(t, database, "a"), startRemote(t, database, "b")

@@ -16,7 +16,7 @@ import (
 // TestSlowDatabase_SubmittedTasks_AreNotDelayed: durable tasks wait for the database all
 // the time, at the same balancer and the same worker as the submitted ones.
 func TestSlowDatabase_SubmittedTasks_AreNotDelayed(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	b := startRemote(t, servers.SharedPostgres(t).Database(t), "a")
 	newRuns(t).worker(b.balancer, "w")

@@ -52,7 +52,7 @@ func nextBalancer(t *testing.T) string {
 // TestRollingUpgrade_TwoVersions_WorkSideBySide: the newer balancer changes the tables
 // while the older one uses them. Either can adopt the tasks of the other.
 func TestRollingUpgrade_TwoVersions_WorkSideBySide(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	next := nextBalancer(t)
 	url := servers.SharedPostgres(t).Database(t)

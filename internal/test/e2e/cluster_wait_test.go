@@ -39,7 +39,7 @@ func (b *balancer) cpu() time.Duration {
 
 // Waiting is cheap also at a balancer that holds none of the tasks.
 func TestCluster_TenThousandWaitsAtTheOtherBalancer_UseLittleProcessorTime(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	a, b := pair(t)
 	const tasks = 10_000

@@ -64,7 +64,7 @@ func (b *balancer) takesTasks() bool {
 // and the balancer's info show it. Existing tasks run, finish and are deleted. That
 // alone frees enough space for new tasks.
 func TestNearlyFullDisk_TasksEndAndMakeRoom(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, size := range []int{16 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {

@@ -162,7 +162,7 @@ func diskFaults() (faults []faultfs.Fault) {
 // TestDiskFaults_UnderLoad_LoseNothing: during any disk fault, the balancer keeps
 // running and Submit works. Each acknowledged task gets its outcome, also after a kill.
 func TestDiskFaults_UnderLoad_LoseNothing(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	b := startFaultyBalancer(t, "--store", "file:"+dir, "--store-limit", "1s", "--store-check", "100ms", "--store-min-free", "0")

@@ -62,7 +62,7 @@ func TestStart_NoByteFree_ServesAndRecovers(t *testing.T) {
 // The results of a backlog need more space than the disk has. Large ones are in the segments,
 // small ones in the tables; IDs in random order spread the deletions over all of these.
 func TestFullDisk_ResultsOfABacklog_AreAllStoredInTurn(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, size := range []int{1 << 20, 12 << 10} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {

@@ -82,7 +82,7 @@ func TestHome_EveryWayToMakeATask_ReachesIt(t *testing.T) {
 // TestRollingRestart_FunctionWithAHome_NoErrors restarts three balancers behind HAProxy in turn, so
 // that the home moves, while clients submit and enqueue at all of them. No task runs twice.
 func TestRollingRestart_FunctionWithAHome_NoErrors(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	rounds := testkit.Scale(1, 3)
 	m := &matrix{t: t, rng: rand.New(rand.NewPCG(1, 1)), postgres: servers.SharedPostgres(t), blobs: "file:" + t.TempDir()}

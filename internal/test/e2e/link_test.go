@@ -33,6 +33,7 @@ func (b *balancer) expectNodes(pattern string) {
 
 // TestLink_WorkerAtOtherBalancer_RunsTasks follows the example of docs/operate/link.md.
 func TestLink_WorkerAtOtherBalancer_RunsTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedRabbitMQ(t).URL("")
 	a, b := startLinked(t, url, "a"), startLinked(t, url, "b")
@@ -64,6 +65,7 @@ func TestLink_WorkerAtOtherBalancer_RunsTasks(t *testing.T) {
 
 // TestLink_RabbitMQUnreachable_LocalWorkGoesOn: what a balancer can do alone, it does.
 func TestLink_RabbitMQUnreachable_LocalWorkGoesOn(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	relay := servers.NewRelay(t, "127.0.0.1:"+servers.SharedRabbitMQ(t).Port)
 	relay.Set(servers.Cut)
@@ -117,7 +119,7 @@ func TestLink_RabbitMQUnreachable_LocalWorkGoesOn(t *testing.T) {
 // TestLink_OwnerKilled_AdopterGetsResult needs both PostgreSQL and RabbitMQ: the balancer
 // that runs a task for another one adopts it, and does not run it again.
 func TestLink_OwnerKilled_AdopterGetsResult(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	url, store := servers.SharedRabbitMQ(t).URL(""), servers.SharedPostgres(t).Database(t)
 	link := []string{"--link", url, "--cluster", t.Name(), "--claim-window", "10s"}
@@ -140,7 +142,7 @@ func TestLink_OwnerKilled_AdopterGetsResult(t *testing.T) {
 // and before its adopter starts. The peer has no access to the database and no worker any
 // more, so the result can only come from its memory, through RabbitMQ.
 func TestLink_TaskEndsWithoutOwner_AdopterGetsResult(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	url, store := servers.SharedRabbitMQ(t).URL(""), servers.SharedPostgres(t).Database(t)
 	link := []string{"--link", url, "--cluster", t.Name(), "--claim-window", "1m"}

@@ -166,7 +166,7 @@ func (m *smallMachine) slowPeers(ctx context.Context) {
 // A balancer with default options and 256 MiB survives clients that send much more than
 // that at once. Calls that do not fit wait within their deadline or are refused.
 func TestBalancer_In256MiB_OutlivesFloodOfLargeMessages(t *testing.T) { // not in parallel: it takes all processors
-	testkit.Slow(t)
+	testkit.Long(t)
 	m := startSmallMachine(t)
 	m.backlog()
 	startWorker(t, m.balancer, "quick", "--functions", "echo")

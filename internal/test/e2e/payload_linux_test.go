@@ -95,7 +95,7 @@ func payloadSize(t *testing.T, otherwise int) int {
 }
 
 func TestPayload_Large_NoProcessHoldsIt(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	size := payloadSize(t, testkit.Scale(110, 300)) // more than a process may use
 	blobStores(t, func(t *testing.T, location string) {
@@ -132,7 +132,7 @@ func TestPayload_Large_NoProcessHoldsIt(t *testing.T) {
 
 // The worker dies while its command reads the payload. Another worker gets all of it.
 func TestPayload_WorkerKilledInDownload_RunsAgain(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	in, begun := largeFile(t, testkit.Scale(30, 100)), filepath.Join(t.TempDir(), "begun")
 	b := startBalancer(t, "--blobs", "file:"+t.TempDir(), "--http", "127.0.0.1:0")

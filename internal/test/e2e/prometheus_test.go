@@ -199,7 +199,7 @@ func (m *monitor) hire(id string, alive bool, functions ...string) (assigned <-c
 // each query of the dashboard returns data. This holds for Prometheus without flags and
 // with native histograms.
 func TestPrometheus_ShippedAlertsAndDashboard_Work(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, name := range testkit.Scale([]string{"plain"}, []string{"plain", "native histograms"}) {
 		flags := map[string][]string{"native histograms": {"--enable-feature=native-histograms"}}[name]
@@ -330,7 +330,7 @@ func (m *monitor) alertsOfTheEndFire() {
 // TestPrometheus_SharedStore_AlertsAndDashboardWork: one of two balancers dies, and many
 // calls share one connection to the database.
 func TestPrometheus_SharedStore_AlertsAndDashboardWork(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "prometheus")
 	url := servers.SharedPostgres(t).Database(t)
@@ -356,7 +356,7 @@ func TestPrometheus_SharedStore_AlertsAndDashboardWork(t *testing.T) {
 // TestPrometheus_Link_AlertAndDashboardWork: a balancer hands a task over, and then loses
 // its connection to RabbitMQ.
 func TestPrometheus_Link_AlertAndDashboardWork(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "prometheus")
 	relay := servers.NewRelay(t, "127.0.0.1:"+servers.SharedRabbitMQ(t).Port)
@@ -378,7 +378,7 @@ func TestPrometheus_Link_AlertAndDashboardWork(t *testing.T) {
 }
 
 func TestPrometheus_FullDisk_StoreDownFires(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "prometheus")
 	disk := smallDisk(t)
@@ -392,7 +392,7 @@ func TestPrometheus_FullDisk_StoreDownFires(t *testing.T) {
 // TestPrometheus_DamagedStore_StoreDamagedFires: the balancer was killed, and the end
 // of its log is missing.
 func TestPrometheus_DamagedStore_StoreDamagedFires(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "prometheus")
 	dir := filepath.Join(t.TempDir(), "data")

@@ -18,7 +18,7 @@ import (
 // TestRollingRestart_UnderLoad_NoErrors restarts the workers one after another, and the balancer, while
 // clients submit tasks. Clients of the SDK see no errors, and no task runs twice.
 func TestRollingRestart_UnderLoad_NoErrors(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	runs := filepath.Join(t.TempDir(), "runs")
 	args := []string{"--store", "file:" + t.TempDir(), "--legacy-clients", "", "--legacy-workers", ""}

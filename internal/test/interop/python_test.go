@@ -166,6 +166,7 @@ func TestPythonClient_Killed_TaskIsCancelled(t *testing.T) {
 // TestPython_BalancerKilled_NothingRunsTwice: one task ends while the balancer is down,
 // another after its restart. Each runs once, and clients get both results.
 func TestPython_BalancerKilled_NothingRunsTwice(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--store", "file:"+t.TempDir(), "--claim-window", "1m")
 	w, gate := startPythonWorker(t, b)

@@ -49,7 +49,7 @@ func startComposed(t *testing.T, change ...string) *proxy {
 // TestCompose_ProxyPostgresRabbitMQ_WorkTogether runs what deploy/compose-shared.yaml
 // describes, but with one worker that is connected to only one balancer. It serves both by the link.
 func TestCompose_ProxyPostgresRabbitMQ_WorkTogether(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "haproxy")
 	database, link := servers.NewPostgres(t), servers.SharedRabbitMQ(t).URL("")

@@ -66,6 +66,7 @@ func (l *load) enqueue(c *client.Client) {
 // TestProxy_OneOfTwoBalancersKilled_ClientsContinue: the proxy spreads clients over both balancers. If one
 // dies, all clients continue with the other.
 func TestProxy_OneOfTwoBalancersKilled_ClientsContinue(t *testing.T) {
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		one, two := testkit.FreePort(t), testkit.FreePort(t)
 		doomed := startBalancerProcess(t, one)

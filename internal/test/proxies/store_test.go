@@ -68,7 +68,7 @@ func always(t *testing.T, what string, try func() bool) {
 }
 
 func TestProxy_BalancerIsCutOff_DurableCallsReachTheOther(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for program, start := range map[string]func(*testing.T, *pair) (grpc, web string){
 		"haproxy": func(t *testing.T, p *pair) (string, string) {

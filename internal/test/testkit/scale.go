@@ -4,17 +4,31 @@ import (
 	"flag"
 	"os"
 	"strconv"
+	"testing"
 )
 
 // Scale returns long if REPARTO_TEST_LONG is 1, and usual otherwise. It chooses the number of
 // rounds, the size or the faults of a test, so that "go test ./..." stays quick. Call it in the
 // test function itself: that is how .ci/long finds the tests to run in their long form.
 func Scale[V any](usual, long V) V {
-	if os.Getenv("REPARTO_TEST_LONG") == "1" {
+	if longForm() {
 		return long
 	}
 	return usual
 }
+
+// Long marks a test that needs real processes or servers for a long time. It runs if
+// REPARTO_TEST_LONG is 1 or the flag -run selects it, and is skipped otherwise. Call it in the
+// test function itself: that is how .ci/long finds the test.
+func Long(t testing.TB) {
+	t.Helper()
+	Slow(t)
+	if !longForm() && flag.Lookup("test.run").Value.String() == "" {
+		t.Skip("SKIPPED: .ci/long runs this test; to run it now, name it with -run")
+	}
+}
+
+func longForm() bool { return os.Getenv("REPARTO_TEST_LONG") == "1" }
 
 // Overlap lets n parallel tests run at once, however few processors there are. It suits tests
 // that mostly wait. Call it in TestMain; the flag -parallel has precedence.

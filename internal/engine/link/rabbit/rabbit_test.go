@@ -171,6 +171,7 @@ func TestTransport_Closed_SendsLastMessagesAndDeletesQueue(t *testing.T) {
 
 // TestTransport_Refused_SaysWhyAndConnectsLater covers what administrators forget.
 func TestTransport_Refused_SaysWhyAndConnectsLater(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	const ours = `^reparto\.`
@@ -244,6 +245,7 @@ func TestTransport_QueueDeleted_MakesItAgain(t *testing.T) {
 }
 
 func TestTransport_MemoryFull_ReportsItAndResumes(t *testing.T) {
+	testkit.Long(t)
 	r := servers.SharedRabbitMQ(t)
 	a, b := open(t, r.URL(""), "memory"), open(t, r.URL(""), "memory")
 	expectUp(t, a, b)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestRabbitMQ_StoppedAndStarted_AnswersAgain(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	var dir string
 	t.Run("test", func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -102,38 +103,39 @@ func TestCancelAndRetryTask_StoredTask_ChangeItsState(t *testing.T) {
 }
 
 func TestWaitTask_TimeoutPasses_ReturnsTaskAsItIs(t *testing.T) {
-	t.Parallel()
-	h, k := serveShelf(t, dispatch.Options{})
-	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
-	r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(time.Millisecond)})
-	if err != nil || r.Done || r.Task.State != pb.TaskState_TASK_STATE_QUEUED {
-		t.Errorf("%v, %v: a task that is not done is an answer", r, err)
-	}
-	ctx, cancel := context.WithTimeout(h.ctx, 5*time.Second) // the server answers half a second earlier
-	defer cancel()
-	if r, err = h.tasks.WaitTask(ctx, &pb.WaitTaskRequest{TaskId: "a"}); err != nil || r.Done {
-		t.Errorf("%v, %v: the answer comes before the call's own deadline", r, err)
-	}
-	got := make(chan error, 1)
-	go func() {
-		r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a"})
-		if err == nil && (!r.Done || string(r.Task.Result) != "out") {
-			err = fmt.Errorf("got %v, want the outcome", r)
+	synctest.Test(t, func(t *testing.T) {
+		h, k := serveShelf(t, dispatch.Options{})
+		k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Queued})
+		r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: durationpb.New(time.Millisecond)})
+		if err != nil || r.Done || r.Task.State != pb.TaskState_TASK_STATE_QUEUED {
+			t.Errorf("%v, %v: a task that is not done is an answer", r, err)
 		}
-		got <- err
-	}()
-	testkit.Eventually(h.t, "the call waits", func() bool { return k.Waiting.Load() == 1 })
-	k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Succeeded, Outcome: task.Outcome{State: task.Succeeded, Result: []byte("out")}})
-	if err := <-got; err != nil {
-		t.Error(err)
-	}
-	if r, err = h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a"}); err != nil || !r.Done {
-		t.Errorf("%v, %v: want the outcome at once", r, err)
-	}
-	for _, d := range []*durationpb.Duration{durationpb.New(-1), durationpb.New(10*time.Minute + 1), {Nanos: -1, Seconds: 1}} {
-		_, err = h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: d})
-		wants(t, err, refused{codes.InvalidArgument, "TIMEOUT", "timeout", false})
-	}
+		ctx, cancel := context.WithTimeout(h.ctx, 5*time.Second) // the server answers half a second earlier
+		defer cancel()
+		if r, err = h.tasks.WaitTask(ctx, &pb.WaitTaskRequest{TaskId: "a"}); err != nil || r.Done {
+			t.Errorf("%v, %v: the answer comes before the call's own deadline", r, err)
+		}
+		got := make(chan error, 1)
+		go func() {
+			r, err := h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a"})
+			if err == nil && (!r.Done || string(r.Task.Result) != "out") {
+				err = fmt.Errorf("got %v, want the outcome", r)
+			}
+			got <- err
+		}()
+		testkit.Eventually(h.t, "the call waits", func() bool { return k.Waiting.Load() == 1 })
+		k.Put(&task.Record{Task: task.Task{ID: "a", Function: "f"}, State: task.Succeeded, Outcome: task.Outcome{State: task.Succeeded, Result: []byte("out")}})
+		if err := <-got; err != nil {
+			t.Error(err)
+		}
+		if r, err = h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a"}); err != nil || !r.Done {
+			t.Errorf("%v, %v: want the outcome at once", r, err)
+		}
+		for _, d := range []*durationpb.Duration{durationpb.New(-1), durationpb.New(10*time.Minute + 1), {Nanos: -1, Seconds: 1}} {
+			_, err = h.tasks.WaitTask(h.ctx, &pb.WaitTaskRequest{TaskId: "a", Timeout: d})
+			wants(t, err, refused{codes.InvalidArgument, "TIMEOUT", "timeout", false})
+		}
+	})
 }
 
 // slowStore is a shelf whose first read takes longer than the wait.

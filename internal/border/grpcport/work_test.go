@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -290,29 +291,30 @@ func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
 // TestWork_MaxPayload_RoutesAndFails: a worker gets no payload above its limit, and the
 // client receives the reason.
 func TestWork_MaxPayload_RoutesAndFails(t *testing.T) {
-	t.Parallel()
-	for text, reason := range map[bool]string{true: task.ReasonPayloadTooLargeForText, false: task.ReasonPayloadTooLargeForWorker} {
-		h := serve(t, dispatch.Options{ClaimWindow: time.Millisecond}, api.Options{})
-		small := h.register(&pb.Register{WorkerId: "small", Functions: []string{"f"}, Slots: 1, MaxPayloadBytes: 3, Text: text})
-		if got := <-h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("1234")}); got.err != nil || got.resp.GetFailure().GetReason() != reason {
-			t.Errorf("got %v, %v; want %s", got.resp, got.err, reason)
+	synctest.Test(t, func(t *testing.T) {
+		for text, reason := range map[bool]string{true: task.ReasonPayloadTooLargeForText, false: task.ReasonPayloadTooLargeForWorker} {
+			h := serve(t, dispatch.Options{ClaimWindow: time.Millisecond}, api.Options{})
+			small := h.register(&pb.Register{WorkerId: "small", Functions: []string{"f"}, Slots: 1, MaxPayloadBytes: 3, Text: text})
+			if got := <-h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("1234")}); got.err != nil || got.resp.GetFailure().GetReason() != reason {
+				t.Errorf("got %v, %v; want %s", got.resp, got.err, reason)
+			}
+			fits := h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("123")})
+			small.Answer(small.Task(), "fits")
+			if got := <-fits; string(got.resp.GetResult()) != "fits" {
+				t.Errorf("got %v, %v", got.resp, got.err)
+			}
+			roomy := h.worker("roomy", 1, "f")
+			large := h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("1234")})
+			roomy.Answer(roomy.Task(), "large")
+			if got := <-large; string(got.resp.GetResult()) != "large" {
+				t.Errorf("got %v, %v", got.resp, got.err)
+			}
+			resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{})
+			if err != nil || len(resp.Workers) != 2 || resp.Workers[0].MaxPayloadBytes != 0 || resp.Workers[1].MaxPayloadBytes != 3 {
+				t.Errorf("listed %v, %v", resp, err)
+			}
 		}
-		fits := h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("123")})
-		small.Answer(small.Task(), "fits")
-		if got := <-fits; string(got.resp.GetResult()) != "fits" {
-			t.Errorf("got %v, %v", got.resp, got.err)
-		}
-		roomy := h.worker("roomy", 1, "f")
-		large := h.submit(h.ctx, &pb.SubmitRequest{Function: "f", Payload: []byte("1234")})
-		roomy.Answer(roomy.Task(), "large")
-		if got := <-large; string(got.resp.GetResult()) != "large" {
-			t.Errorf("got %v, %v", got.resp, got.err)
-		}
-		resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{})
-		if err != nil || len(resp.Workers) != 2 || resp.Workers[0].MaxPayloadBytes != 0 || resp.Workers[1].MaxPayloadBytes != 3 {
-			t.Errorf("listed %v, %v", resp, err)
-		}
-	}
+	})
 }
 
 func TestWork_AttemptTimeout_IsInTheAssignment(t *testing.T) {

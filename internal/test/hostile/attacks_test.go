@@ -84,11 +84,12 @@ func TestBalancer_EndlessLine_IsDisconnected(t *testing.T) {
 	})
 }
 
-// TestBalancer_RapidReset_StillServes opens and resets 50,000 streams (CVE-2023-44487).
+// TestBalancer_RapidReset_StillServes opens and resets many streams (CVE-2023-44487).
 func TestBalancer_RapidReset_StillServes(t *testing.T) {
+	streams := testkit.Scale[uint32](5_000, 50_000)
 	attack(t, func(w *town) {
 		p := w.peer()
-		for i := range uint32(50_000) {
+		for i := range streams {
 			if p.submit(2*i+1) != nil || p.out.WriteRSTStream(2*i+1, http2.ErrCodeCancel) != nil {
 				break
 			}

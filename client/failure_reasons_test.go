@@ -37,7 +37,7 @@ func TestFailureReasons_SeveralPages_AreAddedUp(t *testing.T) {
 		"next": {Reasons: []*pb.FailureReason{part("B", 3, 30, "b2"), part("A", 1, 5, "a1")}, OtherTasks: 2},
 	}})
 	defer c.Close()
-	want := []FailureGroup{{"f", "B", 7, at(30), "b2", "of b2"}, {"f", "A", 6, at(20), "a2", "of a2"}}
+	want := []FailureGroup{{"f", "B", 7, at(30), "b2", "of b2", ""}, {"f", "A", 6, at(20), "a2", "of a2", ""}}
 	if got, others, err := c.FailureReasons(t.Context(), Filter{Function: "f"}); err != nil || others != 3 || !slices.Equal(got, want) {
 		t.Errorf("%v and %d others, %v; want %v and 3", got, others, err, want)
 	}

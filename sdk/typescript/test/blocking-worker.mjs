@@ -63,6 +63,7 @@ await new Worker({
 })
   .use(async (task, _, next) => (task.metadata.wrap ? `[${await next()}]` : next()))
   .task("pid", () => `${process.pid}`)
+  .task("obey", (task, { signal }) => (say(`${task.id} runs in ${process.pid}.`), once(signal, "abort")))
   .task("echo", (task) => new Blob([task.bytes(), ...task.inputs.map((input) => input.bytes())]))
   .task("span", () => tracer.startSpan("inner").end())
   .task("throw", (task) => task.missing.field)

@@ -1,7 +1,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { json, Worker } from "@reparto/sdk/node";
+import { build } from "esbuild";
 import { expect, onTestFinished, test } from "vitest";
 import { balancer, client, directory, node } from "./setup.js";
 
@@ -62,6 +64,40 @@ test("a crash, an overrun, a cancel and a timeout each end one process and one a
 
   writeFileSync(release, "");
   expect(await neighbour).toMatchObject({ attempt: 1 });
+});
+
+test("a process whose handler stops in time is kept", async () => {
+  const { c, w } = await start({ processes: { cleanupTimeout: "1m" } });
+  await c.enqueue("obey", "", { id: "obeys" });
+  const [pid] = await pidsOf("obeys", w.output);
+  await c.cancel("obeys");
+  expect((await c.submit("pid", "")).json()).toBe(pid);
+});
+
+test("the module is the main one in a child, and a bundle named main.js starts no child", async () => {
+  const b = await balancer();
+  const path = directory();
+  const worker = `new sdk.Worker({ balancer: "${b.grpc}", slots: 1, processes: { module: process.argv[1] } })`;
+  const run = `${worker}.task("f", () => "ran").run()`;
+  const sdk = json(resolve("dist/node.js"));
+  writeFileSync(`${path}/app.cjs`, `if (require.main === module) import(${sdk}).then((sdk) => ${run});`);
+  node(`${path}/app.cjs`);
+  expect((await client(b.grpc).submit("f", "")).text()).toBe("ran");
+
+  // The condition keeps a fault from forking without end.
+  const contents = `import * as sdk from ${sdk}; if (!process.send) await ${run};`;
+  const outfile = `${path}/main.js`;
+  writeFileSync(`${path}/package.json`, json({ type: "module" }));
+  await build({
+    stdin: { contents, resolveDir: "." },
+    bundle: true,
+    platform: "node",
+    format: "esm",
+    outfile,
+  });
+  const bundled = node(outfile);
+  expect(await bundled.ended).toBe(1);
+  expect(bundled.output()).toContain("mark it as external");
 });
 
 test("an exit that a finished handler has left behind does not fail the next task", async () => {
@@ -158,6 +194,9 @@ test("a module that can't start ends the worker at first, and later is tried aga
   writeFileSync(broken, "");
   process.kill(pid, "SIGKILL");
   await w.prints("trying again");
+  const timed = await c.enqueue("pid", "", { attemptTimeout: "5s", maxAttempts: 1 });
+  await expect.poll(async () => (await c.get(timed)).attempts[0]?.failure?.reason).toBe("CANCELLED");
+  await c.cancel(timed);
   const result = c.submit("pid", "");
   rmSync(broken);
   expect(await result).toMatchObject({ attempt: 1 });

@@ -15,6 +15,7 @@ import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames } from "../names.js";
 import { milliseconds, type Duration } from "../time.js";
 import type { WorkerHandler } from "../worker/handler.js";
+import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/offer.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
@@ -38,7 +39,7 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", { maxPayload: true
 
 /**
  * A client for unit tests, which needs neither a balancer nor a network. It records each task. A task runs in this
- * process as soon as it may, if its function has a handler here; that handler's `client` is this one.
+ * process as soon as it may, if its function has a handler here; that handler's `client` has the same tasks.
  *
  * ```ts
  * const client = new FakeClient();
@@ -68,7 +69,7 @@ export class FakeClient extends Client {
       }),
     );
     const blobs = new Blobs(noBlobs, () => createHash("sha256"), {});
-    const handlers = new Handlers(ledger, { blobs, client: () => this }, maxPayload);
+    const handlers = new Handlers(ledger, { blobs, client: () => lent }, maxPayload);
     const transport = createRouterTransport((router) =>
       router
         .service(AdminService, { getServerInfo: () => ({ features: FEATURES.split(" ") }) })
@@ -76,6 +77,8 @@ export class FakeClient extends Client {
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
     );
     const caller = new Caller(settingsOf("the fake", { logger }), transport);
+    const lent: Client = new Client({ caller, blobs });
+    lend(lent);
     super({ caller, blobs });
     this.recorded = recorded;
     this.#ledger = ledger;

@@ -18,6 +18,7 @@ import { callOnError, failureFor, framesOf, reportFailure } from "./report.js";
 import { enterHandler } from "./scope.js";
 import { stackOf } from "./stack.js";
 import { guarded, type StrayKind } from "./strays.js";
+import { isTerminated, stopsToo } from "./terminated.js";
 import type { Watchdog } from "./watchdog.js";
 
 /** What the executors of a worker share. */
@@ -61,6 +62,9 @@ export class Executor {
   }
 
   #call(job: Job, offer: Offer, payload: Source, inputs?: Input[]): void {
+    if (job.cancelled) return this.#fail(job, job.cancelled);
+    if (this.host.hold?.(job, () => this.#call(job, offer, payload, inputs))) return;
+    job.begun = true;
     const { index, handler, typed } = offer;
     const task = new Task(job.assigned, payload, typed?.input, inputs);
     const context = new JobContext(job, this.host, this.client);
@@ -70,10 +74,11 @@ export class Executor {
     const onThrow = (error: unknown) => {
       leave?.();
       this.watchdog.count(index, -1);
-      if (!job.cancelled) reportFailure(this.settings, error, task);
-      this.#fail(job, error, offer);
+      this.#onThrow(job, task, offer, error);
     };
     const onReturn = (value: unknown) => {
+      // A handler that returns because it was cancelled has done only part of its work.
+      if (job.cancelled) return onThrow(job.cancelled);
       leave?.();
       try {
         this.#succeed(job, encode("result", typed ? jsonOf("result", value, logger) : value, logger));
@@ -94,6 +99,18 @@ export class Executor {
       onThrow(error);
     }
     this.watchdog.current = -1;
+  }
+
+  #onThrow(job: Job, task: Task, offer: Offer, error: unknown): void {
+    const fail = () => {
+      if (!job.cancelled) reportFailure(this.settings, error, task);
+      this.#fail(job, error, offer);
+    };
+    const { stopping } = this.host;
+    if (job.cancelled || !stopping || !isTerminated(error)) return fail();
+    void stopsToo(stopping).then((stops) =>
+      stops ? this.#fail(job, new Cancelled("WORKER_STOPPING")) : fail(),
+    );
   }
 
   #surround({ assigned, span }: Job, context: JobContext, call: () => unknown): () => unknown {

@@ -42,7 +42,7 @@ function verdictIn(thrown: unknown): Fail | undefined {
 
 function answerTo({ reason, message }: Cancelled): Fail {
   if (reason === "ATTEMPT_TIMEOUT") return new Retry(message, { reason });
-  if (reason === "WORKER_STOPPING") return giveBack(message);
+  if (reason === "WORKER_STOPPING" || reason === "NO_CONNECTION") return giveBack(message);
   return new Fail("CANCELLED", message);
 }
 

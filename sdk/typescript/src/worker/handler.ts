@@ -87,7 +87,7 @@ export class Task<T = unknown> extends Content<T> {
 export interface Context {
   /**
    * Aborts with a {@link Cancelled} when the result is no longer wanted. Pass it to `fetch` and the
-   * like. A handler that ignores it occupies its slot until it returns.
+   * like. What the handler returns after that is no outcome. One that ignores it occupies its slot until it returns.
    */
   readonly signal: AbortSignal;
   /** When the task or this attempt times out. */
@@ -102,7 +102,7 @@ export interface Context {
 /** What a worker passes to its handlers. */
 export interface WorkerContext extends Context {
   /**
-   * A client with the worker's address and credentials; don't close it. The worker's principal needs the right
+   * A client with the worker's address and credentials, whose `close` does nothing. The worker's principal needs the right
    * to submit, and owns the tasks. A handler must not wait for them: once such handlers fill the slots, those
    * tasks never run. Enqueue a task that comes `after` them; see `mapJoin` and `Task.childId`.
    */

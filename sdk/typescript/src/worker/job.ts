@@ -14,6 +14,8 @@ import { guarded, type Owner } from "./strays.js";
 export class Job {
   /** While it is "flushing", its answer waits until its output is sent. */
   state: "waiting" | "running" | "finished" | "flushing" | "sent" = "waiting";
+  /** Its handler was called, or it was sent to a child process. */
+  begun = false;
   answer?: TaskResult;
   cancelled?: Cancelled;
   /** Made when the handler first sends something. */
@@ -93,6 +95,10 @@ export interface Host {
   /** Only the first outcome of a job counts. */
   finish(job: Job, outcome: Outcome): void;
   sinkOf(job: Job): Sink;
+  /** Aborts when the worker begins to stop. */
+  readonly stopping?: AbortSignal;
+  /** Returns true if no handler may begin now. Then it calls `resume` once one may, or answers the job. */
+  hold?(job: Job, resume: () => void): boolean;
 }
 
 /** The part of a job that its handler sees. What it sends after the job's outcome is dropped. */

@@ -34,6 +34,11 @@ export class Pool implements Host {
   limits = limitsOf(undefined);
   /** Called when there is something to send. */
   onChange = () => {};
+  /** Reports whether the session is surely alive. */
+  mayStart = () => false;
+  stopping?: AbortSignal;
+  /** The jobs that have a slot, and wait for `mayStart`. */
+  readonly #onHold = new Map<Job, () => void>();
   readonly #run: (job: Job) => void;
   readonly #jobs = new Table<bigint, Job>();
   /** The jobs that may have output or progress to send. */
@@ -88,7 +93,12 @@ export class Pool implements Host {
   start(): void {
     if (this.#starting) return; // a synchronous handler has finished inside the loop below
     this.#starting = true;
-    while (this.#running < this.size.slots && this.#waiting.peek()) {
+    for (const [job, resume] of this.#onHold) {
+      if (!this.mayStart()) break;
+      this.#onHold.delete(job);
+      resume();
+    }
+    while (this.#running < this.size.slots && this.#waiting.peek() && this.mayStart()) {
       const now = performance.now();
       if (now > (this.#turnEndsAt ??= this.#beginTurn(now))) break;
       const job = this.#waiting.shift()!;
@@ -100,6 +110,19 @@ export class Pool implements Host {
       else this.#run(job);
     }
     this.#starting = false;
+  }
+
+  hold(job: Job, resume: () => void): boolean {
+    if (this.mayStart()) return false;
+    this.#onHold.set(job, resume);
+    return true;
+  }
+
+  /** Gives back the jobs whose handlers have not begun: the balancer may have assigned them to others. */
+  endSession(): void {
+    this.mayStart = () => false;
+    const cause = new Cancelled("NO_CONNECTION");
+    for (const job of this.#jobs.values()) if (!job.begun && !job.answer) this.#cancel(job, cause);
   }
 
   #beginTurn(now: number): number {
@@ -114,6 +137,7 @@ export class Pool implements Host {
   finish(job: Job, outcome: Outcome): void {
     if (job.answer) return;
     const ran = job.state === "running";
+    this.#onHold.delete(job);
     job.finish(outcome);
     this.#unfinished--;
     this.#finished.push(job);
@@ -145,6 +169,7 @@ export class Pool implements Host {
     if (job.state === "waiting") this.finish(job, { failure: failureOf(cause) });
     else if (job.state === "running") job.cancel(cause);
     else job.output?.abandon(cause);
+    if (!job.begun && this.#onHold.has(job)) this.finish(job, { failure: failureOf(cause) });
   }
 
   /** Drops answers that the balancer has stored, even if they are queued to be sent again. */

@@ -44,7 +44,7 @@ parentPort!.on("message", async ({ endpoint, stallTimeout, port }: RelayRequest)
   try {
     for await (const frame of directDialer(endpoint, addresses).work(frames(), ended.signal)) {
       if (frame.ack) heartbeats ??= setInterval(beat, heartbeatMs(frame.ack));
-      post({ kind: "frame", frame });
+      post({ kind: "frame", frame, readAt: Date.now() });
     }
     post({ kind: "end" });
   } catch (error) {

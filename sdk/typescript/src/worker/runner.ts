@@ -43,6 +43,7 @@ export class Runner {
   ) {
     this.#refusals = new Refusals(proven);
     this.#pool = pool;
+    pool.stopping = this.#stopping.signal;
     this.#watchdog = watchdog;
   }
 

@@ -12,6 +12,7 @@ import {
 } from "../gen/reparto/v1/worker_pb.js";
 import { Outbox } from "../grpc/outbox.js";
 import { after } from "../time.js";
+import { Contact } from "./contact.js";
 import type { Pool } from "./pool.js";
 import { heartbeatMs, type Dialer } from "./stream.js";
 
@@ -43,6 +44,7 @@ export class Session {
   readonly #outbox = new Outbox(() => this.#nextFrame());
   readonly #ended = new AbortController();
   #phase: "connecting" | "registering" | "working" = "connecting";
+  #contact = new Contact();
   #ack?: Ack;
   #ackedAt = Infinity;
   #drainDue = false;
@@ -64,12 +66,13 @@ export class Session {
     this.pool.onChange = () => this.#outbox.wake();
     this.#cancelTimeout = after(REGISTER_MS, () => this.abort(`not registered after ${REGISTER_MS} ms`));
     try {
-      for await (const frame of dialer.work(this.#outbox, signal)) this.#receive(frame);
+      for await (const frame of dialer.work(this.#outbox, signal)) this.#receive(frame, dialer.lagMs);
     } catch (thrown) {
       error = signal.reason ?? thrown;
     }
     const drained = this.#outbox.closed;
     this.#outbox.close();
+    this.pool.endSession();
     this.#cancelTimeout();
     clearInterval(this.#ticker);
     return {
@@ -92,11 +95,12 @@ export class Session {
     this.#ended.abort(new Error(why));
   }
 
-  #receive(frame: WorkResponse): void {
+  #receive(frame: WorkResponse, lagMs?: number): void {
     this.#ticksSinceReceived = 0;
     this.pool.acknowledge(frame.ackedTokens);
     this.pool.acknowledgeOutput(frame.outputAcks);
     if (this.#phase !== "working") this.#begin(frame.ack);
+    this.#contact.note(heartbeatMs(this.#ack!), lagMs);
     this.pool.add(frame.assignTasks);
     for (const { token, reason } of frame.cancelTasks) this.pool.cancel(token, reason);
     this.#balancerDrain = frame.drain ?? this.#balancerDrain;
@@ -112,6 +116,8 @@ export class Session {
     this.#ackedAt = performance.now();
     this.#cancelTimeout?.();
     this.#ticker = setInterval(() => this.#tick(), heartbeatMs(ack) / TICKS_PER_HEARTBEAT);
+    const interval = heartbeatMs(ack);
+    this.pool.mayStart = () => this.#contact.isSure(interval);
     this.pool.beginSession(ack);
     this.hooks.onAck(ack);
     this.#outbox.wake();
@@ -127,6 +133,7 @@ export class Session {
     const frame = create(WorkRequestSchema);
     if (this.#phase === "connecting") {
       this.#phase = "registering";
+      this.#contact = new Contact();
       frame.register = this.hooks.register();
     } else if (!this.#fill(frame)) {
       if (this.#balancerDrain && this.pool.held === 0) this.#close();

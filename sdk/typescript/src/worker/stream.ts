@@ -13,6 +13,8 @@ import { readToken } from "../token.js";
 export interface Dialer {
   /** `frames` is first read when the connection is open. */
   work(frames: AsyncIterable<WorkRequest>, signal: AbortSignal): AsyncIterable<WorkResponse>;
+  /** How long ago another thread read the latest frame, if it has kept the session alive since. */
+  lagMs?: number;
   close?(): Promise<unknown>;
 }
 
@@ -44,7 +46,7 @@ export interface RelayRequest {
 
 export type RelayEvent =
   | { kind: "open" | "end" }
-  | { kind: "frame"; frame: WorkResponse }
+  | { kind: "frame"; frame: WorkResponse; readAt: number }
   | ({ kind: "error" } & Pick<NoVerdict, "code" | "reason" | "message">);
 
 /** Holds the stream on a thread that sends heartbeats while this one is blocked; see relay.ts. */
@@ -59,6 +61,7 @@ export function threadDialer(endpoint: Endpoint, stallTimeout: number): Dialer {
     async *work(frames, signal) {
       const token = await abortable(readToken(endpoint.token), signal);
       const { port1: near, port2: port } = new MessageChannel();
+      let sentAt = Date.now();
       const scope = new Scope(signal, crashed.signal);
       try {
         thread.postMessage({ endpoint: { ...endpoint, token }, stallTimeout, port } satisfies RelayRequest, [
@@ -67,8 +70,12 @@ export function threadDialer(endpoint: Endpoint, stallTimeout: number): Dialer {
         for await (const [event] of on(near, "message", { signal: scope.signal }) as AsyncIterable<
           [RelayEvent]
         >) {
-          if (event.kind === "frame") yield event.frame;
-          else if (event.kind === "open") forward(frames, near).catch((error) => scope.abort(error));
+          if (event.kind === "frame") {
+            const lagMs = Math.max(Date.now() - event.readAt, 0);
+            this.lagMs = Date.now() - sentAt < stallTimeout ? lagMs : 0;
+            yield event.frame;
+          } else if (event.kind === "open")
+            forward(frames, near, () => (sentAt = Date.now())).catch((error) => scope.abort(error));
           else if (event.kind === "error") throw new NoVerdict(event.code, event.reason, event.message);
           else return;
         }
@@ -81,7 +88,14 @@ export function threadDialer(endpoint: Endpoint, stallTimeout: number): Dialer {
   };
 }
 
-async function forward(frames: AsyncIterable<WorkRequest>, port: MessagePort): Promise<void> {
-  for await (const frame of frames) port.postMessage(frame);
+async function forward(
+  frames: AsyncIterable<WorkRequest>,
+  port: MessagePort,
+  onSent: () => void,
+): Promise<void> {
+  for await (const frame of frames) {
+    port.postMessage(frame);
+    onSent();
+  }
   port.postMessage(null);
 }

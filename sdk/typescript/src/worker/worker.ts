@@ -10,6 +10,7 @@ import { onlyNames } from "../names.js";
 import { captureConsole } from "./console.js";
 import { Executor, type Equipment } from "./executor.js";
 import type { WorkerHandler } from "./handler.js";
+import { lend } from "./lend.js";
 import { Offer, type HandlerOptions, type Middleware } from "./offer.js";
 import { settingsOf, WORKER_NAMES, type Settings, type WorkerOptions } from "./options.js";
 import { Pool } from "./pool.js";
@@ -56,6 +57,7 @@ export class Worker {
   readonly #blobs: Blobs;
   readonly #lendClient: () => Client;
   #client?: Client;
+  #closeClient?: () => void;
   #running?: Promise<void>;
 
   /** Throws if an option is invalid. It does not connect before `run`. */
@@ -64,8 +66,11 @@ export class Worker {
     this.#uploads = new Channel(this.#settings.endpoint);
     this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
     const { logger, maxInMemory, fetch, tracing } = options;
-    this.#lendClient = () =>
-      (this.#client ??= grpcClient(this.#settings.endpoint, { logger, maxInMemory, fetch, tracing }));
+    this.#lendClient = () => {
+      this.#client ??= grpcClient(this.#settings.endpoint, { logger, maxInMemory, fetch, tracing });
+      this.#closeClient ??= lend(this.#client);
+      return this.#client;
+    };
   }
 
   /** The ID under which the worker registers. */
@@ -176,7 +181,7 @@ export class Worker {
     } finally {
       if (processes) await processes.close();
       for (const cleanup of cleanups) cleanup();
-      this.#client?.close();
+      this.#closeClient?.();
     }
   }
 }

@@ -1,9 +1,17 @@
 import { fork, type ChildProcess } from "node:child_process";
 import type { Readable } from "node:stream";
 import { messageOf } from "../../causes.js";
-import { EVENTS_FD, eventReader, GUARD_FD, type Event, type Order, type Role } from "./messages.js";
+import { after } from "../../time.js";
+import {
+  EVENTS_FD,
+  eventReader,
+  GUARD_FD,
+  ROLE_VARIABLE,
+  type Event,
+  type Order,
+  type Role,
+} from "./messages.js";
 
-const START_MS = 120_000;
 const EXIT_MS = 2000;
 /** How long the pipes of a dead process are read, if another process keeps them open. */
 const CLOSE_MS = 500;
@@ -36,29 +44,29 @@ export class Child {
   #stderr = "";
   #exceeded = "";
   #trouble = "";
-  #killTimer?: NodeJS.Timeout;
+  #cancelKill?: () => void;
   #exited = false;
 
-  constructor(role: Role) {
+  constructor(role: Role, startTimeout: number) {
+    // In a bundle, "./main.js" is missing, or is the user's program, which would start processes of its own.
+    if (!import.meta.url?.endsWith("/worker/processes/child.js"))
+      throw new Error("processes needs the files of @reparto/sdk, which is bundled: mark it as external");
     const heap = role.maxMemory ? [`--max-old-space-size=${Math.ceil(role.maxMemory / 2 ** 20)}`] : [];
-    this.#process = fork(
-      new URL("./main.js", import.meta.url),
-      [JSON.stringify(role), ...process.argv.slice(2)],
-      {
-        // In a group of its own, it does not get the terminal's Ctrl-C, and can be killed with its children.
-        detached: HAS_GROUPS,
-        execArgv: [...heap, ...inheritedFlags()],
-        serialization: "advanced",
-        stdio: ["ignore", "inherit", "pipe", "ipc", "pipe", "pipe"],
-      },
-    );
+    this.#process = fork(new URL(role.module), process.argv.slice(2), {
+      // In a group of its own, it does not get the terminal's Ctrl-C, and can be killed with its children.
+      detached: HAS_GROUPS,
+      execArgv: [...heap, `--import=${new URL("./main.js", import.meta.url)}`, ...inheritedFlags()],
+      env: { ...process.env, [ROLE_VARIABLE]: JSON.stringify(role) },
+      serialization: "advanced",
+      stdio: ["ignore", "inherit", "pipe", "ipc", "pipe", "pipe"],
+    });
     this.ended = this.#end();
     this.ready = new Promise((resolve) => {
       this.onEvent = () => resolve(true);
       void this.ended.then(() => resolve(false));
     });
-    const timer = setTimeout(() => this.#killFor(`it was not ready after ${START_MS} ms`), START_MS);
-    void this.ready.then(() => clearTimeout(timer));
+    const trouble = `it was not ready after ${startTimeout} ms (startTimeout)`;
+    void this.ready.then(after(startTimeout, () => this.#killFor(trouble)));
     this.#read(role);
   }
 
@@ -75,8 +83,13 @@ export class Child {
 
   /** Replaces the time of an earlier call. */
   killAfter(ms: number): void {
-    clearTimeout(this.#killTimer);
-    if (!this.#exited) this.#killTimer = setTimeout(() => this.#kill(), ms);
+    this.spare();
+    if (!this.#exited) this.#cancelKill = after(ms, () => this.#kill());
+  }
+
+  /** Undoes `killAfter`. */
+  spare(): void {
+    this.#cancelKill?.();
   }
 
   #killFor(trouble: string): void {
@@ -128,7 +141,7 @@ export class Child {
     });
     this.#kill(); // the programs that it has started
     this.#exited = true;
-    clearTimeout(this.#killTimer);
+    this.spare();
     let timer: NodeJS.Timeout | undefined;
     await Promise.race([
       closed,

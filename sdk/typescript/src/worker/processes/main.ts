@@ -1,8 +1,7 @@
-// The program of a child process. It guards the process, and then runs the user's module.
+// Node loads this into a child process before the user's module. It guards the process.
 
-import { fileURLToPath } from "node:url";
 import { Worker as Thread } from "node:worker_threads";
-import { GUARD_FD, ROLE, type Role } from "./messages.js";
+import { GUARD_FD, ROLE, ROLE_VARIABLE, type Role } from "./messages.js";
 
 const MEMORY_MS = 20;
 
@@ -16,10 +15,15 @@ const GUARD = `
   if (maxMemory)
     setInterval(() => process.memoryUsage.rss() > maxMemory && parent.write("!", die), ${MEMORY_MS});`;
 
-const role: Role = JSON.parse(process.argv[2]!);
-// A service manager signals all processes of a service. The parent drains, and then ends this one.
-for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
-new Thread(GUARD, { eval: true, execArgv: [], env: {}, workerData: role.maxMemory }).unref();
-Object.assign(globalThis, { [ROLE]: role });
-process.argv.splice(1, 2, fileURLToPath(role.module));
-await import(role.module);
+// A thread of the program loads this file again, and finds no variable.
+const variable = process.env[ROLE_VARIABLE];
+if (variable) {
+  const role: Role = JSON.parse(variable);
+  delete process.env[ROLE_VARIABLE];
+  process.execArgv = process.execArgv.filter((flag) => flag !== `--import=${import.meta.url}`);
+  // A service manager signals all processes of a service. The parent drains, and then ends this one.
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
+  new Thread(GUARD, { eval: true, execArgv: [], env: {}, workerData: role.maxMemory }).unref();
+  Object.assign(globalThis, { [ROLE]: role });
+  process.channel?.ref(); // the module may call run() without awaiting anything
+}

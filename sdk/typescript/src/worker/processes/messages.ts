@@ -14,6 +14,9 @@ export const GUARD_FD = 5;
 /** The key on `globalThis` of a child's {@link Role}. The program may use another copy of the SDK. */
 export const ROLE = Symbol.for("reparto.child");
 
+/** The variable that brings the role to a child, which removes it. */
+export const ROLE_VARIABLE = "REPARTO_CHILD_ROLE";
+
 export interface Role {
   module: string;
   /** The functions of the worker that the child serves. */

@@ -2,6 +2,7 @@ import { isAbsolute } from "node:path";
 import { pathToFileURL } from "node:url";
 import { integer, quote } from "../../check.js";
 import { onlyNames } from "../../names.js";
+import { milliseconds, type Duration } from "../../time.js";
 
 const UNITS = { kB: 1e3, MB: 1e6, GB: 1e9, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 };
 
@@ -20,13 +21,17 @@ export interface ProcessOptions {
    * task fails with MEMORY_EXCEEDED. Programs that a handler starts don't count. Default or 0: no limit.
    */
   maxMemory?: number | `${number}${keyof typeof UNITS}`;
+  /** How long a cancelled handler may clean up before its process is killed. Default or 0: half a second. */
+  cleanupTimeout?: Duration;
+  /** How long a process may take until it is ready for tasks. Default or 0: 2 minutes. */
+  startTimeout?: Duration;
 }
 
 export type ProcessSettings = ReturnType<typeof processSettingsOf>;
 
 const checkNames = onlyNames<ProcessOptions>(
   "processes",
-  { module: true, maxTasks: true, maxMemory: true },
+  { module: true, maxTasks: true, maxMemory: true, cleanupTimeout: true, startTimeout: true },
   { count: "set the worker's slots, each of which is a process" },
 );
 
@@ -38,6 +43,8 @@ export function processSettingsOf(options: ProcessOptions) {
     module: moduleOf(String(options.module)),
     maxTasks: integer("maxTasks", options.maxTasks ?? 0, 0, Number.MAX_SAFE_INTEGER) || Infinity,
     maxMemory: bytesOf(options.maxMemory ?? 0),
+    cleanupTimeout: milliseconds("cleanupTimeout", options.cleanupTimeout) || 500,
+    startTimeout: milliseconds("startTimeout", options.startTimeout) || 120_000,
   };
 }
 

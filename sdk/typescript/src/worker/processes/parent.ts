@@ -28,6 +28,8 @@ export function serveParent(role: Role, settings: Settings, equipment: Equipment
 /** The parent, as a child sees it. It sends one job at a time. */
 class Parent implements Host, Sink {
   limits = { payload: 0, minBlob: Infinity };
+  readonly #signalled = new AbortController();
+  readonly stopping = this.#signalled.signal;
   readonly #executor: Executor;
   readonly #stragglers: Stragglers;
   /** The calls of `emit` that the parent has not confirmed. */
@@ -48,6 +50,7 @@ class Parent implements Host, Sink {
     if (this.settings.catchRejections)
       catchStrays((owner) => owner === this.#job?.owner && !this.#job.answer);
     if (this.settings.captureConsole) captureConsole();
+    for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => this.#signalled.abort());
     process.on("message", (order: Order) => this.#obey(order));
     writeEvent({ kind: "ready" });
   }
@@ -58,7 +61,7 @@ class Parent implements Host, Sink {
     for (const { resolve } of this.#emits.clear()) resolve(); // the parent has their items
     const { maxMemory } = this.settings.processes!;
     const tooLarge = maxMemory > 0 && process.memoryUsage.rss() > maxMemory;
-    const spent = tooLarge || !!job.cancelled || outcome.failure?.reason === "PANIC";
+    const spent = tooLarge || outcome.failure?.reason === "PANIC";
     writeEvent({ kind: "outcome", outcome, spent });
   }
 

@@ -1,6 +1,6 @@
 import { abortable, onAbort, pause } from "../../abort.js";
 import { messageOf } from "../../causes.js";
-import { backoff } from "../../time.js";
+import { after, backoff } from "../../time.js";
 import { giveBack } from "../failure.js";
 import { Task, type Cancelled } from "../handler.js";
 import type { Host, Job } from "../job.js";
@@ -10,8 +10,8 @@ import { failureFor, reportFailure } from "../report.js";
 import { Child, type ProcessDied } from "./child.js";
 import type { Event, Role } from "./messages.js";
 
-/** How long a cancelled handler may clean up before its process is killed. */
-const GRACE_MS = 500;
+/** The share of an attempt's time that a job may lose by waiting for a process. */
+const WAITING_SHARE = 0.1;
 const LONGEST_RESTART_MS = 10_000;
 
 /** A job, from its start in the pool until its outcome. */
@@ -21,6 +21,8 @@ interface Turn {
   child?: Child;
   /** The child has begun the job. */
   started?: boolean;
+  /** Ends the timer that gives a waiting job back. */
+  cancelWait?: () => void;
 }
 
 /** What the pool knows of a process. */
@@ -73,12 +75,19 @@ export class Processes {
     const turn: Turn = { job, host };
     this.#waiting.add(turn);
     onAbort(job.signal, (cause) => {
+      turn.cancelWait?.();
       if (this.#waiting.delete(turn)) return host.finish(job, { failure: failureFor(job, cause) });
       if (job.answer) return;
       turn.child?.send({ kind: "cancel", reason: (cause as Cancelled).reason });
-      turn.child?.killAfter(GRACE_MS);
+      turn.child?.killAfter(this.settings.processes!.cleanupTimeout);
     });
     this.#assign();
+    const attemptMs = Number(job.assigned.attemptRemainingMs);
+    if (!attemptMs || !this.#waiting.has(turn)) return;
+    turn.cancelWait = after(attemptMs * WAITING_SHARE, () => {
+      if (this.#waiting.delete(turn))
+        host.finish(job, { failure: failureFor(job, giveBack("no process is ready")) });
+    });
   }
 
   /** Starts one process after another for a slot. The callbacks get the fate of the first. */
@@ -100,7 +109,7 @@ export class Processes {
 
   /** Runs one process until it ends. Rejects if it was of no use. */
   async #live(onReady: () => void): Promise<void> {
-    const child = new Child(this.#role);
+    const child = new Child(this.#role, this.settings.processes!.startTimeout);
     const state: Use = { tasks: 0 };
     this.#children.set(child, state);
     const ready = await child.ready;
@@ -125,6 +134,9 @@ export class Processes {
     for (const turn of this.#waiting) {
       const [child] = this.#idle;
       if (!child) return;
+      if (turn.host.hold?.(turn.job, () => this.#assign())) continue;
+      turn.cancelWait?.();
+      turn.job.begun = true;
       this.#idle.delete(child);
       this.#waiting.delete(turn);
       this.#children.get(child)!.turn = turn;
@@ -158,7 +170,8 @@ export class Processes {
       case "progress":
         return host.sinkOf(job).progress(event.percent, event.message);
       case "outcome":
-        this.#release(child, event.spent || !!job.cancelled);
+        child.spare();
+        this.#release(child, event.spent);
         host.finish(job, event.outcome);
         this.#assign();
     }

@@ -10,6 +10,7 @@ import {
   json,
   outboxRow,
   Retry,
+  Snooze,
   TaskFailed,
   TaskFateUnknown,
   Worker,
@@ -34,7 +35,11 @@ function released(task, value, signal) {
   });
 }
 
+class ExamError extends Error {}
+
 const actions = {
+  typed: ({ message }) => Promise.reject(new ExamError(message)),
+  snooze: ({ after_ms }) => Promise.reject(new Snooze(after_ms)),
   return: ({ value }) => value,
   big: ({ n }) => "x".repeat(n),
   echo_metadata: (_, task) => json(task.metadata),
@@ -118,6 +123,7 @@ function describe(error) {
     code,
     reason,
     message,
+    error_type: error.errorType,
     retry_after_ms: retryAfter,
   };
 }

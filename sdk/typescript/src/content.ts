@@ -1,4 +1,5 @@
 import { isWellFormed } from "./check.js";
+import type { EnqueueOptions } from "./client/options.js";
 import { warnOnce } from "./doubts.js";
 import { parseJson } from "./json.js";
 import type { Logger } from "./log.js";
@@ -15,6 +16,12 @@ export function text(value: string | number | bigint | boolean): string {
   return String(value);
 }
 
+/** Options for the tasks of a function, where a call does not set them. `submit` has no `backoff`. */
+export type FunctionDefaults = Pick<
+  EnqueueOptions,
+  "maxAttempts" | "attemptTimeout" | "priority" | "backoff"
+>;
+
 /** A function whose payloads and results are JSON; see {@link defineFunction}. */
 export interface TypedFunction<In, Out> {
   readonly name: string;
@@ -22,13 +29,21 @@ export interface TypedFunction<In, Out> {
   readonly input?: (value: unknown) => In;
   /** Checks the result in `result.json()`. */
   readonly output?: (value: unknown) => Out;
+  readonly defaults?: FunctionDefaults;
 }
 
 const checkParsers = onlyNames<Partial<TypedFunction<unknown, unknown>>>("defineFunction", {
   name: true,
   input: true,
   output: true,
+  defaults: true,
 });
+
+const checkDefaults = onlyNames<FunctionDefaults>(
+  "defaults",
+  { maxAttempts: true, attemptTimeout: true, priority: true, backoff: true },
+  { timeout: "did you mean attemptTimeout?" },
+);
 
 /**
  * Declares the types of a function, for clients and workers to share. Pass it instead of a name:
@@ -44,6 +59,7 @@ export function defineFunction<In, Out>(
   parsers?: Omit<TypedFunction<In, Out>, "name">,
 ): TypedFunction<In, Out> {
   checkParsers(parsers);
+  checkDefaults(parsers?.defaults);
   return { ...parsers, name };
 }
 

@@ -16,14 +16,17 @@ export class TaskFailed extends Error {
   readonly reason: Reason;
   /** The handler asked for another attempt, but none was left. */
   readonly retry: boolean;
+  /** The class of the handler's error, such as `TypeError`. Empty if there is none. */
+  readonly errorType: string;
 
   constructor(
-    failure: { reason: Reason; message: string; retry?: boolean },
+    failure: { reason: Reason; message: string; retry?: boolean; errorType?: string },
     readonly taskId: string,
   ) {
     super(failure.message || failure.reason);
     this.reason = failure.reason;
     this.retry = failure.retry ?? false;
+    this.errorType = failure.errorType ?? "";
   }
 }
 

@@ -13,6 +13,7 @@ export {
   Cancelled,
   Fail,
   Retry,
+  Snooze,
   type Context,
   type Handler,
   type RetryOptions,
@@ -20,6 +21,7 @@ export {
   type WorkerContext,
   type WorkerHandler,
 } from "./worker/handler.js";
+export type { StartHook } from "./worker/hooks.js";
 export type { Input } from "./worker/inputs.js";
 export type { ErrorMatcher, HandlerOptions, Middleware } from "./worker/offer.js";
 export type { WorkerOptions } from "./worker/options.js";

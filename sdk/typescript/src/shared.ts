@@ -24,7 +24,14 @@ export type {
 export { outboxRow, outboxSql, type OutboxRow } from "./client/outbox.js";
 export type { Outcome } from "./client/outcomes.js";
 export type { OutputItem, OutputKind } from "./client/output-item.js";
-export { defineFunction, text, type Content, type Data, type TypedFunction } from "./content.js";
+export {
+  defineFunction,
+  text,
+  type Content,
+  type Data,
+  type FunctionDefaults,
+  type TypedFunction,
+} from "./content.js";
 export { NotAllEnqueued, NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
 export { json } from "./json.js";
 export type { Logger } from "./log.js";

@@ -61,6 +61,7 @@ await new Worker({
   processes: { module: import.meta.url, ...processes },
   onError: (error, task) => say(`onError ${task.function} ${error.reason}`),
 })
+  .onStart(() => () => say(`${process.pid} has cleaned up`))
   .use(async (task, _, next) => (task.metadata.wrap ? `[${await next()}]` : next()))
   .task("pid", () => `${process.pid}`)
   .task("obey", (task, { signal }) => (say(`${task.id} runs in ${process.pid}.`), once(signal, "abort")))

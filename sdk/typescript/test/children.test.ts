@@ -127,6 +127,7 @@ test("payloads, inputs, middleware and errors work in a child, which maxTasks re
   expect((await c.submit("echo", new Uint8Array(2 << 20))).size).toBe(2 << 20);
   expect([first, `${w.child.pid}`]).not.toContain((await c.submit("pid", "")).text());
   await gone([Number(first)]);
+  await w.prints(`${first} has cleaned up`);
 });
 
 test("a trace continues in a child, and has the attempt of one that crashed", async () => {

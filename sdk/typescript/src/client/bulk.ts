@@ -18,10 +18,12 @@ export interface BulkResult {
   ordered: number;
 }
 
-/** The failed tasks of one function and reason. */
+/** The failed tasks of one function, reason and type of error. */
 export interface FailureGroup {
   function: string;
   reason: Reason;
+  /** "-" for failures without one. Absent if the balancer is too old. */
+  errorType?: string;
   tasks: number;
   /** The task that failed last. */
   last: { id: string; message: string; finishedAt: Date };
@@ -78,10 +80,24 @@ export async function failureReasons(
       await requireFilterFeatures(filter, caller);
       return caller.tasks.listFailureReasons(request, call);
     });
-    for (const { function: fn, reason, tasks, lastTaskId, lastMessage, lastTime } of page.reasons) {
+    for (const {
+      function: fn,
+      reason,
+      errorType,
+      tasks,
+      lastTaskId,
+      lastMessage,
+      lastTime,
+    } of page.reasons) {
       const last = { id: lastTaskId, message: lastMessage, finishedAt: timestampDate(lastTime!) };
-      const name = `${fn} ${reason}`;
-      const group = groups.get(name) ?? { function: fn, reason, tasks: 0, last };
+      const name = `${fn} ${reason} ${errorType}`;
+      const group = groups.get(name) ?? {
+        function: fn,
+        reason,
+        errorType: errorType || undefined,
+        tasks: 0,
+        last,
+      };
       group.tasks += Number(tasks);
       if (last.finishedAt > group.last.finishedAt) group.last = last;
       groups.set(name, group);

@@ -302,7 +302,7 @@ export class Client {
     return changeAll(this.#caller, "deleteTasks", filter, options);
   }
 
-  /** Counts the failed tasks that the filter selects, by function and reason. */
+  /** Counts the failed tasks that the filter selects, by function, reason and type of error. */
   failureReasons(filter: Filter = {}, options: CallOptions = {}): Promise<FailureReasons> {
     return failureReasons(this.#caller, filter, options);
   }

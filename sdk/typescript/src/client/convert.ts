@@ -12,6 +12,7 @@ import {
 } from "../gen/reparto/v1/task_pb.js";
 import { jsonOf } from "../json.js";
 import { milliseconds, type Duration } from "../time.js";
+import { withDefaults } from "./defaults.js";
 import { checkNames } from "./names.js";
 import type { After, EnqueueOptions, SubmitOptions, TaskOptions } from "./options.js";
 
@@ -27,7 +28,8 @@ export function parserOf<Out>(fn: string | TypedFunction<unknown, Out> | undefin
   return typeof fn === "string" ? undefined : fn?.output;
 }
 
-export function streamTask(fn: AnyFunction, payload: Uint8Array, options: SubmitOptions): StreamTask {
+export function streamTask(fn: AnyFunction, payload: Uint8Array, given: SubmitOptions): StreamTask {
+  const options = withDefaults(fn, given);
   // A literal is much faster than `create`.
   const task: StreamTask = {
     $typeName: "reparto.v1.StreamTask",
@@ -52,7 +54,8 @@ export function streamTask(fn: AnyFunction, payload: Uint8Array, options: Submit
 }
 
 /** Returns the request without its payload. */
-export function submitRequest(fn: AnyFunction, options: SubmitOptions): SubmitRequest {
+export function submitRequest(fn: AnyFunction, given: SubmitOptions): SubmitRequest {
+  const options = withDefaults(fn, given);
   const request = create(SubmitRequestSchema, {
     taskId: newId(),
     timeout: duration("timeout", options.timeout),
@@ -63,7 +66,8 @@ export function submitRequest(fn: AnyFunction, options: SubmitOptions): SubmitRe
 }
 
 /** Returns the task without its payload. */
-export function enqueueTask(fn: AnyFunction, options: EnqueueOptions): EnqueueTask {
+export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask {
+  const options = withDefaults(fn, given);
   const { backoff, onFinish } = options;
   checkNames.backoff(backoff || undefined);
   checkNames.onFinish(onFinish || undefined);

@@ -10,7 +10,7 @@ import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
   const { state, waiting, metadata } = filter;
-  const text = (name: "function" | "key" | "owner" | "workerId" | "reason" | "idPrefix") =>
+  const text = (name: "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix") =>
     string(name, filter[name] === undefined ? "" : filter[name], 1024);
   if (waiting !== undefined && waiting !== true)
     throw new TypeError(`invalid waiting ${quote(waiting)}: pass true, or leave it out`);
@@ -21,6 +21,7 @@ export function filterOf(filter: Filter): TaskFilter {
     owner: text("owner"),
     workerId: text("workerId"),
     reason: text("reason"),
+    errorType: text("errorType"),
     idPrefix: text("idPrefix"),
     enqueuedFrom: timestamp("enqueuedFrom", filter.enqueuedFrom),
     enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),
@@ -33,6 +34,7 @@ export function filterOf(filter: Filter): TaskFilter {
 export async function requireFilterFeatures(filter: TaskFilter, caller: Caller): Promise<void> {
   const { key, waiting, owner, workerId, reason, idPrefix, enqueuedFrom, enqueuedBefore, metadata } = filter;
   if (key) await caller.require("key-filter", "the option key");
+  if (filter.errorType) await caller.require("error-types", "the option errorType");
   if (waiting) await caller.require("after", "the option waiting");
   const hasMetadata = Object.keys(metadata).length > 0;
   if (owner || workerId || reason || idPrefix || enqueuedFrom || enqueuedBefore || hasMetadata)

@@ -44,7 +44,7 @@ export interface TaskInfo {
   runAt?: Date;
   finishedAt?: Date;
   /** Why a finished task has no result. */
-  failure?: { reason: Reason; message: string };
+  failure?: { reason: Reason; message: string; errorType?: string };
   /** The ID of the task that `onFinish` asked for, once this one has finished. */
   callbackId?: string;
   /** The IDs of its dependencies, if it has any. `get` has all, other calls the first 16. */
@@ -74,7 +74,7 @@ export interface Attempt {
   /** Absent while it runs. */
   endedAt?: Date;
   /** Why it has no result. `stack` says where the handler failed; end users of an app don't get it. */
-  failure?: { reason: Reason; message: string; stack?: string };
+  failure?: { reason: Reason; message: string; errorType?: string; stack?: string };
 }
 
 /** What `Client.get` knows about a task. */
@@ -111,7 +111,11 @@ export function infoOf(task: Task): TaskInfo {
     enqueuedAt: dateOf(task.enqueueTime),
     runAt: dateOf(task.runAt),
     finishedAt: dateOf(task.finishTime),
-    failure: task.failure && { reason: task.failure.reason, message: task.failure.message },
+    failure: task.failure && {
+      reason: task.failure.reason,
+      message: task.failure.message,
+      errorType: task.failure.errorType || undefined,
+    },
     callbackId: task.callbackTaskId || undefined,
     after: task.after?.taskIds,
     waiting: task.waiting?.open,
@@ -135,6 +139,7 @@ export function detailsOf(task: Task): TaskDetails {
       failure: failure && {
         reason: failure.reason,
         message: failure.message,
+        errorType: failure.errorType || undefined,
         stack: failure.stack || undefined,
       },
     })),

@@ -111,6 +111,7 @@ const FILTER: Names<Filter> = {
   owner: true,
   workerId: true,
   reason: true,
+  errorType: true,
   idPrefix: true,
   enqueuedFrom: true,
   enqueuedBefore: true,

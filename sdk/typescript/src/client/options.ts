@@ -152,6 +152,8 @@ export interface Filter {
   workerId?: string;
   /** Why the task has no result. */
   reason?: Reason;
+  /** The class of the handler's error, or "-" for failures without one. */
+  errorType?: string;
   idPrefix?: string;
   /** Enqueued at this time or later. */
   enqueuedFrom?: Date;

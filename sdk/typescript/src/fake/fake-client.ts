@@ -26,7 +26,7 @@ import { ScheduleCalls } from "./schedule-service.js";
 import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
-  "after callbacks failed-retention keep-paused key-filter keys output task-filters task-order";
+  "after callbacks error-types failed-retention keep-paused key-filter keys output task-filters task-order";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
@@ -48,7 +48,7 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", { maxPayload: true
  * await client.task("welcome", welcome).idle();
  * ```
  *
- * Unlike a balancer, it retries without a backoff, has no limits or rights, and its schedules run only by `trigger`.
+ * Unlike a balancer, it retries without waiting (a `Snooze` does wait), has no limits or rights, and its schedules run only by `trigger`.
  */
 export class FakeClient extends Client {
   /** All tasks so far, oldest first, with those of handlers and callbacks. A repeat of the same ID counts once. */
@@ -62,7 +62,7 @@ export class FakeClient extends Client {
     const { logger = defaultLogger } = options;
     const maxPayload = integer("maxPayload", options.maxPayload ?? 3 << 20, 1, 64 << 20);
     const recorded: RecordedTask[] = [];
-    const ledger = new Ledger((entry) => recorded.push(new RecordedTask(entry)));
+    const ledger = new Ledger((entry) => recorded.push(new RecordedTask(entry)), maxPayload);
     const noBlobs = createRouterTransport((router) =>
       router.rpc(PayloadService.method.prepareUpload, () => {
         throw refusal(Code.FailedPrecondition, "NO_BLOBS", "the fake has no blob store");

@@ -14,6 +14,7 @@ import {
   type EnqueueTask,
   type Failure,
 } from "../gen/reparto/v1/task_pb.js";
+import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
 import { Entry, msOf } from "./entry.js";
 import { refusal } from "./refusals.js";
@@ -31,7 +32,10 @@ export class Ledger {
   ahead = 0;
 
   /** `onAdded` gets each new task before it can run. */
-  constructor(private readonly onAdded: (entry: Entry) => void) {}
+  constructor(
+    private readonly onAdded: (entry: Entry) => void,
+    private readonly maxPayload: number,
+  ) {}
 
   get now(): number {
     return Date.now() + this.ahead;
@@ -81,16 +85,25 @@ export class Ledger {
     this.#set(entry, TaskState.RUNNING);
   }
 
-  /** A further attempt follows at once: a test should not wait for a backoff. */
+  /** A further attempt follows at once: a test should not wait for a backoff. Only a snooze waits. */
   endAttempt(entry: Entry, { result = EMPTY, failure }: Outcome): void {
     const { task } = entry;
     if (!failure) {
       task.result = Uint8Array.from(result);
       return this.#finish(entry, TaskState.SUCCEEDED);
     }
+    const snoozed = isSnooze(failure);
+    const dueAt = this.now + (Number(failure.retryAfterMs) || msOf(entry.spec.backoff?.initial));
+    if (snoozed) failure = { ...failure, reason: "SNOOZED" };
+    else task.failedAttempts++;
     Object.assign(task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
-    if (++task.failedAttempts < task.maxAttempts && failure.retry) return this.#set(entry, TaskState.QUEUED);
-    task.noRetry = failure.retry ? NoRetry.ATTEMPTS_USED : NoRetry.NOT_REQUESTED;
+    const wanted = failure.retry && task.failedAttempts < task.maxAttempts;
+    if (wanted && dueAt < timestampMs(task.expireTime!)) {
+      if (snoozed) task.runAt = timestampFromMs(dueAt);
+      return this.#set(entry, snoozed ? TaskState.SCHEDULED : TaskState.QUEUED);
+    }
+    if (wanted) task.noRetry = NoRetry.TIME_TO_LIVE;
+    else task.noRetry = failure.retry ? NoRetry.ATTEMPTS_USED : NoRetry.NOT_REQUESTED;
     this.#finish(entry, TaskState.FAILED, { ...failure, stack: "" });
   }
 
@@ -148,7 +161,17 @@ export class Ledger {
     for (const dependency of entry.dependencies) if (!dependency.finished) entry.open.add(dependency);
     const failed = !entry.spec.after?.always && entry.dependencies.find(({ retryable }) => retryable);
     if (failed) this.#finish(entry, TaskState.CANCELLED, this.#blame(entry, failed));
+    else if (this.#excess(entry)) this.#finish(entry, TaskState.FAILED, this.#excess(entry));
     else this.#place(entry);
+  }
+
+  /** Returns the failure of a task whose inputs are all there, and don't fit into one assignment. */
+  #excess({ spec, dependencies, open }: Entry): Failure | undefined {
+    if (open.size > 0 || spec.after?.omitResults) return undefined;
+    const size = dependencies.reduce((sum, { task }) => sum + task.result.length, spec.payload.length);
+    if (size <= this.maxPayload) return undefined;
+    const message = `its payload and inputs have ${size} bytes; maxPayload is ${this.maxPayload}: set omitResults, or join in several steps`;
+    return failureOf("NOTES_TOO_LARGE", message);
   }
 
   #place(entry: Entry): void {
@@ -166,6 +189,9 @@ export class Ledger {
         if (!dependent.open.delete(entry)) continue;
         if (entry.retryable && !dependent.spec.after?.always) {
           this.#end(dependent, TaskState.CANCELLED, this.#blame(dependent, entry));
+          ended.push(dependent);
+        } else if (this.#excess(dependent)) {
+          this.#end(dependent, TaskState.FAILED, this.#excess(dependent));
           ended.push(dependent);
         } else if (dependent.open.size === 0) this.#place(dependent);
       }

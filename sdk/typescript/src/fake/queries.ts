@@ -62,6 +62,7 @@ function matches(filter: TaskFilter, { task, open }: Entry): boolean {
     [filter.owner, task.owner],
     [filter.workerId, task.attempts.at(-1)?.workerId],
     [filter.reason, task.failure?.reason],
+    [filter.errorType, task.failure && (task.failure.errorType || "-")],
     [filter.waiting, open.size > 0],
   ];
   const enqueued = timeMs(task.enqueueTime);
@@ -79,10 +80,11 @@ export function failureReasonsOf(ledger: Ledger, filter: TaskFilter | undefined)
   for (const { task } of select(ledger, filter, TaskOrder.FINISHED)) {
     if (task.state !== TaskState.FAILED) continue;
     const { reason, message } = task.failure!;
-    const name = `${task.function} ${reason}`;
+    const errorType = task.failure!.errorType || "-";
+    const name = `${task.function} ${reason} ${errorType}`;
     const last = { lastTime: task.finishTime, lastTaskId: task.taskId, lastMessage: message };
     if (!groups.has(name))
-      groups.set(name, create(FailureReasonSchema, { function: task.function, reason, ...last }));
+      groups.set(name, create(FailureReasonSchema, { function: task.function, reason, errorType, ...last }));
     groups.get(name)!.tasks++;
   }
   return [...groups.values()];

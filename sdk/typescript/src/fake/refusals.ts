@@ -1,10 +1,14 @@
 // What the fake refuses, as a balancer does.
 
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { quote } from "../check.js";
 import type { Reason } from "../errors.js";
 import { ErrorInfoSchema } from "../gen/error_details_pb.js";
 import type { EnqueueTask } from "../gen/reparto/v1/task_pb.js";
+import { msOf } from "./entry.js";
+
+const YEAR_MS = 365 * 86_400_000;
 
 /** Returns an error as a balancer sends it. */
 export function refusal(code: Code, reason: Reason, message: string): ConnectError {
@@ -48,6 +52,18 @@ export function checkTask(task: EnqueueTask, maxPayload: number): void {
       "AFTER",
       "invalid after.pipe: it needs one dependency, and no payload, always or omitResults",
     );
+}
+
+/** Throws if a balancer with its default limits would refuse a time of this stored task. */
+export function checkTimes(task: EnqueueTask, now: number): void {
+  const start = Math.max(task.runAt ? timestampMs(task.runAt) : now + msOf(task.delay), now);
+  const life = task.expireTime ? timestampMs(task.expireTime) - start : msOf(task.timeToLive);
+  if (start - now > YEAR_MS)
+    throw invalid(task.runAt ? "RUN_AT" : "DELAY", "the task must start within a year");
+  if (life > YEAR_MS)
+    throw invalid(task.expireTime ? "EXPIRE_TIME" : "TIME_TO_LIVE", "the task may live for at most a year");
+  if (task.expireTime && life <= 0)
+    throw invalid("EXPIRE_TIME", "invalid expiresAt: pass a time after the task may first run");
 }
 
 function checkFunction(reason: Reason, name: string): void {

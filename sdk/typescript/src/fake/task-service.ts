@@ -21,10 +21,11 @@ import { msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
 import { detailed, failureReasonsOf, listed, select } from "./queries.js";
-import { checkTask, invalid, refusal } from "./refusals.js";
+import { checkTask, checkTimes, invalid, refusal } from "./refusals.js";
 import { changed, readOutput, watchTasks } from "./streams.js";
 
 const SUBMIT_MS = 300_000;
+const LONGEST_SUBMIT_MS = 86_400_000;
 
 export class TaskCalls {
   /** The functions whose missing handler was logged. */
@@ -65,6 +66,7 @@ export class TaskCalls {
 
   #enqueue(task: EnqueueTask): Entry {
     checkTask(task, this.handlers.limits.payload);
+    checkTimes(task, this.ledger.now);
     return this.ledger.enqueue(task);
   }
 
@@ -85,6 +87,8 @@ export class TaskCalls {
     const fields = { taskId, function: name, payload, metadata, key, priority, maxAttempts, attemptTimeout };
     const spec = create(EnqueueTaskSchema, { ...fields, timeToLive });
     checkTask(spec, this.handlers.limits.payload);
+    if (msOf(timeToLive) > LONGEST_SUBMIT_MS)
+      throw invalid("TIMEOUT", "invalid timeout: pass at most 24 hours");
     if (request.failFast && !this.handlers.workerFor(name))
       throw refusal(Code.Unavailable, "NO_WORKER", `no handler offers ${quote(name)}`);
     const entry = this.ledger.submit(spec);

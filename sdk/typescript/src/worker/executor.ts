@@ -8,6 +8,7 @@ import { NoVerdict } from "../errors.js";
 import type { Download } from "../gen/reparto/v1/payload_pb.js";
 import { jsonOf } from "../json.js";
 import { withConsole } from "./console.js";
+import { errorTypeOf } from "./error-type.js";
 import { giveBack, overLimit, tooLarge } from "./failure.js";
 import { Cancelled, Fail, Retry, Task } from "./handler.js";
 import { Input } from "./inputs.js";
@@ -140,7 +141,7 @@ export class Executor {
     void callOnError(this.settings, error, task);
     if (job.answer) return;
     const failure = failureFor(job, new Fail("PANIC", `${kind}: ${messageOf(error)}`));
-    if (!job.cancelled) failure.stack = stackOf(error);
+    if (!job.cancelled) Object.assign(failure, { stack: stackOf(error), errorType: errorTypeOf(error) });
     this.host.finish(job, { failure });
     job.cancel(new Cancelled("PANIC"));
   }

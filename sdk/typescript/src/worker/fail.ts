@@ -53,3 +53,19 @@ export class Retry extends Fail {
     this.after = milliseconds("after", options.after);
   }
 }
+
+/**
+ * Throw it to run the task again after a time, without using one of its `maxAttempts`. If the task would expire
+ * before that, it fails with SNOOZED.
+ */
+export class Snooze extends Retry {
+  override name = "Snooze";
+
+  constructor(duration: Duration) {
+    const after = Math.max(milliseconds("duration", duration), 1);
+    super(`snoozed for ${typeof duration === "string" ? duration : `${after}ms`}`, {
+      after,
+      reason: "CANCELLED",
+    });
+  }
+}

@@ -3,7 +3,8 @@ import { messageOf, unwrap } from "../causes.js";
 import { FailureSchema, type Failure } from "../gen/reparto/v1/task_pb.js";
 import { milliseconds } from "../time.js";
 import { cut } from "./cut.js";
-import { Cancelled, Fail, Retry } from "./handler.js";
+import { errorTypeOf } from "./error-type.js";
+import { Cancelled, Fail, Retry, Snooze } from "./handler.js";
 import { stackOf } from "./stack.js";
 
 /** Converts anything that a handler throws. It never throws. */
@@ -14,7 +15,8 @@ export function failureOf(thrown: unknown): Failure {
     return create(FailureSchema, {
       reason: cut(messageOf(verdict?.reason || "HANDLER_ERROR"), 128),
       message,
-      stack: thrown instanceof Cancelled ? "" : stackOf(thrown),
+      stack: thrown instanceof Cancelled || verdict instanceof Snooze ? "" : stackOf(thrown),
+      errorType: verdict instanceof Snooze ? "" : errorTypeOf(thrown),
       retry: verdict instanceof Retry,
       retryAfterMs: verdict instanceof Retry ? BigInt(milliseconds("after", verdict.after)) : 0n,
     });
@@ -31,6 +33,11 @@ export function isUnexpected(thrown: unknown): boolean {
   } catch {
     return true;
   }
+}
+
+/** Reports whether an answer puts its task off. */
+export function isSnooze(failure: Failure | undefined): boolean {
+  return failure?.reason === "CANCELLED" && failure.retry && failure.retryAfterMs > 0n;
 }
 
 /** Returns the outermost Fail or Retry. Of several side by side, a Fail wins, and then the longest wait. */

@@ -5,7 +5,7 @@ import { type Reason } from "../errors.js";
 import { Fail } from "./fail.js";
 import { childId, type Input } from "./inputs.js";
 
-export { Fail, Retry, type RetryOptions } from "./fail.js";
+export { Fail, Retry, Snooze, type RetryOptions } from "./fail.js";
 
 const NO_INPUTS: readonly Input[] = Object.freeze([]);
 

@@ -5,6 +5,7 @@ import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
 import type { TaskSpan } from "../tracing.js";
 import { cut } from "./cut.js";
+import { isSnooze } from "./failure.js";
 import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
 import type { Stragglers } from "./stragglers.js";
@@ -83,7 +84,7 @@ export class Job {
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
     this.output?.end();
-    this.span?.end({ reason: failure?.reason });
+    this.span?.end({ reason: isSnooze(failure) ? undefined : failure?.reason });
   }
 }
 

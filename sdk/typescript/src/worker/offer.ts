@@ -79,7 +79,7 @@ export class Offer {
   failure(thrown: unknown, attempt: number): Failure {
     const failure = failureOf(thrown);
     failure.retry ||= this.#matchers.length > 0 && isUnexpected(thrown) && this.#matches(thrown);
-    if (failure.retry && !failure.retryAfterMs && this.#waitAfter)
+    if (failure.retry && !failure.retryAfterMs && failure.reason !== "CANCELLED" && this.#waitAfter)
       failure.retryAfterMs = BigInt(this.#waitAfter(attempt));
     return failure;
   }

@@ -1,5 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { EMPTY } from "../content.js";
+import { warnOnce } from "../doubts.js";
 import {
   RunningTaskSchema,
   type Ack,
@@ -11,9 +12,10 @@ import {
   type WorkRequest,
 } from "../gen/reparto/v1/worker_pb.js";
 import { protectBuffer } from "../grpc/shared-buffer.js";
+import type { Logger } from "../log.js";
 import { Queue } from "../queue.js";
 import { Table } from "../table.js";
-import { failureOf, tooLarge } from "./failure.js";
+import { failureOf, isSnooze, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput } from "./output.js";
@@ -49,13 +51,14 @@ export class Pool implements Host {
   #running = 0;
   #unfinished = 0;
   #keepsAnswers = true;
+  #snoozes = false;
   #turnEndsAt?: number;
   #starting = false;
   #stopped?: Cancelled;
 
   /** `run` starts a job, and must lead to a call of `finish`. */
   constructor(
-    readonly size: { slots: number; capacity: number },
+    readonly size: { slots: number; capacity: number; logger: Logger },
     private readonly stragglers: Stragglers,
     run: (job: Job) => void,
   ) {
@@ -139,6 +142,11 @@ export class Pool implements Host {
     const ran = job.state === "running";
     this.#onHold.delete(job);
     job.finish(outcome);
+    if (!this.#snoozes && isSnooze(outcome.failure)) {
+      const message =
+        "the balancer is too old for a snooze, and assigns the task again within 10 s: update it";
+      warnOnce("snooze", message, this.size.logger);
+    }
     this.#unfinished--;
     this.#finished.push(job);
     this.onChange();
@@ -210,6 +218,7 @@ export class Pool implements Host {
   beginSession(ack: Ack): void {
     this.limits = limitsOf(ack.limits);
     this.#keepsAnswers = ack.acknowledgesResults;
+    this.#snoozes = ack.snoozes;
     this.#finished = new Queue();
     for (const job of this.#jobs.values()) {
       job.output?.rewind();
@@ -303,6 +312,8 @@ function overhead({ taskId, resultRef, failure }: TaskResult): number {
     60 +
     taskId.length +
     resultRef.length +
-    (failure ? 40 + Buffer.byteLength(failure.reason + failure.message + failure.stack) : 0)
+    (failure
+      ? 44 + Buffer.byteLength(failure.reason + failure.message + failure.stack + failure.errorType)
+      : 0)
   );
 }

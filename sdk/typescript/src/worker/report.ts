@@ -2,7 +2,7 @@
 
 import { shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
-import { failureOf, isUnexpected } from "./failure.js";
+import { failureOf, isSnooze, isUnexpected } from "./failure.js";
 import type { Task } from "./handler.js";
 import type { Job } from "./job.js";
 import type { Offer } from "./offer.js";
@@ -27,7 +27,7 @@ export function reportFailure(settings: Settings, error: unknown, task: Task): v
       `${task.function} has failed for task ${task.id}, attempt ${task.attempt}: ${stack}`,
     );
   }
-  void callOnError(settings, error, task);
+  if (settings.onError && !isSnooze(failureOf(error))) void callOnError(settings, error, task);
 }
 
 export async function callOnError({ onError, logger }: Settings, error: unknown, task: Task): Promise<void> {

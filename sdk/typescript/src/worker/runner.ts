@@ -35,6 +35,7 @@ export class Runner {
   #session?: Session;
   /** The worker is registered at this moment. */
   connected = false;
+  onRegistered = () => {};
 
   constructor(
     private readonly settings: Settings,
@@ -153,6 +154,7 @@ export class Runner {
   #onAck(ack: Ack): void {
     const { id, endpoint, logger } = this.settings;
     this.connected = true;
+    this.onRegistered();
     this.#watchdog.heartbeatMs = heartbeatMs(ack);
     logger.info(`worker ${id} is registered at ${nameOf(endpoint)} for ${this.#watchdog.names.join(", ")}`);
   }

@@ -10,6 +10,7 @@ import { onlyNames } from "../names.js";
 import { captureConsole } from "./console.js";
 import { Executor, type Equipment } from "./executor.js";
 import type { WorkerHandler } from "./handler.js";
+import { Hooks, type StartHook } from "./hooks.js";
 import { lend } from "./lend.js";
 import { Offer, type HandlerOptions, type Middleware } from "./offer.js";
 import { settingsOf, WORKER_NAMES, type Settings, type WorkerOptions } from "./options.js";
@@ -56,6 +57,17 @@ export class Worker {
   readonly #uploads: Channel;
   readonly #blobs: Blobs;
   readonly #lendClient: () => Client;
+  readonly #hooks: Hooks;
+  #onRegistered = () => {};
+  #onEnded: (error: unknown) => void = () => {};
+  /**
+   * Resolves when a balancer has first accepted the worker, after its hooks and processes have started. Rejects if
+   * `run` ends before that. In a child process it never settles.
+   */
+  readonly ready = new Promise<void>((resolve, reject) => {
+    this.#onRegistered = resolve;
+    this.#onEnded = reject;
+  });
   #client?: Client;
   #closeClient?: () => void;
   #running?: Promise<void>;
@@ -63,6 +75,8 @@ export class Worker {
   /** Throws if an option is invalid. It does not connect before `run`. */
   constructor(options: WorkerOptions = {}) {
     this.#settings = settingsOf(options);
+    this.#hooks = new Hooks(this.#settings.logger);
+    this.ready.catch(() => {}); // run reports the error
     this.#uploads = new Channel(this.#settings.endpoint);
     this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
     const { logger, maxInMemory, fetch, tracing } = options;
@@ -113,6 +127,20 @@ export class Worker {
     return this;
   }
 
+  /**
+   * Adds a hook that runs before the first task, in each process that runs handlers. The function that it returns
+   * runs when that process stops. If a hook throws, `run` rejects.
+   *
+   * ```ts
+   * worker.onStart(async () => ((pool = await connect()), () => pool.end()));
+   * ```
+   */
+  onStart(hook: StartHook): this {
+    if (this.#running) throw new Error("can't add a hook now: call onStart() before run()");
+    this.#hooks.add(hook);
+    return this;
+  }
+
   /** @internal Returns the functions, with the handlers inside the middleware. */
   offers(): ReadonlyMap<string, Offer> {
     for (const offer of this.#offers.values()) offer.wrap(this.#middleware);
@@ -138,7 +166,12 @@ export class Worker {
     if (this.#offers.size === 0) throw new Error("the worker offers no function: call task() before run()");
     if (options.signal && !options.signal.addEventListener)
       throw new TypeError("invalid signal: pass an AbortSignal, or signals: true for Ctrl-C");
-    await (this.#running = this.#run(options));
+    this.#running = this.#run(options);
+    this.#running.then(
+      () => this.#onEnded(new Error("the worker stopped before it was ready")),
+      this.#onEnded,
+    );
+    await this.#running;
   }
 
   /** Takes no more tasks, finishes those that are here, and resolves when `run` ends. Never rejects. */
@@ -155,10 +188,12 @@ export class Worker {
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
     const equipment = { offers: this.offers(), blobs: this.#blobs, client: this.#lendClient };
     const role = childRole();
-    if (role) return serveParent(role, this.#settings, equipment);
+    if (role) return serveParent(role, this.#settings, equipment, this.#hooks);
     const processes = this.#settings.processes && new Processes(this.#settings, equipment.offers);
     const runnerFor = (settings: Settings, proven = false) =>
-      new Runner(settings, assemble(settings, equipment, processes), proven);
+      Object.assign(new Runner(settings, assemble(settings, equipment, processes), proven), {
+        onRegistered: this.#onRegistered,
+      });
     const runner = this.#settings.allAddresses
       ? new Runners(this.#settings, runnerFor)
       : runnerFor(this.#settings);
@@ -177,9 +212,11 @@ export class Worker {
     if (this.#settings.captureConsole) cleanups.push(captureConsole());
     try {
       if (processes) await processes.start(draining.signal);
+      else if (!this.#hooks.empty) await this.#hooks.start();
       await runner.run();
     } finally {
       if (processes) await processes.close();
+      await this.#hooks.stop();
       for (const cleanup of cleanups) cleanup();
       this.#closeClient?.();
     }

@@ -76,9 +76,9 @@ export class Child {
   }
 
   /** Asks the process to exit, and kills it if it does not. */
-  retire(): void {
+  retire(cleanupMs: number): void {
     this.send({ kind: "exit" });
-    this.killAfter(EXIT_MS);
+    this.killAfter(Math.max(EXIT_MS, cleanupMs));
   }
 
   /** Replaces the time of an earlier call. */

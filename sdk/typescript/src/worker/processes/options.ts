@@ -21,7 +21,10 @@ export interface ProcessOptions {
    * task fails with MEMORY_EXCEEDED. Programs that a handler starts don't count. Default or 0: no limit.
    */
   maxMemory?: number | `${number}${keyof typeof UNITS}`;
-  /** How long a cancelled handler may clean up before its process is killed. Default or 0: half a second. */
+  /**
+   * How long a cancelled handler may clean up before its process is killed. Stop hooks have as long, and at least
+   * 2 s. Default or 0: half a second.
+   */
   cleanupTimeout?: Duration;
   /** How long a process may take until it is ready for tasks. Default or 0: 2 minutes. */
   startTimeout?: Duration;

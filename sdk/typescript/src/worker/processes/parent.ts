@@ -3,6 +3,7 @@ import { Queue } from "../../queue.js";
 import { captureConsole } from "../console.js";
 import { Executor, type Equipment } from "../executor.js";
 import { Cancelled } from "../handler.js";
+import type { Hooks } from "../hooks.js";
 import { Job, type Host, type Outcome } from "../job.js";
 import type { Settings } from "../options.js";
 import type { Sink } from "../output.js";
@@ -17,10 +18,20 @@ export function childRole(): Role | undefined {
 }
 
 /** Runs the parent's jobs until the process ends. Any other worker of the module stays idle here. */
-export function serveParent(role: Role, settings: Settings, equipment: Equipment): Promise<never> {
+export async function serveParent(
+  role: Role,
+  settings: Settings,
+  equipment: Equipment,
+  hooks: Hooks,
+): Promise<never> {
   if (settings.processes && String([...equipment.offers.keys()]) === String(role.functions)) {
     role.functions = []; // a second worker with the same functions must not serve too
-    new Parent(settings, equipment).serve();
+    await hooks.start().catch(async (error: unknown) => {
+      console.error(error);
+      await hooks.stop();
+      process.exit(1); // also if the module would catch the error
+    });
+    new Parent(settings, equipment, hooks).serve();
   }
   return new Promise(() => {});
 }
@@ -40,6 +51,7 @@ class Parent implements Host, Sink {
   constructor(
     private readonly settings: Settings,
     equipment: Equipment,
+    private readonly hooks: Hooks,
   ) {
     this.#executor = new Executor(settings, equipment, this, new Watchdog([...equipment.offers.keys()]));
     this.#stragglers = new Stragglers(settings);
@@ -113,6 +125,7 @@ class Parent implements Host, Sink {
 
   async #exit(): Promise<void> {
     const written = (stream: NodeJS.WriteStream) => new Promise((resolve) => stream.write("", resolve));
+    await this.hooks.stop();
     await Promise.allSettled([
       this.settings.tracing?.flush(),
       written(process.stdout),

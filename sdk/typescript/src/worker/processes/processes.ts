@@ -187,7 +187,7 @@ export class Processes {
   #retire(child: Child): void {
     this.#children.get(child)!.retired = true;
     this.#idle.delete(child);
-    child.retire();
+    child.retire(this.settings.processes!.cleanupTimeout);
   }
 
   #died({ job, host, started }: Turn, death: ProcessDied, wasFirst: boolean): void {

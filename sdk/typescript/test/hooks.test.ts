@@ -1,0 +1,72 @@
+// Hooks, defaults, snoozes and the types of errors.
+
+import { defineFunction, Fail, Snooze, Worker } from "@reparto/sdk/node";
+import { FakeClient } from "@reparto/sdk/testing";
+import { expect, test, vi } from "vitest";
+import { scripted } from "./scripted.js";
+import { balancer, echo, logger } from "./setup.js";
+
+test("hooks start before the worker is ready, and stop in reverse order", async () => {
+  const seen: string[] = [];
+  const hook = (name: string) => async () => (seen.push(name), () => seen.push(`/${name}`));
+  const w = new Worker({ balancer: (await balancer()).grpc, logger }).task("echo", echo);
+  void w.onStart(hook("a")).onStart(hook("b")).run();
+  await w.ready;
+  expect(seen).toEqual(["a", "b"]);
+  await w.stop();
+  expect(seen).toEqual(["a", "b", "/b", "/a"]);
+});
+
+test("a hook that throws ends run and ready, and the earlier hooks stop", async () => {
+  const stop = vi.fn();
+  const w = new Worker({ balancer: "127.0.0.1:2", logger }).task("echo", echo).onStart(() => stop);
+  await expect(w.onStart(() => Promise.reject(new Error("no model"))).run()).rejects.toThrow("no model");
+  await expect(w.ready).rejects.toThrow("no model");
+  expect(stop).toHaveBeenCalledOnce();
+});
+
+test("a function's defaults apply where a call has no option", async () => {
+  const fn = defineFunction<null, null>("f", { defaults: { priority: 1, maxAttempts: 7 } });
+  const c = new FakeClient().task(fn, () => null);
+  await c.submit(fn, null, { priority: undefined });
+  await c.enqueueAll([{ function: fn, input: null, priority: 4 }]);
+  expect(c.recorded.map((task) => `${task.priority} ${task.maxAttempts}`)).toEqual(["1 7", "4 7"]);
+});
+
+test("a snooze gives its task back with a time, and only an old balancer is worth a warning", async () => {
+  const onError = vi.fn();
+  const { worker, assign, warnings } = await scripted({ onError });
+  worker.task("f", () => Promise.reject(new Snooze("30s")), { backoff: { initial: 5 } });
+  const failure = { reason: "CANCELLED", retry: true, retryAfterMs: 30_000n, stack: "", errorType: "" };
+  for (let i = 0; i < 2; i++) expect(await assign("f").result()).toMatchObject({ failure });
+  expect(warnings).toEqual([expect.stringContaining("too old for a snooze")]);
+  expect(onError).not.toHaveBeenCalled();
+});
+
+test("in the fake, a snooze waits and uses no attempt, and failures are grouped by type", async () => {
+  class Outage extends Error {}
+  const errors = [
+    new Outage(),
+    new TypeError(),
+    new Fail("HANDLER_ERROR", "", { cause: new Outage() }),
+    "text",
+  ];
+  const c = new FakeClient({ logger })
+    .task("later", (task) => (task.attempt < 3 ? Promise.reject(new Snooze("1h")) : "done"))
+    .task("fail", (task) => Promise.reject(errors[Number(task.text())]));
+  await c.enqueue("later", "", { maxAttempts: 1 });
+  for (const state of ["scheduled", "succeeded"]) {
+    await c.advance("61m");
+    expect(c.recorded[0]!.state).toBe(state);
+  }
+  await expect(c.submit("later", "")).rejects.toMatchObject({ reason: "SNOOZED" });
+  for (const i of errors.keys()) await c.enqueue("fail", `${i}`);
+  await c.idle();
+  const { groups } = await c.failureReasons();
+  expect(groups.map((group) => `${group.errorType} ${group.tasks}`).sort()).toEqual([
+    "- 1",
+    "Outage 2",
+    "TypeError 1",
+  ]);
+  expect(await c.deleteTasks({ errorType: "TypeError" })).toMatchObject({ changed: 1 });
+});

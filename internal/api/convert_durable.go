@@ -74,7 +74,7 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 	if d.TTL, err = in.timeToLive(f, start); err != nil {
 		return err
 	}
-	t.Deadline = start.Add(d.TTL)
+	t.Deadline, d.FixedDeadline = start.Add(d.TTL), f.ExpireTime != nil
 	if d.Backoff, err = backoffFromWire(f.GetBackoff()); err != nil {
 		return err
 	}

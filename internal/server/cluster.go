@@ -111,6 +111,9 @@ func (s *Server) openDispatcher(ctx context.Context, o dispatch.Options) (b api.
 		s.dispatch, err = dispatch.Open(o)
 		return s.dispatch, err
 	}
+	if o.OthersSince, err = s.cluster.FindRunning(ctx); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrStore, err)
+	}
 	o.OnStore = s.cluster.WatchStore(o.OnStore)
 	err = s.cluster.RenewDuring(ctx, func() error {
 		s.dispatch, err = dispatch.Open(o)

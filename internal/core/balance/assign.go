@@ -129,8 +129,8 @@ func (s *State) leaveState(e *entry) {
 		e.fn.waiting--
 		s.uncount(e.key)
 		e.key = nil
-		if len(e.fn.retries) > 0 {
-			e.fn.retries.remove(e)
+		if r := e.rival(); r != nil {
+			r.unhold() // its worker may have reclaimed it
 		}
 	case task.Running:
 		s.counts.running--
@@ -150,6 +150,9 @@ func (s *State) assignWaiting(now time.Time, f *function) {
 		s.pending.addDeferred(f)
 		return
 	}
+	if f.keepsLatest() {
+		defer s.pending.assigned(f) // an assignment may reopen it, and the loop covers that
+	}
 	for {
 		e, ses := s.match(f)
 		if e == nil || ses == nil {
@@ -161,7 +164,7 @@ func (s *State) assignWaiting(now time.Time, f *function) {
 				return
 			}
 		}
-		if !s.overdue(now, e) {
+		if s.mayStart(now, e) {
 			s.assign(now, e, ses)
 		}
 	}
@@ -219,7 +222,7 @@ func (s *State) assignTo(now time.Time, ses *Session) {
 				oldest = head
 			}
 		}
-		if oldest != nil && s.overdue(now, oldest) || len(s.bidding.bidders) > 0 && s.reserve(now, ses, oldest) {
+		if oldest != nil && !s.mayStart(now, oldest) || len(s.bidding.bidders) > 0 && s.reserve(now, ses, oldest) {
 			continue
 		}
 		if oldest == nil {
@@ -238,9 +241,7 @@ func (s *State) assign(now time.Time, e *entry, ses *Session) {
 	s.leaveState(e)
 	s.startAttempt(now, e, ses)
 	e.current.key = k
-	if len(e.fn.retries) > 0 {
-		s.cancelRetries(now, e)
-	}
+	s.outdateRivals(now, e)
 }
 
 // assignUnqueued gives a new task to a session with a free slot, without queueing it.

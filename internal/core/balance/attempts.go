@@ -61,9 +61,6 @@ func (s *State) schedule(e *entry, at time.Time) {
 
 // becomeScheduled is schedule after leaveState.
 func (s *State) becomeScheduled(e *entry, at time.Time) {
-	if e.fn.retries != nil && (e.attempt > 0 || e.state == task.Running) && e.awaitedAttempt == 0 {
-		e.fn.retries.add(e)
-	}
 	s.become(e, task.Scheduled)
 	e.due = at
 	s.counts.scheduled++

@@ -103,7 +103,7 @@ func (s *State) Check() error {
 			return fmt.Errorf("function %s counts %d tasks, %d running, %d scheduled; the tables hold %d, %d, %d",
 				f.name, f.tasks, f.running, f.waiting, tasks[f], running[f], waiting[f])
 		}
-		if err := cmp.Or(s.checkFunction(f), s.checkLines(f)); err != nil {
+		if err := cmp.Or(s.checkFunction(f), s.checkLines(f), s.checkRivals(f)); err != nil {
 			return fmt.Errorf("function %s: %w", f.name, err)
 		}
 	}

@@ -34,7 +34,7 @@ func (s *State) checkLines(f *function) error {
 		if f.lined() && !f.lines.partial && e.member() == nil {
 			return fmt.Errorf("task %s is in no line", e.task.ID)
 		}
-		if e.state == task.Scheduled && !e.behind() && s.tasks.timers.heap[e.timer-1].wake.After(e.due) {
+		if e.state == task.Scheduled && !e.behind() && !e.held() && s.tasks.timers.heap[e.timer-1].wake.After(e.due) {
 			return fmt.Errorf("task %s is behind no other, and nothing queues it when it is due", e.task.ID)
 		}
 	}

@@ -100,7 +100,11 @@ func (s *State) leftQueue(e *entry) {
 		}
 	}
 	if len(s.cold.overflows) > 0 {
-		if sh := e.overflow(); sh != nil {
+		if e.fn.keepsLatest() {
+			for sh := range e.fn.shelvesOf(e.task.Owner, overflowKey) {
+				s.refillOverflow(sh)
+			}
+		} else if sh := e.overflow(); sh != nil {
 			s.refillOverflow(sh)
 		}
 	}
@@ -208,6 +212,7 @@ func (s *State) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 		}
 	}
 	s.cold.read = nil
+	s.releaseRead()
 	s.assignDeferred(now)
 	l.Pause, l.Absent = rd.pause, map[string]bool{}
 	for _, id := range rd.query.IDs {

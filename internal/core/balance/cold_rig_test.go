@@ -13,11 +13,12 @@ import (
 // coldRig drives a State and a store as the dispatcher does, but step by step. It checks the
 // invariants on the way.
 type coldRig struct {
-	t     *testing.T
-	opt   Options
-	s     *State
-	store *memory.Store
-	now   time.Time
+	t      *testing.T
+	opt    Options
+	s      *State
+	store  *memory.Store
+	now    time.Time
+	limits map[string]task.FunctionLimits // in force from each restart
 
 	workers map[string]*Session // one for each function
 	held    []Effect            // until the next write
@@ -60,6 +61,9 @@ func (r *coldRig) restart() {
 	r.s, r.workers = New(r.opt), map[string]*Session{}
 	r.held, r.writing, r.forget, r.query, r.pages, r.running = nil, nil, nil, nil, nil, nil
 	r.s.UseShelves()
+	for name, l := range r.limits {
+		r.s.LimitFunction(r.now, name, l)
+	}
 	for p := (task.Page{Limit: 5}); ; {
 		page, next, _ := r.store.Load(r.t.Context(), p)
 		for i := range page {

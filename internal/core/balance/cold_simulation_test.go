@@ -103,11 +103,12 @@ type coldChaos struct {
 	rng          *rand.Rand
 	tasks        []*task.Task
 	acknowledged map[string]bool
+	newIDs       bool // no client repeats an ID
 }
 
 func (c *coldChaos) submit() {
 	t := c.randomTask(c.rng, len(c.tasks), "", "k", "k", "k", fmt.Sprint(c.rng.IntN(30)), fmt.Sprint(c.rng.IntN(30)))
-	if old := c.rng.IntN(8 * (len(c.tasks) + 1)); old < len(c.tasks) && c.acknowledged[c.tasks[old].ID] {
+	if old := c.rng.IntN(8 * (len(c.tasks) + 1)); !c.newIDs && old < len(c.tasks) && c.acknowledged[c.tasks[old].ID] {
 		t.ID = c.tasks[old].ID
 		if c.rng.IntN(3) == 0 {
 			t.Durable, t.OwnID = nil, true
@@ -190,27 +191,7 @@ func TestCold_OverlappingAndFailingCalls_EachTaskEndsOnce(t *testing.T) {
 				c.act()
 				overflowed = overflowed || len(c.s.cold.overflows) > 0
 			}
-			if c.query != nil {
-				c.endRead()
-			}
-			if c.writing != nil {
-				c.endWrite()
-			}
-			c.write()
-			c.settle()
-			c.wantCounts()
-			for _, f := range []string{"f", "g"} {
-				if c.workers[f] != nil {
-					c.leave(f)
-				}
-				c.join(f, 2, 0)
-			}
-			for range 100 { // much less than the time to live of most
-				c.drain()
-				c.advance(2 * time.Second)
-				c.write()
-			}
-			c.wantAllEnded()
+			c.windDown()
 		})
 	}
 	if !overflowed {
@@ -235,4 +216,29 @@ func (c *coldChaos) wantAllEnded() {
 	if left := must(c.store.Shelves(c.t.Context())); !c.s.Empty() || c.s.cold.shelves+len(left)+len(c.s.owners.usage) > 0 {
 		c.t.Errorf("left: %+v, %d shelves, %d owners, and in the store %+v", c.s.Counts(), c.s.cold.shelves, len(c.s.owners.usage), left)
 	}
+}
+
+// windDown ends the faults, and verifies that all tasks end.
+func (c *coldChaos) windDown() {
+	if c.query != nil {
+		c.endRead()
+	}
+	if c.writing != nil {
+		c.endWrite()
+	}
+	c.write()
+	c.settle()
+	c.wantCounts()
+	for _, f := range []string{"f", "g"} {
+		if c.workers[f] != nil {
+			c.leave(f)
+		}
+		c.join(f, 2, 0)
+	}
+	for range 100 { // much less than the time to live of most
+		c.drain()
+		c.advance(2 * time.Second)
+		c.write()
+	}
+	c.wantAllEnded()
 }

@@ -55,8 +55,7 @@ func (e *entry) mayGoCold() bool {
 
 // needsMemory reports whether other tasks depend on e in a way that the index does not show.
 func (e *entry) needsMemory() bool {
-	mayBeReplaced := e.fn.retries != nil && e.state == task.Scheduled && e.attempt > 0
-	return e.member() != nil || e.task.After() != nil || mayBeReplaced
+	return e.member() != nil || e.task.After() != nil || e.hidesItsAge()
 }
 
 // wake returns when a waiting task needs attention, whatever the workers do.
@@ -224,6 +223,7 @@ func (s *State) evict(now time.Time, e *entry) {
 	} else {
 		s.leaveState(e)
 	}
+	s.leaveRivals(e)
 	s.tasks.timers.remove(e)
 	s.owners.remove(e)
 	f.tasks--

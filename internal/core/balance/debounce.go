@@ -15,7 +15,8 @@ func (f *function) debounces(t *task.Task) bool {
 }
 
 // joinLine adds a new task to the end of its line, before it gets its first state. A debounce
-// becomes the task's delay, unless its own is longer; the time to live begins after it.
+// becomes the task's delay, unless its own is longer; a time to live begins after it, but a
+// fixed deadline stays.
 func (s *State) joinLine(now time.Time, e *entry) {
 	m := e.fn.lines.add(now, e)
 	if !e.fn.debounces(&e.task) {
@@ -26,12 +27,13 @@ func (s *State) joinLine(now time.Time, e *entry) {
 	if own := later(now, e.task.Durable.RunAt.Add(-s.wall.ahead())); due.After(own) {
 		d := *e.task.Durable // the original is shared
 		d.RunAt, d.Delayed = due.Add(s.wall.ahead()), true
-		e.task.Durable, e.task.Deadline = &d, e.task.Deadline.Add(due.Sub(own))
+		if e.task.Durable = &d; !d.FixedDeadline && !d.Submitted {
+			e.task.Deadline = e.task.Deadline.Add(due.Sub(own))
+		}
 	}
 }
 
-// replaceUnstarted cancels the tasks before e in its line that have never started. e has just been
-// stored, so a crash can't lose them all.
+// replaceUnstarted cancels the tasks before e in its line that have never started, if it may.
 //
 // They leave the line at once, and e is queued before they leave the queue. So the key keeps its
 // turn, and traffic that replaces a task faster than the workers come to it can't starve the key.
@@ -40,7 +42,9 @@ func (s *State) replaceUnstarted(now time.Time, e *entry) {
 	if m == nil || e.state.Terminal() {
 		return
 	}
-	older := slices.DeleteFunc(slices.SortedFunc(m.ahead, compareMembers), func(o *member) bool { return !o.entry.unstarted() })
+	older := slices.DeleteFunc(slices.SortedFunc(m.ahead, compareMembers), func(o *member) bool {
+		return !o.entry.waiting() || !o.entry.unstarted() || !e.mayReplace(o.entry, false)
+	})
 	if len(older) == 0 {
 		return
 	}

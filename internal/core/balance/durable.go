@@ -81,7 +81,7 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 func (s *State) record(e *entry, r *task.Record) {
 	*r = task.Record{
 		Task: e.task, Seq: e.seq, Enqueued: s.wall.wallTime(e.accepted), State: e.state, Due: e.due.Add(s.wall.ahead()),
-		FailedAttempts: int(e.failed), LostAttempts: int(e.totalLost), CountedLost: int(e.lost), Attempts: e.d.attempts,
+		FailedAttempts: int(e.failed), LostAttempts: int(e.totalLost), CountedLost: int(e.lost) + btoi(e.replaced)*task.ReplacedMark, Attempts: e.d.attempts,
 		PayloadBytes: int(e.size) - e.task.InputBytes(), Journal: e.d.journal,
 	}
 	if b := e.task.Blob; b != nil {
@@ -320,6 +320,7 @@ func (s *State) revoke(now time.Time, e *entry) {
 		s.counts.unsettled--
 	} else {
 		s.leaveState(e)
+		s.leaveRivals(e)
 		s.owners.remove(e)
 		f.tasks--
 	}
@@ -347,5 +348,6 @@ func (s *State) revoke(now time.Time, e *entry) {
 		s.release(a)
 		s.fillFreeSlots(now, ses)
 	}
+	s.assignReopened(now)
 	s.dropIfUnused(f)
 }

@@ -16,6 +16,7 @@ type entry struct {
 	state          task.State
 	indexed        bool  // it is in taskTable.byID
 	keepsPlace     bool  // after its wait it goes back to its old place in the queue, not to the end
+	replaced       bool  // a newer task of its key has started, so it gets no further attempt
 	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
 	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
 	timer          int32 // its place in taskTable.timers, from 1; 0: none

@@ -17,6 +17,7 @@ func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	}
 	s.leaveState(e)
 	s.become(e, o.State)
+	s.leaveRivals(e)
 	if e.current != nil {
 		s.cancelAssignment(now, e.current, reason)
 		e.current = nil

@@ -69,7 +69,7 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		q.refresh(k)
 	}
 	s.deferAssigning()
-	s.trackRetries(f)
+	s.trackRivals(now, f)
 	if l.Lined() && !f.lined() {
 		s.formLines(now, f)
 	} else if !l.Lined() && f.lined() {
@@ -176,8 +176,8 @@ func (s *State) assignReopened(now time.Time) {
 // assignReopenedInTurn assigns these tasks if a worker was free all along. Otherwise the
 // worker that has just answered would get every task of a function that is at its limit.
 func (s *State) assignReopenedInTurn(now time.Time) {
-	for _, f := range s.pending.reopened {
-		if f.ring.next() != nil {
+	for i := 0; i < len(s.pending.reopened); i++ { // the list may shrink meanwhile
+		if f := s.pending.reopened[i]; f.ring.next() != nil {
 			s.assignWaiting(now, f)
 		}
 	}

@@ -262,6 +262,8 @@ func (s *State) Blocks(ref Ref, id string) bool {
 type LinePlace struct {
 	// Debounced says that a newer task of the key would replace this one.
 	Debounced bool
+	// Held says that it waits under task.KeepLatest for the older task ID, or for a read if that is empty.
+	Held bool
 	// Ahead counts the tasks before it, up to maxPosition. If there are any, the other fields
 	// describe the first.
 	Ahead    int
@@ -273,6 +275,11 @@ type LinePlace struct {
 
 // linePlace returns the place of e; zero if it is in no line.
 func (s *State) linePlace(e *entry) (p LinePlace) {
+	if p.Held = e.held(); p.Held {
+		if old := e.rival().blocker(); old != nil {
+			p.ID = old.entry.task.ID
+		}
+	}
 	m := e.member()
 	if m == nil {
 		return p

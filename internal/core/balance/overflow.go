@@ -116,7 +116,7 @@ func (s *State) hasRoomForOverflow(sh *shelf, pressure int) bool {
 }
 
 func (s *State) refillOverflow(sh *shelf) {
-	if sh.tasks > 0 && s.hasRoomForOverflow(sh, s.pressure()) {
+	if sh.tasks > 0 && s.hasRoomForOverflow(sh, s.pressure()) && s.readsInTurn(sh) {
 		s.cold.want(sh)
 	}
 }

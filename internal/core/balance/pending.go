@@ -22,6 +22,11 @@ func (p *pendingFunctions) reopen(f *function) {
 	}
 }
 
+// assigned undoes reopen.
+func (p *pendingFunctions) assigned(f *function) {
+	p.reopened = slices.DeleteFunc(p.reopened, func(other *function) bool { return other == f })
+}
+
 // takeReopened removes and returns the function that was reopened last. There must be one.
 func (p *pendingFunctions) takeReopened() *function {
 	last := len(p.reopened) - 1

@@ -26,7 +26,8 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	s.tasks.lastSeq = max(s.tasks.lastSeq, r.Seq)
 	e.due = r.Due.Add(-s.wall.ahead())
 	e.rank = s.rankOf(&e.task, e.due)
-	e.failed, e.lost, e.totalLost = int32(r.FailedAttempts), int32(r.CountedLost), int32(r.LostAttempts)
+	e.failed, e.lost, e.totalLost = int32(r.FailedAttempts), int32(r.CountedLost%task.ReplacedMark), int32(r.LostAttempts)
+	e.replaced = r.CountedLost >= task.ReplacedMark
 	e.d = &durable{attempts: r.Attempts, stored: r.State, absent: r.Payload == nil, journal: r.Journal}
 	s.counts.resident += e.residentBytes()
 	for i := range r.Attempts {
@@ -66,6 +67,7 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	if e.fn.lined() {
 		s.lineUp(now, e)
 	}
+	s.joinRivals(now, e)
 	return e.ref
 }
 
@@ -89,12 +91,15 @@ func (s *State) Revive(now time.Time, r *task.Record) Ref {
 	if c.Deadline = c.Due.Add(r.Durable.TTL); r.Open() > 0 { // it keeps its RunAt
 		c.Deadline = later(c.Due, r.Durable.RunAt).Add(r.Durable.TTL)
 	}
-	if f := s.functions[r.Function]; f != nil && f.lined() {
-		c.Seq = s.tasks.nextSeq() // the end of its line
+	if f := s.functions[r.Function]; f != nil && (f.lined() || f.keepsLatest()) {
+		c.Seq = s.tasks.nextSeq() // the newest of its key
 	}
 	ref := s.Restore(now, &c, now)
 	e := s.tasks.get(ref)
 	e.d.stored = was
+	if r := e.rival(); r != nil {
+		r.retried = true
+	}
 	e.rank = s.rankOf(&e.task, now)
 	s.countSubmitted(now, e.fn)
 	s.changes.touch(e)

@@ -200,6 +200,8 @@ func (s *State) fail(now time.Time, e *entry, o task.Outcome) {
 		s.finish(now, e, o, task.CancelSuperseded)
 	case s.draining && e.d == nil:
 		s.cancelForShutdown(now, e)
+	case e.replaced:
+		s.cancelReplaced(now, e, "")
 	default:
 		s.schedule(e, at)
 	}
@@ -287,8 +289,13 @@ func (s *State) due(now time.Time, e *entry) {
 		return
 	}
 	s.leaveState(e)
-	e.due, e.rank = now, s.rankOf(&e.task, now)
-	s.enqueue(e)
+	if !e.fn.keepsLatest() || e.attempt > 0 || e.task.After() != nil || e.due.After(now) {
+		e.due = now // else it keeps its time, which shows its age in the index of cold tasks
+	}
+	e.rank = s.rankOf(&e.task, e.due)
+	if s.enqueue(e); e.due.Before(now) && e.state == task.Queued && !e.parked() {
+		e.resort(nil)
+	}
 	s.assignDue(now, e)
 }
 

@@ -38,6 +38,8 @@ type coldTasks struct {
 	byWake              wakeIndex
 	// loadingBytes is task.Cold.Bytes while Restore adds a cold task, and 0 otherwise.
 	loadingBytes int
+	// held has the tasks that wait until their cold rivals are read. They may have left that state.
+	held []Ref
 
 	now     time.Time               // of the latest Tick or Written
 	planned map[task.Shelf]struct{} // the new shelves of the present write
@@ -135,6 +137,7 @@ func (s *State) SetShelves(now time.Time, stored []task.ShelfCount) {
 			s.closeShelf(now, sh)
 		}
 	}
+	s.releaseRead()
 	s.assignDeferred(now)
 }
 

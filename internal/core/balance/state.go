@@ -125,8 +125,8 @@ type function struct {
 	held       bool      // see State.Hold
 	handoverAt time.Time // when a task may go to a remote session; zero if not in State.handovers
 
-	lines   *lineTable // nil without a key order or a debounce
-	retries pendingRetries
+	lines   *lineTable            // nil without a key order or a debounce
+	rivals  *rivalTable           // nil without task.KeepLatest
 	shelves map[task.Shelf]*shelf // its cold tasks, which the counts above include
 
 	submitted, finished rate
@@ -240,7 +240,7 @@ func (e *entry) attemptEnds(now time.Time) bool {
 func (s *State) setTimer(e *entry) {
 	wake := e.task.Deadline
 	switch {
-	case e.state == task.Scheduled && e.due.Before(wake) && !e.behind():
+	case e.state == task.Scheduled && e.due.Before(wake) && !e.behind() && !e.held():
 		wake = e.due
 	case e.state == task.Running && (e.task.AttemptTimeout > 0 || e.current.trial) && !e.unsent():
 		began := e.current.started()

@@ -20,6 +20,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	named := t.Foreign == 0 && (t.OwnID || t.Durable != nil)
 	if named {
 		if e := s.tasks.byID[t.ID]; e != nil && !s.tasks.dropIfExpired(now, e) {
+			defer s.assignReopened(now)
 			return s.joinExisting(e, t)
 		}
 	}
@@ -67,14 +68,17 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	}
 	if t.Durable != nil {
 		s.acceptDurable(now, e)
+		s.joinRivals(now, e)
 		s.assignWaiting(now, f)
 		return e.ref, nil
 	}
 	s.counts.bytes += bytes
 	e.due = now
+	s.joinRivals(now, e)
 	if free != nil {
 		s.assignUnqueued(now, e, free)
-		s.supersede(now, e)
+		s.outdateRivals(now, e)
+		s.assignReopened(now)
 		return e.ref, nil
 	}
 	if awaitsWorker {
@@ -95,7 +99,7 @@ func (s *State) Fits(t *task.Task) bool {
 // freeSession returns a session that can take a new task of f at once, or nil.
 func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
-	case f == nil || f.paused || f.held || f.queue.limits != nil && f.queue.holdsBack(t):
+	case f == nil || f.paused || f.held || f.queue.limits != nil && (f.queue.holdsBack(t) || f.mustQueue(t)):
 		return nil
 	case f.ring.selective() || t.ForeignInputs > 0:
 		return s.freeSessionFor(f, t, size)
@@ -137,6 +141,9 @@ func (s *State) joinExisting(e *entry, t *task.Task) (Ref, error) {
 	}
 	if t.Durable == nil && t.FreshID { // the ID was declared fresh but already exists
 		return Ref{}, ErrIDConflict
+	}
+	if t.Durable != nil && !t.Durable.Submitted && !e.state.Terminal() && e.task.Durable.Submitted {
+		s.acknowledge(e)
 	}
 	if e.state.Terminal() && !e.keptUntil().IsZero() {
 		s.effects = append(s.effects, Effect{Kind: Finish, Ref: e.ref, TaskID: e.task.ID, Outcome: e.completion.outcome})

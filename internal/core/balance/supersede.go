@@ -6,76 +6,89 @@ import (
 	"reparto/internal/core/task"
 )
 
-func (f *function) keepsLatest() bool {
-	return f.queue.limits != nil && f.queue.limits.OnLimit == task.KeepLatest
+// This file has the rule by which task.KeepLatest and a debounce replace tasks. rivals.go and
+// debounce.go find the tasks to which it applies.
+
+// standing is how sure a task is to run, and so which others it may replace.
+type standing uint8
+
+const (
+	// acknowledged tasks were enqueued, and do not depend on their callers.
+	acknowledged standing = iota
+	// attended tasks were submitted, and end when their callers leave.
+	attended
+	// reporting tasks are callbacks. Each reports another outcome, so they replace none.
+	reporting
+	standings
+)
+
+func (e *entry) standing() standing {
+	switch {
+	case e.d == nil || e.task.Durable.Submitted:
+		return attended
+	case task.IsCallbackID(e.task.ID):
+		return reporting
+	}
+	return acknowledged
 }
 
-// replaces reports whether e makes another task of its key unnecessary. Only a task that is on
-// disk replaces durable ones, so that a crash can't lose both. A callback replaces none, because
-// each reports another outcome.
-func (e *entry) replaces(old *entry) bool {
-	if e.placeholder() || old.placeholder() {
-		return false
+// acknowledge makes a submitted task an enqueued one, because a call of Enqueue has joined it.
+func (s *State) acknowledge(e *entry) {
+	d := *e.task.Durable // the original is shared
+	d.Submitted, e.task.Durable = false, &d
+	s.changes.touch(e)
+	if r := e.rival(); r != nil {
+		r.unlink()
+		r.link()
+		s.releaseIfFree(r)
 	}
-	if old.seq >= e.seq || old.accepted.After(e.accepted) { // adopted tasks have another balancer's numbers
-		return false
-	}
-	if e.d == nil {
-		return old.d == nil
-	}
-	return e.d.stored != task.None && !task.IsCallbackID(e.task.ID)
 }
 
-// supersede applies task.KeepLatest or a debounce to a task that has begun to wait or to run.
+// covers reports whether a task of this standing may replace one of the other.
+func (s standing) covers(old standing) bool {
+	return s == acknowledged || s == attended && old == attended
+}
+
+// waiting reports whether no worker has e, whatever it waits for.
+func (e *entry) waiting() bool {
+	return e.state == task.Queued || e.state == task.Scheduled && e.awaitedAttempt == 0
+}
+
+// mayReplace reports whether e is at least as sure to run as an older task of its key. It must be
+// on disk if it is durable, so that a crash can't lose both. Until it starts, it must also not be
+// likelier to expire.
+func (e *entry) mayReplace(old *entry, starts bool) bool {
+	switch {
+	case !e.standing().covers(old.standing()), e.d == nil && old.d != nil, e.d != nil && e.d.stored == task.None:
+		return false
+	case starts:
+		return true
+	case e.state == task.Scheduled && !e.due.Before(e.task.Deadline): // it can't run, or waits for other tasks
+		return false
+	}
+	// Concurrent calls may be accepted in another order than that of their deadlines.
+	return old.standing() == attended || e.task.Durable.TTL >= old.task.Durable.TTL ||
+		!e.task.Deadline.Before(old.task.Deadline.Add(-deadlineSlack))
+}
+
+// supersede cancels the waiting tasks that a new task replaces. It has been stored, or is not durable.
 func (s *State) supersede(now time.Time, e *entry) {
-	if e.fn.keepsLatest() {
-		s.cancelOlder(now, e)
+	if r := e.rival(); r != nil {
+		s.replaceRivals(now, r)
 	} else if e.fn.debounces(&e.task) {
 		s.replaceUnstarted(now, e)
 	}
 }
 
-// cancelOlder cancels the queued tasks that e replaces and, if it runs, those in their backoff.
-func (s *State) cancelOlder(now time.Time, e *entry) {
-	k := e.fn.queue.findKey(e.task.Owner, e.task.Key)
-	if k == nil || e.foreign() || e.state != task.Queued && e.state != task.Running {
-		return
-	}
-	if !s.pending.deferring { // else the end of one task could start the next that should end
-		s.deferAssigning()
-		defer s.assignDeferred(now)
-	}
-	if e.state == task.Running {
-		s.cancelRetries(now, e)
-	}
-	for _, q := range k.each {
-		for q.head != nil && e.replaces(q.head) {
-			s.cancelReplaced(now, q.head, e.task.ID)
-		}
-	}
-}
-
-// assignDue is assignWaiting for a task that is queued after its delay or its backoff. A newer
-// task that waits replaces it; otherwise the older one could run last.
-func (s *State) assignDue(now time.Time, e *entry) {
-	if e.fn.keepsLatest() && !e.parked() {
-		for _, q := range e.key.each {
-			for _, newer := range [...]*entry{q.head, q.tail, e.next} { // the head may be e, and the tail a callback
-				if newer != nil && newer.replaces(e) {
-					s.cancelReplaced(now, e, newer.task.ID)
-					return
-				}
-			}
-		}
-		s.cancelOlder(now, e)
-	}
-	s.assignWaiting(now, e.fn)
-}
-
+// cancelReplaced ends a task that another has replaced. byID is empty if that one is not known.
 func (s *State) cancelReplaced(now time.Time, e *entry, byID string) {
+	by := "a newer task"
+	if byID != "" {
+		by = "the newer task " + byID
+	}
 	e.fn.totals.Superseded++
 	s.measures.all.Superseded++
 	s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt), Failure: &task.Failure{
-		Reason: task.CancelSuperseded, Message: "the newer task " + byID + " of the same key has replaced it",
+		Reason: task.CancelSuperseded, Message: by + " of the same key has replaced it",
 	}}, task.CancelSuperseded)
 }

@@ -95,7 +95,7 @@ func (s *State) Stepped(now time.Time, by time.Duration) {
 	before := s.wall.ahead()
 	s.wall.step(now, by)
 	for _, e := range s.tasks.entries {
-		if e == nil || !e.waitsForWall(before) || e.behind() && !e.due.After(now) {
+		if e == nil || !e.waitsForWall(before) || (e.behind() || e.held()) && !e.due.After(now) {
 			continue
 		}
 		at := later(e.task.Durable.RunAt.Add(-s.wall.ahead()), now)

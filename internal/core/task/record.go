@@ -46,6 +46,10 @@ type Journal struct {
 	Epoch uint32
 }
 
+// ReplacedMark is added to Record.CountedLost if a newer task of the key has started while this one
+// ran, so that it gets no further attempt. Every release can read and keep it there.
+const ReplacedMark = 1 << 24
+
 // MaxAttemptsKept is the maximum number of attempts in a record.
 const MaxAttemptsKept = 100
 

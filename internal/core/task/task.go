@@ -73,7 +73,13 @@ type Durable struct {
 	// Delayed means that RunAt was given as a delay after the enqueueing. If the wall
 	// clock is changed meanwhile, the task still waits for the same time.
 	Delayed bool
-	Backoff Backoff
+	// FixedDeadline means that the caller gave the deadline as a time, not as a TTL. It matters only
+	// until the task is accepted, and is not stored.
+	FixedDeadline bool
+	// Submitted means that the balancer has enqueued the task for a caller of Submit, and cancels it
+	// if that leaves.
+	Submitted bool
+	Backoff   Backoff
 	// TTL is the time from RunAt to the deadline. A manual retry uses it.
 	TTL time.Duration
 	// Retention is how long the outcome is kept.

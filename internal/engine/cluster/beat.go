@@ -108,6 +108,7 @@ func (c *Cluster) adopting(j task.JournalInfo) {
 	defer c.mu.Unlock()
 	c.held[j.ID] = false
 	c.previous[j.ID] = j
+	c.witnesses.adopted(j)
 	c.log.Info("adopting the tasks of another balancer", "balancer", cmp.Or(j.HolderName, j.Name), "journal", j.ID) // reading many takes seconds
 	if j.Holder == "" {
 		c.counts.AdoptedReleased++

@@ -82,6 +82,8 @@ type Options struct {
 
 // Cluster connects this balancer to the others. All methods may be called concurrently.
 type Cluster struct {
+	witnesses witnesses // has its own lock
+
 	opt   Options
 	store Store
 	log   *slog.Logger

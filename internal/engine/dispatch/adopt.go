@@ -78,7 +78,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 			return tasks, err
 		}
 	}
-	cold, err := d.adoptShelves(ctx, began)
+	cold, err := d.adoptShelves(ctx)
 	if tasks += cold; err != nil {
 		return tasks, err
 	}

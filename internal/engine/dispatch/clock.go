@@ -139,12 +139,22 @@ func (d *Dispatcher) deadline(t time.Time) time.Time {
 }
 
 // expiryGrace extends the deadline of a loaded task by the expiry grace if it passed
-// while no balancer ran. It reports whether it did.
-func (d *Dispatcher) expiryGrace(now time.Time, r *task.Record) bool {
-	if r.Deadline.After(now) || d.opt.ExpiryGrace <= 0 {
+// while no balancer ran. It reports whether it did. The grace counts from the end of that time, so
+// a later adoption adds none. A submitted task gets none: its caller knows that it has expired.
+func (d *Dispatcher) expiryGrace(r *task.Record) bool {
+	since := d.graceFrom
+	if r.Deadline.After(since) || d.opt.ExpiryGrace <= 0 || r.Durable.Submitted {
 		return false
 	}
-	r.Deadline = now.Add(d.opt.ExpiryGrace)
+	if d.opt.OthersSince != nil {
+		if others := d.opt.OthersSince(); !others.IsZero() && others.Before(since) {
+			since = others
+		}
+	}
+	if r.Deadline.After(since) {
+		return false
+	}
+	r.Deadline = since.Add(d.opt.ExpiryGrace)
 	return true
 }
 

@@ -31,7 +31,7 @@ const (
 type coldReader struct {
 	wanted  chan struct{} // wakes runColdReader
 	recalls []*recall
-	// loading prepares the records. It began with the latest start or adoption.
+	// loading prepares the records.
 	loading  loading
 	enabled  bool
 	triedAt  time.Time    // when Shelves last returned task.ErrNoShelves
@@ -276,16 +276,15 @@ func (d *Dispatcher) recountIfAsked() {
 	}
 }
 
-// adoptShelves adds the cold tasks of a journal whose warm ones were adopted since began. It returns
+// adoptShelves adds the cold tasks of a journal whose warm ones were adopted. It returns
 // how many they are.
-func (d *Dispatcher) adoptShelves(ctx context.Context, began time.Time) (tasks int, err error) {
+func (d *Dispatcher) adoptShelves(ctx context.Context) (tasks int, err error) {
 	d.mu.Lock()
 	if !d.cold.enabled {
 		d.mu.Unlock()
 		return 0, nil
 	}
 	before := d.state.Cold() + d.state.Warm()
-	d.cold.loading.began = began
 	done := d.recount()
 	d.mu.Unlock()
 	select {
@@ -316,7 +315,6 @@ func (d *Dispatcher) startCold(l *loading) error {
 	if d.opt.Cold == nil {
 		return nil
 	}
-	d.cold.loading.began = l.began
 	if err := d.countShelves(d.reader.ctx); err != nil {
 		return fmt.Errorf("load: %w", err)
 	}

@@ -52,6 +52,8 @@ type Dispatcher struct {
 	waits    *waits.Tracker // has its own lock
 
 	notices notices
+	// graceFrom is when the stored tasks were loaded. It does not change afterwards.
+	graceFrom time.Time
 
 	// mu guards the fields below, except where their types say otherwise.
 	mu        sync.Mutex

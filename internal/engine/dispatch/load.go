@@ -27,6 +27,7 @@ func (d *Dispatcher) load() error {
 	d.applyStoredLimits(settings) // first, so that tasks come straight to their lines
 	d.mu.Unlock()
 	l := loading{began: d.now()}
+	d.graceFrom = l.began
 	if _, err := d.readShelves(d.reader.ctx); err != nil {
 		return fmt.Errorf("load: %w", err)
 	}
@@ -113,7 +114,7 @@ func (d *Dispatcher) prepare(r *task.Record, l *loading) {
 	if task.ReservedFunction(r.Task.Function) {
 		l.reserved++
 	}
-	if d.expiryGrace(l.began, r) {
+	if d.expiryGrace(r) {
 		l.late++
 	}
 }

@@ -87,6 +87,9 @@ type Options struct {
 	// ExpiryGrace is how much time a durable task gets after a restart if its deadline
 	// passed while no balancer ran. Default 1 minute; negative: none.
 	ExpiryGrace time.Duration
+	// OthersSince returns since when other balancers of the store had been running at the start of this
+	// one; zero if none was. It must neither block nor call the Dispatcher. Default: none was.
+	OthersSince func() time.Time
 	// StoreLimit is how long one write to the store, or one lookup of a task, may take
 	// before the store counts as failing. It is also how long Close waits for a running
 	// write. Default 5 s.

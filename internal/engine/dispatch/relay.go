@@ -72,6 +72,7 @@ type relayed struct {
 	leave    context.CancelCauseFunc
 	enqueued chan struct{} // closed when the results in Enqueuing are set
 	sent     bool          // the task may be in the store; set before enqueued is closed
+	retried  bool          // it was queued again, with the time to live of an earlier call
 	Enqueuing
 }
 
@@ -103,7 +104,7 @@ func (d *Dispatcher) relayTask(w Waiter, b *Submission) {
 		client: relayWaiter{w, b.Number}, id: b.Task.ID, joinable: b.Task.OwnID && !b.Task.FreshID, enqueued: make(chan struct{}),
 		Enqueuing: Enqueuing{Task: b.Task, Request: r.requests},
 	}
-	c.Task.Durable = &task.Durable{TTL: max(time.Until(b.Task.Deadline), task.MinTimeout), Retention: d.relayRetention()}
+	c.Task.Durable = &task.Durable{TTL: max(time.Until(b.Task.Deadline), task.MinTimeout), Retention: d.relayRetention(), Submitted: true}
 	limited, end := context.WithDeadline(d.reader.ctx, b.Task.Deadline)
 	c.ctx, c.leave = context.WithCancelCause(limited)
 	b.Ticket = Ticket{Task: relayedTicket, Number: b.Number}

@@ -28,7 +28,8 @@ func (d *Dispatcher) followRelayed(c *relayed) {
 	}
 	d.mu.Unlock()
 	<-c.enqueued
-	if c.sent && (errors.Is(context.Cause(c.ctx), errAbandoned) || answer.Err != nil && !c.joinable) {
+	outlives := c.retried && errors.Is(context.Cause(c.ctx), context.DeadlineExceeded)
+	if c.sent && (errors.Is(context.Cause(c.ctx), errAbandoned) || outlives || answer.Err != nil && !c.joinable) {
 		d.cancelRelayed(c)
 	}
 }
@@ -38,6 +39,11 @@ func (d *Dispatcher) cancelRelayed(c *relayed) {
 	if c.Err != nil { // the ID may be that of another client's task
 		if r, err := d.Task(d.reader.ctx, c.id); err != nil || !sameTask(r, &c.Task) {
 			return
+		}
+	}
+	if c.joinable {
+		if r, err := d.Task(d.reader.ctx, c.id); err == nil && !r.Durable.Submitted {
+			return // a call of Enqueue has been answered with it
 		}
 	}
 	_, _ = d.relay.route.CancelTask(d.reader.ctx, c.id)
@@ -83,7 +89,7 @@ func (d *Dispatcher) rerun(c *relayed) error {
 	r, err := d.Task(c.ctx, c.id)
 	if err == nil && r.Outcome.Failure == nil && r.Durable.Retention == c.Task.Durable.Retention {
 		_, err = d.relay.route.RetryTask(c.ctx, c.id)
-		c.sent = err == nil
+		c.sent, c.retried = err == nil, err == nil
 	}
 	if errors.Is(err, ErrNotFinished) || c.ctx.Err() != nil {
 		return nil

@@ -30,13 +30,13 @@ type wireBlob struct {
 }
 
 type wireDurable struct {
-	RunAt                           time.Time
-	Delayed                         bool
-	Backoff                         wireBackoff
-	TTL, Retention, FailedRetention time.Duration
-	OnFinish                        *wireCallback
-	After                           *wireAfter
-	Unknown                         string
+	RunAt                             time.Time
+	Delayed, FixedDeadline, Submitted bool
+	Backoff                           wireBackoff
+	TTL, Retention, FailedRetention   time.Duration
+	OnFinish                          *wireCallback
+	After                             *wireAfter
+	Unknown                           string
 }
 
 type wireBackoff struct {
@@ -116,7 +116,8 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 		return nil
 	}
 	w := &wireDurable{
-		RunAt: d.RunAt, Delayed: d.Delayed, TTL: d.TTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
+		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted,
+		TTL: d.TTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
 	if c := d.OnFinish; c != nil {
@@ -136,7 +137,8 @@ func (w *wireDurable) durable() *task.Durable {
 		return nil
 	}
 	d := &task.Durable{
-		RunAt: w.RunAt, Delayed: w.Delayed, TTL: w.TTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
+		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted,
+		TTL: w.TTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}
 	if c := w.OnFinish; c != nil {

@@ -131,7 +131,7 @@ func (d *Decoder) blob() *task.Blob {
 }
 
 func (d *Decoder) durablePart(flags uint64) task.Durable {
-	v := task.Durable{RunAt: d.timeIf(flags & hasRunAt), Delayed: flags&isDelayed != 0}
+	v := task.Durable{RunAt: d.timeIf(flags & hasRunAt), Delayed: flags&isDelayed != 0, Submitted: flags&isSubmitted != 0}
 	v.Backoff.Initial = d.duration()
 	v.Backoff.Multiplier = d.float()
 	v.Backoff.Maximum = d.duration()

@@ -53,6 +53,7 @@ const (
 	hasCallback   // since callbackEncoding; it follows the other fields of Durable
 	hasOutput     // like isDelayed, so that an older balancer still reads a task with output
 	hasErrorTypes // they end the value; see appendErrorTypes
+	isSubmitted   // Durable.Submitted; like isDelayed
 )
 
 // version returns the version with which r and its tagged fields are encoded.
@@ -190,6 +191,7 @@ func flagsOf(r *task.Record) uint64 {
 		{r.Durable != nil, hasDurable},
 		{r.Durable != nil && !r.Durable.RunAt.IsZero(), hasRunAt},
 		{r.Durable != nil && r.Durable.Delayed, isDelayed},
+		{r.Durable != nil && r.Durable.Submitted, isSubmitted},
 		{!r.Enqueued.IsZero(), hasEnqueued},
 		{!r.Due.IsZero(), hasDue},
 		{len(r.Attempts) > 0, hasAttempts},

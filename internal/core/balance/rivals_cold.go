@@ -1,0 +1,101 @@
+package balance
+
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+)
+
+// The index does not find cold tasks by their keys. So under task.KeepLatest, a task is held until
+// all cold ones have been read that may be its older rivals. They are read in order of arrival,
+// whatever their priorities, so that memory does not fill with held tasks.
+
+// shelvesOf yields the shelves of all priorities that have tasks of an owner under a key.
+func (f *function) shelvesOf(owner, key string) func(func(*shelf) bool) {
+	return func(yield func(*shelf) bool) {
+		for priority := task.Urgent; priority <= task.Idle; priority++ {
+			sh := f.shelves[task.Shelf{Function: f.name, Owner: owner, Key: key, Priority: priority}]
+			if sh != nil && sh.tasks > 0 && !yield(sh) {
+				return
+			}
+		}
+	}
+}
+
+// awaitsCold reports whether the store may have an older rival of e.
+func (s *State) awaitsCold(e *entry) bool {
+	f := e.fn
+	if len(f.shelves) == 0 {
+		return false
+	}
+	place := s.placeOf(e)
+	for sh := range f.shelvesOf(e.task.Owner, e.task.Key) {
+		if e.standing() != reporting || sh.from.Compare(place) < 0 { // a backlog of callbacks stays cold
+			return true
+		}
+	}
+	for sh := range f.shelvesOf(e.task.Owner, overflowKey) {
+		if e.task.Key != "" && sh.from.Compare(place) < 0 {
+			return true
+		}
+	}
+	return s.coldDueBefore(f, e.task.Owner, place)
+}
+
+// coldDueBefore reports whether a delayed task of an owner may be due before a place, and still cold.
+func (s *State) coldDueBefore(f *function, owner string, p task.Place) bool {
+	p.At = plus(p.At, int64(s.wall.ahead()))
+	return f.shelves[task.Shelf{Function: f.name, Owner: owner}] != nil && s.cold.byWake.from.Compare(p) < 0
+}
+
+// readRivals asks for the cold tasks that a held one waits for. Tick asks for the delayed ones.
+func (s *State) readRivals(e *entry) {
+	for sh := range e.fn.shelvesOf(e.task.Owner, e.task.Key) {
+		s.cold.want(sh)
+	}
+	for sh := range e.fn.shelvesOf(e.task.Owner, overflowKey) {
+		s.refillOverflow(sh)
+	}
+}
+
+// readsInTurn reports whether no other cold tasks must be read before those of an overflow.
+func (s *State) readsInTurn(sh *shelf) bool {
+	if !sh.fn.keepsLatest() {
+		return true
+	}
+	for other := range sh.fn.shelvesOf(sh.name.Owner, overflowKey) {
+		if other.from.Compare(sh.from) < 0 {
+			return false
+		}
+	}
+	return !s.coldDueBefore(sh.fn, sh.name.Owner, sh.from)
+}
+
+// releaseRead queues the held tasks that no longer wait for cold ones, and continues the reads for
+// the others. Call assignReopened before the fact ends.
+func (s *State) releaseRead() {
+	s.cold.held = slices.DeleteFunc(s.cold.held, func(ref Ref) bool {
+		e := s.tasks.get(ref)
+		if e == nil || e.state != task.Scheduled || !e.held() {
+			return true
+		}
+		if s.awaitsCold(e) {
+			s.readRivals(e)
+			return false
+		}
+		e.rival().reading = false
+		s.releaseIfFree(e.rival())
+		return true
+	})
+	for _, sh := range s.cold.overflows {
+		if sh.fn.keepsLatest() {
+			s.refillOverflow(sh)
+		}
+	}
+}
+
+// hidesItsAge reports whether the place that e would have in the index is later than that of a newer
+// rival may be.
+func (e *entry) hidesItsAge() bool {
+	return e.fn.keepsLatest() && (e.attempt > 0 || e.held()) || e.replaced
+}

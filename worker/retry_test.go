@@ -31,6 +31,7 @@ func TestRetryPolicy_Error_IsRetriedIfItMatches(t *testing.T) {
 		"fatal":           {onEOF, 1, Fatal(io.EOF), never},
 		"own retry":       {onEOF, 1, Retry(io.EOF, time.Minute), 60_000},
 		"predicate":       {RetryPolicy{If: func(err error) bool { return errors.Is(err, other) }}, 99, other, 0},
+		"predicate, Fail": {RetryPolicy{If: func(error) bool { return true }}, 1, Fail("X", other), 0},
 		"false predicate": {RetryPolicy{If: func(error) bool { return false }}, 1, other, never},
 		"all":             {RetryPolicy{}, 1, other, 0},
 		"all but reasons": {RetryPolicy{}, 1, Fail("X", other), never},

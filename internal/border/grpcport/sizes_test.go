@@ -38,7 +38,7 @@ func largestMetadata() map[string]string {
 func largestFailure() *task.Failure {
 	return &task.Failure{
 		Reason: strings.Repeat("R", task.MaxFailureReason), Message: strings.Repeat("m", task.MaxFailureMessage),
-		Retry: true, RetryAfter: math.MaxInt64,
+		Retry: true, RetryAfter: math.MaxInt64, ErrorType: strings.Repeat("t", task.MaxErrorType),
 	}
 }
 

@@ -382,8 +382,8 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 10 {
-		t.Errorf("%d strings, want 10: look whether the new one is cut", seen)
+	if seen != 11 {
+		t.Errorf("%d strings, want 11: look whether the new one is cut", seen)
 	}
 }
 

@@ -46,7 +46,11 @@ def is_file(annotation: object) -> bool:
     return annotation is BinaryIO or annotation == _BYTES_IO
 
 
-def encode(value: object) -> Content:
+def encode_result(value: object) -> Content:
+    return encode(value, _json.encode_result)
+
+
+def encode(value: object, as_json: Callable[[object], bytes] = _json.encode) -> Content:
     """Encode a value according to its own type."""
     if type(value) is bytes:
         return value
@@ -62,7 +66,7 @@ def encode(value: object) -> Content:
         raise TypeError('the file is open in text mode: open it with "rb"')
     if callable(getattr(value, "read", None)):
         return cast(IO[bytes], value)
-    return _json.encode(value)
+    return as_json(value)
 
 
 def decoder(kind: Any) -> Callable[[bytes], Any]:
@@ -90,10 +94,22 @@ def _decoder(annotation: Any, spelling: object) -> Callable[[bytes], Any]:
     if members in ({bytes}, {bytearray}):
         convert = members.pop()
         return lambda data: None if optional and not data else convert(data)
+    if get_origin(annotation) is Literal and (read := _mixed_literal(annotation)):
+        return read
     if not all(_is_raw(member) and issubclass(member, str) for member in members):
         raise TypeError(f"can't tell text from JSON in {annotation!r}: put it into a dataclass")
-    read = _json.reader(annotation)
-    return lambda data: None if optional and not data else read(data.decode())
+    check = _json.reader(annotation)
+    return lambda data: None if optional and not data else check(data.decode())
+
+
+def _mixed_literal(annotation: Any) -> Callable[[bytes], Any] | None:
+    """Read texts beside other values, with or without quotes, if no two have the same bytes."""
+    values = get_args(annotation)
+    plain = {encode(value): value for value in values}
+    if all(isinstance(value, str) for value in values) or len(plain) < len(values):
+        return None
+    quoted = _json.decoder(annotation)
+    return lambda data: plain[data] if data in plain else quoted(data)
 
 
 def _members(annotation: Any) -> Iterator[Any]:

@@ -75,7 +75,7 @@ class Handler:
         returns = inspect.signature(function).return_annotation
         self.returns: Any = returns_declared or self._resolve(returns, body)
         self._decode = _codecs.decoder(takes)
-        self.encode: Callable[[Any], _codecs.Content] = _codecs.encode
+        self.encode: Callable[[Any], _codecs.Content] = _codecs.encode_result
         if codec:
             dumps = codec.dumps
             self.encode = lambda value: _codecs.encode(dumps(value))
@@ -94,7 +94,10 @@ class Handler:
         except TypeError:
             if payload and payload.default is payload.empty:  # the decorator supplies it
                 decode = lambda _: _NO_PAYLOAD
-        if decode is _refuse_hidden:
+        if convention.opaque:
+            decode = lambda _: _NO_PAYLOAD
+            log.warning("the handler %s will not get a payload: %s", self.name, _HIDDEN)
+        elif decode is _refuse_hidden:
             log.warning("the handler %s will refuse a payload: %s", self.name, _HIDDEN)
         takes_context = convention.takes_context or inner.takes_context
 

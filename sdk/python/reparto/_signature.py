@@ -20,6 +20,7 @@ class Convention:
     Attributes:
         payload: The parameter for the payload, if there is one.
         hidden: The handler shows only *args, which may stand for a payload.
+        opaque: Nothing is known of what these are for.
         wrapped: The function behind a decorator that does not use functools.wraps, if it is known.
         inner: The convention of that function.
     """
@@ -27,6 +28,7 @@ class Convention:
     takes_context: bool
     payload: Parameter | None
     hidden: bool = False
+    opaque: bool = False
     wrapped: Any = None
     inner: "Convention | None" = None
 
@@ -122,7 +124,7 @@ def _convention_behind(function: Any, shown: Convention) -> Convention:
         if inner and inner.payload and inner.payload is _positional(signature)[-1]:
             return replace(shown, hidden=True, wrapped=wrapped, inner=inner)
     defaults = any(p.default is not p.empty for _, each in found for p in _positional(each))
-    return replace(shown, hidden=defaults or not found)
+    return replace(shown, hidden=defaults or not found, opaque=not found)
 
 
 def _enclosed(wrapper: Any, seen: set[int]) -> Iterator[tuple[Any, Signature]]:

@@ -1,5 +1,7 @@
 """Limits the texts that errors and log lines quote."""
 
+import functools
+import logging
 import reprlib
 
 _brief = reprlib.Repr()
@@ -23,3 +25,8 @@ def quote(value: object) -> str:
         return shorten(_brief.repr(value), 200)
     except ValueError:  # Python refuses to print a huge int
         return f"<{type(value).__name__}>"
+
+
+@functools.lru_cache(maxsize=1024)
+def warn_once(message: str) -> None:
+    logging.getLogger("reparto").warning("%s", message)

@@ -100,8 +100,13 @@ def test_decorator_that_renames_one_of_several_parameters_is_refused():
         testing.call(wrap(with_database, lambda value: None))
 
 
-@pytest.mark.parametrize("handler", [guarded(lambda n=0: "a"), lambda *args: "ab"[len(args)]])
-def test_handler_that_hides_its_payload_runs_only_without_one(handler, caplog):
+def test_handler_that_shows_nothing_but_args_gets_no_payload(caplog):
+    assert testing.call(lambda *args: "ab"[len(args)], 1) == b"a"
+    assert "will not get a payload" in caplog.text
+
+
+def test_handler_that_hides_its_payload_runs_only_without_one(caplog):
+    handler = guarded(lambda n=0: "a")
     assert testing.call(handler) == b"a"
     assert "functools.wraps" in caplog.text
     with pytest.raises(Fail, match="functools.wraps") as raised:

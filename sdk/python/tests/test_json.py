@@ -2,6 +2,7 @@
 
 import enum
 import functools
+import json
 import operator
 import os
 import re
@@ -167,28 +168,32 @@ def test_value_arrives_unchanged(typed, data):
 
 @seeded
 @given(types(unions=True), types(unions=True), st.data())
-def test_value_of_a_union_arrives_unchanged_or_is_called_ambiguous(first, second, data):
+def test_value_of_a_union_keeps_its_data_or_is_called_ambiguous(first, second, data):
     value = data.draw(first[1] | second[1])
     try:
         arrived = _json.decoder(typing.Union[first[0], second[0]])(_json.encode(value))
     except (TypeError, ValueError) as error:
         assert re.search("can't tell|the value may be", str(error))
     else:
-        assert is_same_or_more_specific(arrived, value)
+        assert has_same_data(arrived, value)
 
 
-def is_same_or_more_specific(arrived, sent):
-    """A plain str, int or dict is the catch-all of its union."""
+def has_same_data(arrived, sent):
+    """The data may arrive in another form, but not as another class of the program's own."""
     if exactly(arrived) == exactly(sent):
         return True
     if type(arrived) is not type(sent):
-        return type(sent) in (str, int, dict) and _json.encode(arrived) == _json.encode(sent)
+        own = all(type(each).__module__ in (__name__, "types") for each in (arrived, sent))
+        binary = bytes in (type(arrived), type(sent))
+        parts = (json.loads(_json.encode(each)) for each in (arrived, sent))
+        forms = [sorted(map(str, x)) if isinstance(x, list) else x for x in parts]
+        return not own and not binary and forms[0] == forms[1]
     if hasattr(sent, "__dataclass_fields__"):
         arrived, sent = vars(arrived), vars(sent)
     if isinstance(sent, dict):
         arrived, sent = [*arrived.items()], [*sent.items()]
     if isinstance(sent, (list, tuple, frozenset, deque)):
-        return len(arrived) == len(sent) and all(map(is_same_or_more_specific, arrived, sent))
+        return len(arrived) == len(sent) and all(map(has_same_data, arrived, sent))
     return False
 
 
@@ -201,7 +206,7 @@ def test_model_arrives_equal_or_is_refused(first, second, data):
         arrived = _codecs.decoder(model)(_codecs.encode(value))
     except (TypeError, ValueError, RuntimeError, ArithmeticError, OSError):
         return
-    assert arrived.a == value.a
+    assert arrived.a == value.a or arrived.json() == value.json()
 
 
 @pytest.mark.parametrize(
@@ -253,9 +258,7 @@ ID = UUID(int=10)
     "kind, clear, ambiguous, problem",
     [
         (Charge | Twin | int, 1, Twin(1), "Charge or Twin: keep one"),
-        (str | UUID, "a", ID, "str or UUID: put UUID before str"),
-        (dict[str, Any] | Charge, {"a": 1}, Charge(1), "dict or Charge: put Charge before dict"),
-        (tuple[int, int] | list[int], [1], [1, 2], "tuple or list of int"),
+        (list[Charge] | tuple[Twin, ...], [], [Twin(1)], "list of Charge or tuple of Twin"),
         (bytes | str, "a", "word", "bytes or str: keep one"),
     ],
 )
@@ -283,6 +286,33 @@ def test_catch_all_gets_what_the_members_before_it_do_not_keep(kind, values, cap
     assert not caplog.text
 
 
+@pytest.mark.parametrize(
+    "kind, sent, arrives, warns",
+    [
+        (list[int] | tuple[int, ...], (1, 2), [1, 2], False),
+        (tuple[int, int] | list[int], [1, 2], (1, 2), False),
+        (list[str] | set[str], {"a"}, ["a"], False),
+        (set[int] | list[int], [1, 1], [1, 1], False),
+        (list[Charge] | tuple[Charge, ...], (Charge(1),), [Charge(1)], False),
+        (dict | Charge, Charge(1), {"order": 1}, True),
+        (str | UUID, ID, str(ID), True),
+        (int | Level, Level.LOW, 1, False),
+    ],
+)
+def test_first_member_is_taken_if_both_keep_the_data(kind, sent, arrives, warns, caplog):
+    assert exactly(_json.decoder(kind)(_json.encode(sent))) == exactly(arrives)
+    assert bool(caplog.text) == warns
+
+
+def test_named_tuple_gets_its_defaults():
+    assert _json.reader(Point)([1]) == Point(1, 0.0)
+
+
+@pytest.mark.parametrize("payload, value", [(b"auto", "auto"), (b'"auto"', "auto"), (b"1", 1)])
+def test_literal_may_have_texts_beside_numbers(payload, value):
+    assert testing.call(identity(Literal["auto", 1]), payload) == value
+
+
 def test_timestamp_of_another_language_is_no_case_for_the_catch_all():
     text = "2027-01-02T00:00:00.000Z"
     assert _json.reader(datetime | str)(text) == datetime(2027, 1, 2, tzinfo=timezone.utc)
@@ -299,23 +329,23 @@ class Dog(Animal):
     tricks: int
 
 
-def test_value_of_a_known_subclass_keeps_its_class():
+def test_value_of_a_known_subclass_keeps_its_class(caplog):
     values = [Animal("a"), Dog("b", 1)]
     for kind in Animal, Animal | Dog:
         assert testing.call(identity(list[kind]), values) == values
     assert testing.call(identity(Animal), {"name": "a", "new": 1}) == Animal("a")
     base = make_dataclass("Base", [])
     twins = [make_dataclass(name, [("n", int)], bases=(base,)) for name in "AB"]
-    with pytest.raises(Fail, match="may be A or B"):
-        testing.call(identity(base), twins[1](1))
+    assert testing.call(identity(list[base]), [twins[1](1)] * 2) == [base()] * 2
+    assert caplog.text.count("the fields of A or B arrives as Base") == 1
+    assert testing.call(identity(Animal), Dog("a", "b")) == Animal("a")
+    assert testing.call(identity(Box[list[int]]), Crate([1], 1)) == Box([1])
 
 
 @pytest.mark.parametrize(
     "kind, payload, problem",
     [
         (Charge | Refund, {"order": 7, "cents": "9"}, "$.cents: expected int, got str"),
-        (list[Animal], [Dog("a", "b")], "$[0].tricks: expected int"),
-        (Box[list[int]], Crate([1], 1), "got the fields of the subclass Crate"),
         (Draft, {}, "missing to"),
         (Right, 4, "combination of Right"),
         (Literal[1], True, "expected one of [1]"),
@@ -334,6 +364,11 @@ def test_payload_that_would_change_is_refused(kind, payload, problem):
 def test_keys_that_would_change_are_refused(value):
     with pytest.raises((TypeError, ValueError), match="key"):
         _codecs.encode(value)
+
+
+def test_result_with_keys_that_collide_is_sent_with_a_warning(caplog):
+    assert testing.call(lambda: {1: "a", "1": "b"}) == b'{"1":"a","1":"b"}'
+    assert "two keys" in caplog.text
 
 
 def test_union_ignores_keys_that_no_member_has():

@@ -1,9 +1,10 @@
 """Tests of optional packages. Each is skipped without its package, which fails .ci/python."""
 
 import contextlib
+import json
 from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Any, Literal, Sequence
+from typing import Annotated, Any, Literal, Sequence
 
 import pytest
 from conftest import identity
@@ -87,6 +88,75 @@ def test_pydantic_model_that_would_change_is_refused():
     exact = Login(price="0.1234567890123456789012")
     with contextlib.suppress(ValueError):  # Pydantic 1 writes a float
         assert testing.call(identity(Login), exact) == exact
+
+
+def test_pydantic_result_that_would_change_is_sent_with_one_warning(caplog):
+    pydantic = pytest.importorskip("pydantic")
+    account = pydantic.create_model("Account", password=(pydantic.SecretStr, ...))
+    for _ in range(2):
+        assert testing.call(lambda: account(password="secret")) == b'{"password":"**********"}'
+    assert caplog.text.count("Account.password would arrive changed") == 1
+
+
+def test_pydantic_subclass_in_a_field_is_refused():
+    pydantic = pytest.importorskip("pydantic")
+    pet = pydantic.create_model("Pet", name=(str, ...))
+    dog = pydantic.create_model("Dog", __base__=pet, tricks=(int, ...))
+    home = pydantic.create_model("Home", pets=(list[pet], ...))
+    with pytest.raises(ValueError, match=r"Home.pets\[0\] would arrive changed"):
+        testing.call(identity(home), home(pets=[dog(name="a", tricks=1)]))
+
+
+def models_that_round(pydantic):
+    def rounded(value):
+        return str(round(value, 1))
+
+    if not hasattr(pydantic, "field_serializer"):
+
+        class Encoded(pydantic.BaseModel, json_encoders={Decimal: rounded}):
+            price: Decimal
+
+        class Overridden(pydantic.BaseModel):
+            price: Decimal
+
+            def dict(self, **options):
+                return {"price": rounded(self.price)}
+
+            def json(self, **options):
+                return json.dumps(self.dict())
+
+        return Encoded, Overridden
+
+    class Field(pydantic.BaseModel):
+        price: Decimal
+        write = pydantic.field_serializer("price")(lambda self, value: rounded(value))
+
+    class Whole(pydantic.BaseModel):
+        price: Decimal
+        write = pydantic.model_serializer(lambda self: {"price": rounded(self.price)})
+
+    class Marked(pydantic.BaseModel):
+        price: Annotated[Decimal, pydantic.PlainSerializer(rounded)] | None
+
+    return Field, Whole, Marked
+
+
+def test_pydantic_serializer_may_round_on_purpose(caplog):
+    for kind in models_that_round(pytest.importorskip("pydantic")):
+        assert testing.call(identity(kind), kind(price="1.26")).price == Decimal("1.3")
+    assert not caplog.text
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_pydantic_validator_that_changes_its_output_gets_one_warning(caplog):
+    pydantic = pytest.importorskip("pydantic")
+
+    class Hop(pydantic.BaseModel):
+        count: int
+        _add = pydantic.validator("count")(lambda cls, v: v + 1)
+
+    assert testing.call(identity(list[dict]), [Hop(count=0)] * 2) == [{"count": 1}] * 2
+    assert caplog.text.count("Hop.count changes") == 1
 
 
 def test_pydantic_dataclass_arrives_or_is_refused():

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from typing import Any
 
 from .annotations import shape_of, unwrap
-from .write import encode
+from .write import encode, encode_result
 
-__all__ = ["decoder", "encode", "reader", "unwrap"]
+__all__ = ["decoder", "encode", "encode_result", "reader", "unwrap"]
 
 
 def reader(annotation: Any) -> Callable[[Any], Any]:

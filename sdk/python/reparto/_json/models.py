@@ -1,6 +1,7 @@
 """The models of Pydantic 1 and 2, which write and read their JSON themselves."""
 
 import functools
+import inspect
 import json
 from collections.abc import Callable
 from types import UnionType
@@ -98,14 +99,50 @@ def computed(kind: Any) -> list[str]:
     return [f.alias or name for name, f in getattr(kind, "model_computed_fields", {}).items()]
 
 
-def is_excluded(kind: Any, name: str) -> bool:
-    field = declared(kind).get(name)
-    return getattr(getattr(field, "field_info", field), "exclude", None) is True
+@functools.lru_cache(maxsize=4096)
+def has_own_form(kind: Any, name: str) -> bool:
+    """Report whether the program has said how a field is written, or that it is left out."""
+    field = (getattr(kind, "__pydantic_fields__", None) or declared(kind)).get(name)
+    info = getattr(field, "field_info", field)
+    if getattr(info, "exclude", None) or getattr(info, "exclude_if", None):
+        return True
+    methods = (getattr(kind, method, None) for method in ("model_dump", "json", "dict"))
+    if is_model(kind) and any(inspect.isfunction(m) and _is_the_programs(m) for m in methods):
+        return True
+    if not (decorators := getattr(kind, "__pydantic_decorators__", None)):
+        return False
+    named = {each for found in decorators.field_serializers.values() for each in found.info.fields}
+    parts = [getattr(field, "annotation", None), *getattr(field, "metadata", ())]
+    return bool(decorators.model_serializers or named & {name, "*"}) or _has_serializer(parts)
 
 
-def annotation_of(kind: Any, name: str) -> Any:
-    field = declared(kind).get(name)
-    return getattr(field, "outer_type_", None) or getattr(field, "annotation", Any)
+def encoded_types(kind: Any) -> tuple[type, ...]:
+    """Return the classes for which a model has `json_encoders`."""
+    if hasattr(kind, "model_config"):
+        encoders = kind.model_config.get("json_encoders")
+    else:
+        encoders = getattr(getattr(kind, "__config__", None), "json_encoders", None)
+    return tuple(each for each in encoders or () if isinstance(each, type))
+
+
+def _has_serializer(parts: list[Any]) -> bool:
+    """Look for one in the parts of an annotation, but not in the models that it names."""
+    seen = {}
+    while parts:
+        if id(part := parts.pop()) in seen or isinstance(part, type) and is_model(part):
+            continue
+        seen[id(part)] = part
+        schema = getattr(part, "__get_pydantic_core_schema__", None)
+        if type(part).__name__ in ("PlainSerializer", "WrapSerializer"):
+            return True
+        if schema and _is_the_programs(schema):
+            return True
+        parts += [*get_args(part), getattr(part, "__value__", None)]
+    return False
+
+
+def _is_the_programs(function: Any) -> bool:
+    return not str(getattr(function, "__module__", "")).startswith(("pydantic", "sqlmodel"))
 
 
 def fields(kind: Any) -> dict[str, Any]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import abc
 import dataclasses
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from .._text import quote, shorten
+from .._text import quote, shorten, warn_once
 from . import models
 from .compare import difference
 from .texts import PARSERS, is_timestamp, text_of
@@ -154,7 +154,7 @@ class Row(Shape):
             raise Mismatch(f"expected {len(self.items)} items, got {len(value)}")
         items: list[Any] = []
         try:
-            for shape, item in zip(self.items, value, strict=True):
+            for shape, item in zip(self.items, value, strict=False):
                 items.append(shape.read(item, fit))
         except Mismatch as error:
             raise error.within(f"[{len(items)}]") from None
@@ -211,14 +211,22 @@ class Extensible(Shape):
 
     shape_of: Callable[[tuple[type, ...]], Shape]
 
-    def subclass_with(self, keys: Iterable[str]) -> Shape | None:
-        """Return the shape of the known subclasses that write exactly these keys."""
-        if self.kind is dict or not (found := tuple(_subclasses(self.kind, set(keys)))):
+    def read_subclass(self, value: dict[str, Any], fit: Fit | None) -> Any:
+        """Read the known subclass that writes exactly these keys. Return None if there is none."""
+        if self.kind is dict or not (found := tuple(_subclasses(self.kind, set(value)))):
             return None
         try:
-            return self.shape_of(found)
-        except TypeError as error:
-            raise Mismatch(f"got the fields of the subclass {found[0].__name__}: {error}") from None
+            result = self.shape_of(found).read(value, own := fit and Fit(fit.known))
+        except (TypeError, Mismatch):
+            names = " or ".join(each.__name__ for each in found)
+            warn_once(
+                f"a value with the fields of {names} arrives as {self.kind.__name__}, without the "
+                "further ones: it is invalid, fits several subclasses, or needs type arguments"
+            )
+            return None
+        if fit and own:
+            fit.loss += own.loss
+        return result
 
 
 @dataclass(eq=False)
@@ -239,8 +247,9 @@ class Record(Extensible):
         if missing := self.required - _expect(dict, value).keys():
             raise Mismatch(f"missing {', '.join(sorted(missing))}")
         fields, late, found = self.fields, self.late, {}
-        if not value.keys() <= fields.keys() and (subclass := self.subclass_with(value)):
-            return subclass.read(value, fit)
+        if not value.keys() <= fields.keys():
+            if (extended := self.read_subclass(value, fit)) is not None:
+                return extended
         for key, item in value.items():
             if key in fields and key not in late:
                 try:
@@ -287,9 +296,10 @@ class Model(Extensible):
         except (ValueError, TypeError) as error:
             raise Mismatch(str(error)) from None
         if isinstance(value, dict) and not value.keys() <= self.fields.keys():
-            subclass = self.subclass_with(value)
-            if subclass and not value.keys() <= models.dump(result).keys():
-                return subclass.read(value, fit)
+            known = any(_subclasses(self.kind, set(value)))
+            if known and not value.keys() <= models.dump(result).keys():
+                if (extended := self.read_subclass(value, fit)) is not None:
+                    return extended
         if fit:
             fit.loss += _loss(value, models.dump(result))
         return result

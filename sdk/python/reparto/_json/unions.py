@@ -1,6 +1,6 @@
 """Finds the member of a union that has written some JSON.
 
-The order of members counts only for a catch-all, such as the str of `UUID | str`.
+Of members that fit equally well, the first is taken, unless they `clash`.
 """
 
 import itertools
@@ -10,7 +10,7 @@ from pathlib import PurePath
 from typing import Any
 
 from . import models
-from .compare import difference, related
+from .compare import clash, differences, related
 from .shapes import (
     IGNORED,
     REWRITTEN,
@@ -57,11 +57,14 @@ class Union(Shape):
         return found[0]
 
     def warn(self) -> None:
-        """Log the members whose values will all be ambiguous."""
+        """Log the members whose values will all be refused, or taken by a catch-all."""
         for a, b in itertools.combinations(self.members, 2):
             alike = _covers(a, b, set()) or _covers(b, a, set())
-            if alike and not related(a.kind, b.kind) and not _tolerance(a, b):
+            if alike and _clash(a, b):
                 log.warning("a value will be refused if it %s", _ambiguity(a, b))
+            elif alike and _tolerance(b, a) and not related(a.kind, b.kind):
+                message = "a value of %s will arrive as %s: change their order in the union"
+                log.warning(message, _name(b), _name(a))
 
     def _choose(self, value: Any, known: dict[Any, Any]) -> tuple[Any, int] | Mismatch:
         """Return the value that is closest to the JSON, and its loss."""
@@ -85,7 +88,8 @@ class Union(Shape):
                 if _has_keys(member, value) and not isinstance(problem, OtherChoice):
                     return problem
         for member, (other, loss) in found.items():
-            if loss == least and difference(best, other) is not None:
+            changes = differences(best, other) if loss == least else ()
+            if any(clash(type(ours), type(theirs)) for _, ours, theirs in changes):
                 return Mismatch(f"the value {_ambiguity(closest, member)}")
         return best, least
 
@@ -107,10 +111,15 @@ def _tolerance(specific: Shape, general: Shape) -> int:
     return REWRITTEN if anything else 0
 
 
+def _clash(a: Shape, b: Shape) -> bool:
+    for _ in range(8):  # a type may contain itself
+        if isinstance(a, (Items, Pairs)) and isinstance(b, (Items, Pairs)):
+            a, b = a.item, b.item
+    return clash(a.kind, b.kind)
+
+
 def _ambiguity(first: Shape, second: Shape) -> str:
     remedy = "keep one of them, or use classes that differ in a Literal field"
-    if _tolerance(second, first):
-        remedy = f"put {_name(second)} before {_name(first)} in the union, or keep one of them"
     return f"may be {_name(first)} or {_name(second)}: {remedy}"
 
 

@@ -5,15 +5,20 @@ import enum
 import json
 import re
 from collections import abc, deque
-from typing import Any, get_args, get_origin
+from decimal import Decimal
+from typing import Any
 
-from .._text import quote, shorten
+from .._text import quote, shorten, warn_once
 from . import models
-from .compare import difference
+from .compare import clash, difference, differences
 from .texts import text_of
 
 # The end of a key that json may have made from a number, a bool or None.
 _CONVERTED_KEY = re.compile(r'":(?:(?<=\d":)|(?<="true":)|(?<="false":)|(?<="null":))')
+
+
+class Lossy(ValueError):
+    """JSON can be written for a value, but would lose a part of it."""
 
 
 def encode(value: object) -> bytes:
@@ -25,6 +30,15 @@ def encode(value: object) -> bytes:
     except TypeError:
         pass  # it may be about a key, for which json does not call _simplify
     return _encoder.encode(plain(value)).encode()
+
+
+def encode_result(value: object) -> bytes:
+    """Like `encode`, but only warn of a loss: a handler that has done its work must not fail."""
+    try:
+        return encode(value)
+    except Lossy as error:
+        warn_once(f"a result is sent although {error}")
+        return _lossy_encoder.encode(value).encode()
 
 
 def plain(value: Any) -> Any:
@@ -57,7 +71,7 @@ def _with_text_keys(mapping: abc.Mapping[Any, Any]) -> dict[str, Any]:
     result = {}
     for key, item in mapping.items():
         if (text := key_of(key)) in result:
-            raise ValueError(f"two keys are both {quote(text)} in JSON: use keys of one type")
+            raise Lossy(f"two keys are both {quote(text)} in JSON: use keys of one type")
         result[text] = item
     return result
 
@@ -79,37 +93,45 @@ def _simplify(value: Any) -> object:
     raise TypeError(f"can't encode {kind.__name__} as JSON: convert it, or use a Codec")
 
 
+def _simplify_with_loss(value: Any) -> object:
+    return models.dump(value) if models.is_model(type(value)) else _simplify(value)
+
+
 def _dump_whole(model: Any) -> object:
-    """Refuse a model that masks or rounds a field: only its sender can notice that."""
-    dumped = models.dump(model)
-    if not models.fields(type(model)):
+    """Refuse a model that masks or rounds a field by accident: only its sender can notice that."""
+    kind, dumped = type(model), models.dump(model)
+    if not models.fields(kind):
         return dumped
     try:
-        copy = models.load(type(model), dumped)
+        copy = models.load(kind, dumped)
     except Exception:  # a validator may raise anything
         return dumped  # it is for another class; a receiver with this one reports the error
-    path = difference(model, copy, _is_declared)
-    if path is not None and not _is_normal_form(copy, model):
-        raise ValueError(
-            f"{type(model).__name__}{shorten(path, 200)} would arrive changed, since the model's "
-            "JSON does not preserve it: give the field another type or serializer, or send a dict"
-        )
+    encoded = models.encoded_types(kind)
+    changes = [
+        (f"{kind.__name__}{shorten(path, 200)}", sent, read)
+        for path, sent, read in differences(model, copy, models.has_own_form)
+        if not isinstance(sent, encoded) and (_is_lost(sent, read) or not same_json(sent, read))
+    ]
+    if not changes or _is_normal_form(copy, model):
+        return dumped
+    for place, sent, read in changes:
+        if _is_lost(sent, read):
+            raise Lossy(
+                f"{place} would arrive changed, since the model's JSON does not preserve it: "
+                "give the field another type or serializer, or send a dict"
+            )
+    field = re.match(r"[^.[]*\.?[^.[]*", changes[0][0])
+    warn_once(f"{field and field[0]} changes if the receiver reads it with the same class")
     return dumped
 
 
-def _is_declared(kind: type, name: str, sent: Any, read: Any) -> bool:
-    """Report whether a field's declaration asks for this change, or leaves the classes open."""
-    annotation = models.annotation_of(kind, name)
-    if models.is_excluded(kind, name) or _is_untyped(annotation) and same_json(sent, read):
+def _is_lost(sent: Any, read: Any) -> bool:
+    """Report whether a change masks a secret, drops digits, or gives a value another class."""
+    if hasattr(sent, "get_secret_value"):
         return True
-    is_sequence = get_origin(annotation) is abc.Sequence and isinstance(sent, (tuple, deque))
-    return is_sequence and difference(list(sent), read, _is_declared) is None
-
-
-def _is_untyped(annotation: Any) -> bool:
-    if args := get_args(annotation):
-        return any(map(_is_untyped, args))
-    return (get_origin(annotation) or annotation) in (Any, object, dict, list, tuple, abc.Mapping)
+    if isinstance(sent, (Decimal, int)) and type(read) in (float, Decimal):
+        return Decimal(str(read)) != sent
+    return clash(type(sent), type(read)) and not isinstance(read, str)
 
 
 def _is_normal_form(copy: Any, model: Any) -> bool:
@@ -118,9 +140,9 @@ def _is_normal_form(copy: Any, model: Any) -> bool:
         forms = models.revalidated(model), models.revalidated(copy)
     except Exception:
         return False
-    return all(difference(form, copy, _is_declared) is None for form in forms)
+    return all(difference(form, copy, models.has_own_form) is None for form in forms)
 
 
-_encoder = json.JSONEncoder(
-    default=_simplify, separators=(",", ":"), ensure_ascii=False, allow_nan=False
-)
+_FORMAT: dict[str, Any] = {"separators": (",", ":"), "ensure_ascii": False, "allow_nan": False}
+_encoder = json.JSONEncoder(default=_simplify, **_FORMAT)
+_lossy_encoder = json.JSONEncoder(default=_simplify_with_loss, **_FORMAT)

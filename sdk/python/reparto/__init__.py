@@ -38,7 +38,7 @@ from ._errors import (
 from ._filters import TaskFilter
 from ._function import Function, TaskId
 from ._graphs import Step
-from ._hooks import Next
+from ._hooks import Next, PlainNext
 from ._info import Attempt, NoRetry, Progress, State, TaskInfo
 from ._inputs import Input
 from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
@@ -84,6 +84,7 @@ __all__ = [
     "OutboxRow",
     "Outcome",
     "OutputItem",
+    "PlainNext",
     "ProcessDied",
     "Progress",
     "RepartoError",

@@ -18,6 +18,7 @@ from ._codecs import Codec
 from ._function import Function
 from ._handler_clients import HandlerClients
 from ._inputs import Input
+from ._standing import Standing
 from ._sync import SyncClient
 from ._text import clip, quote
 from .v1 import worker_pb2 as pb
@@ -81,6 +82,7 @@ class Context:
         "_clients",
         "_sink",
         "_input_files",
+        "_standing",
     )
 
     def __init__(
@@ -98,6 +100,7 @@ class Context:
         self._clients = clients
         self._sink = sink
         self._input_files: dict[int, Path] | None = None  # by position
+        self._standing: Standing | None = None  # of its session, until the handler begins
         self._reason: str | None = None
         self._exit: BaseException | None = None  # of a task or callback that the handler started
         self._task: asyncio.Task[None] | None = None
@@ -152,11 +155,13 @@ class Context:
 
     @property
     def client(self) -> Client:
-        """A client for an `async def`, with the worker's address and credentials. Don't close it.
+        """A client for an `async def`, with the worker's address and credentials.
 
         The worker's principal needs the right to submit, and owns the tasks. A handler must not
         wait for them: once such handlers fill the slots, those tasks never run. Enqueue a task
         that comes `after` them; see `Client.map_join` and `child_id`.
+
+        All handlers share it, so closing it does nothing.
         """
         return self._lent().client()
 
@@ -186,7 +191,7 @@ class Context:
 
     @property
     def cancelled(self) -> bool:
-        """Whether the handler should stop. It keeps its slot until it does."""
+        """Whether the handler should stop. It keeps its slot until it does; its result is void."""
         return self._reason is not None
 
     @property

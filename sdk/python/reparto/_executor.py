@@ -4,6 +4,7 @@ import contextlib
 import functools
 import os
 import tempfile
+import time
 from pathlib import Path
 from typing import Any, Awaitable, Callable, Mapping
 
@@ -67,11 +68,18 @@ class Executor:
             if any(input.HasField("result_download") for input in ctx._assignment.inputs):
                 directory = tempfile.TemporaryDirectory(prefix=inputs_prefix(os.getpid()))
                 await self._download_inputs(ctx, Path(cleanup.enter_context(directory)))
+            if ctx._standing:
+                await ctx._standing.wait()
+            if handler.is_async:  # a plain one may still have to wait for a thread
+                ctx._standing = None
             if self._settings.hooks.middleware:
                 call = self._settings.hooks.wrap(functools.partial(self._call, handler))
                 result = await call(ctx, payload)
             else:
                 result = await self._call(handler, ctx, payload)
+            if ctx.cancelled and hasattr(result, "read") and hasattr(result, "close"):
+                result.close()
+            ctx.raise_if_cancelled()  # what a handler returns then may be half of its work
             stored = await self.store(handler.encode(result), ctx)
         return stored
 
@@ -106,7 +114,7 @@ class Executor:
         if handler.is_async:
             pending: Awaitable[Any] = handler.call(ctx, payload)
             return pending
-        return handler.call_plain(ctx, payload, in_thread)
+        return handler.call_plain(ctx, payload, in_thread, self._settings.hooks.wrap_plain)
 
     def _check_size(self, size: int) -> None:
         if 0 < (most := self._settings.max_payload) < size:
@@ -154,6 +162,9 @@ def inputs_prefix(pid: int) -> str:
 
 
 def _call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:
+    while ctx._standing and not ctx._standing.sure() and not ctx.cancelled:
+        time.sleep(0.05)
+    ctx._standing = None
     # Pool.cancel does these two steps in the opposite order. So either the handler does not begin,
     # or its slot stays occupied until it returns.
     ctx._interruptible = False

@@ -47,7 +47,7 @@ class Handler:
         body = body_of(function)
         #: Whether to await `call` on the loop. Otherwise use `call_plain`.
         self.is_async = _is_coroutine_function(function)
-        self._wraps_async = inspect.iscoroutinefunction(body)
+        self.wraps_async = inspect.iscoroutinefunction(body)
         if inspect.isgeneratorfunction(body) or inspect.isasyncgenfunction(body):
             raise TypeError(f"the handler {self.name} is a generator: return one result")
         if threads is not None and self.is_async:
@@ -116,14 +116,20 @@ class Handler:
             message = f"invalid payload for {self.name}: {shorten(str(error))}"
             raise Fail(message, reason="INVALID_PAYLOAD") from None
 
-    async def call_plain(self, ctx: Context, value: Any, in_thread: InThread) -> Any:
+    async def call_plain(
+        self,
+        ctx: Context,
+        value: Any,
+        in_thread: InThread,
+        wrap: Callable[[Any], Any] = lambda f: f,
+    ) -> Any:
         """Call a plain def in a thread, and await what it returns if that can be awaited.
 
         Only a call shows whether a plain decorator of an async def blocks. If it returns something
         to await, or asks for the event loop, it does not block, and runs on the loop from then on.
         """
-        if not self._wraps_async:
-            result = await in_thread(self._call, ctx, value)
+        if not self.wraps_async:
+            result = await in_thread(wrap(self._call), ctx, value)
             return await _finish(ctx, result) if inspect.isawaitable(result) else result
         variables = contextvars.copy_context()
         try:

@@ -9,6 +9,16 @@ from ._options import ClientOptions
 from ._sync import SyncClient
 
 
+class _LentClient(Client):
+    async def close(self) -> None:
+        """Do nothing: other handlers use this client, and the worker closes it."""
+
+
+class _LentSyncClient(SyncClient):
+    def close(self) -> None:
+        """Do nothing: other handlers use this client, and the worker closes it."""
+
+
 class HandlerClients:
     """Makes each client when a handler first asks for it. Any thread may call it."""
 
@@ -24,7 +34,7 @@ class HandlerClients:
             raise RuntimeError("ctx.client is for an async def: in a plain def use ctx.sync_client")
         with self._lock:
             self._refuse_closed()
-            self._client = self._client or Client(self._address, **self._options)
+            self._client = self._client or _LentClient(self._address, **self._options)
             return self._client
 
     def sync(self) -> SyncClient:
@@ -32,16 +42,16 @@ class HandlerClients:
             raise RuntimeError("ctx.sync_client would block the event loop: use ctx.client")
         with self._lock:
             self._refuse_closed()
-            self._sync = self._sync or SyncClient(self._address, **self._options)
+            self._sync = self._sync or _LentSyncClient(self._address, **self._options)
             return self._sync
 
     async def close(self) -> None:
         with self._lock:
             self._closed = True
         if self._client:
-            await self._client.close()
+            await Client.close(self._client)
         if self._sync:
-            await asyncio.to_thread(self._sync.close)
+            await asyncio.to_thread(SyncClient.close, self._sync)
 
     def _refuse_closed(self) -> None:
         if self._closed:

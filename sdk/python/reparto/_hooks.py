@@ -1,9 +1,9 @@
-"""A worker's middleware and error hooks."""
+"""A worker's middleware and hooks."""
 
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, Union
 
 from ._context import Context
 from ._failure import log_error
@@ -13,23 +13,61 @@ from ._text import quote
 Next = Callable[[Context, Any], Awaitable[Any]]
 """The rest of the middleware and then the handler: `await call_next(ctx, payload)`."""
 
-Middleware = Callable[[Context, Any, Next], Awaitable[Any]]
+PlainNext = Callable[[Context, Any], Any]
+"""Like `Next`, for a middleware that is a plain def: `call_next(ctx, payload)`."""
+
+Middleware = Union[Callable[[Context, Any, Next], Any], Callable[[Context, Any, PlainNext], Any]]
+LifeHook = Callable[[], object]
 ErrorHook = Callable[[Context, BaseException], object]
+
+
+async def _call_here(hook: LifeHook) -> object:
+    return hook()
+
+
+class Life:
+    """The hooks for the start and the stop of a worker or a process. `call` calls plain ones."""
+
+    def __init__(self) -> None:
+        self.on_start: list[LifeHook] = []
+        self.on_stop: list[LifeHook] = []
+
+    def add(self, hook: LifeHook, *, stop: bool = False) -> None:
+        _check("hook", hook)
+        (self.on_stop if stop else self.on_start).append(hook)
+
+    async def start(self, call: Callable[[LifeHook], Awaitable[object]] = _call_here) -> None:
+        """Call the hooks in order, up to the first that raises an exception."""
+        for hook in self.on_start:
+            if inspect.isawaitable(pending := await call(hook)):
+                await pending
+
+    async def stop(self, call: Callable[[LifeHook], Awaitable[object]] = _call_here) -> None:
+        """Call all hooks, the last first, and log their exceptions."""
+        for hook in reversed(self.on_stop):
+            try:
+                if inspect.isawaitable(pending := await call(hook)):
+                    await pending
+            except Exception as error:
+                log_error(error, "the stop hook %s failed", quote(hook))
 
 
 class Hooks:
     def __init__(self) -> None:
         self.middleware: list[Middleware] = []
+        self.plain_middleware: list[Middleware] = []
         self.on_error: list[ErrorHook] = []
+        self.worker = Life()
+        self.process = Life()
+
+    def in_processes(self) -> list[list[Any]]:
+        """Return the lists of functions that a process calls."""
+        life = self.process
+        return [self.middleware, self.plain_middleware, self.on_error, life.on_start, life.on_stop]
 
     def add_middleware(self, middleware: Middleware) -> None:
         _check("middleware", middleware, "ctx", "payload", "call_next")
-        if not is_async(middleware):
-            raise TypeError(
-                f"the middleware {quote(middleware)} is not async: "
-                "write an async def, which serves plain handlers too"
-            )
-        self.middleware.append(middleware)
+        (self.middleware if is_async(middleware) else self.plain_middleware).append(middleware)
 
     def add_error_hook(self, hook: ErrorHook) -> None:
         _check("error hook", hook, "ctx", "error")
@@ -38,6 +76,12 @@ class Hooks:
     def wrap(self, call: Next) -> Next:
         """Put the middleware around a call; the first is the outermost."""
         for middleware in reversed(self.middleware):
+            call = functools.partial(_through, middleware, call)
+        return call
+
+    def wrap_plain(self, call: PlainNext) -> PlainNext:
+        """Like `wrap`, for a call in the handler's thread."""
+        for middleware in reversed(self.plain_middleware):
             call = functools.partial(_through, middleware, call)
         return call
 
@@ -51,7 +95,7 @@ class Hooks:
                 log_error(own, "an error hook failed for task %s of %s", ctx.task_id, ctx.function)
 
 
-def _through(middleware: Middleware, call: Next, ctx: Context, payload: Any) -> Awaitable[Any]:
+def _through(middleware: Middleware, call: Next, ctx: Context, payload: Any) -> Any:
     return middleware(ctx, payload, call)
 
 

@@ -20,7 +20,9 @@ from ._handler_clients import HandlerClients
 from ._isolation import reuse_check
 from ._output import Outputs
 from ._processes.pool import Processes
+from ._programs import Stopping
 from ._settings import Settings
+from ._standing import Standing
 from ._threads import Threads, resolve
 from ._wire import result_frame
 from .v1 import worker_pb2 as pb
@@ -63,6 +65,7 @@ class Pool:
         self._cancelled: dict[Context, float] = {}  # when; only those that may still run
         self._outliving: set[Context] = set()  # those of them that have been logged
         self._giving_back = False
+        self._stopping = Stopping()
 
     @property
     def unfinished(self) -> int:
@@ -82,12 +85,17 @@ class Pool:
                 stack.enter_context(_capture.captured(self.outputs))
             yield
 
-    def add(self, tasks: Sequence[pb.AssignTask], received: float | None = None) -> None:
+    def add(
+        self,
+        tasks: Sequence[pb.AssignTask],
+        received: float | None = None,
+        standing: Standing | None = None,
+    ) -> None:
         """Accept the tasks of a frame. Raise ValueError if they violate the protocol."""
         # After a break, the balancer may not know all the tasks that are here.
         if self.unfinished + len(tasks) > 2 * self._settings.capacity:
             raise ValueError("it assigned far more tasks than this worker accepts")
-        self._admit(tasks, received or time.monotonic())
+        self._admit(tasks, received or time.monotonic(), standing)
         if self._giving_back:
             self.give_back()
 
@@ -144,6 +152,18 @@ class Pool:
         for token in [*self._waiting, *self._running]:
             self.cancel(token, STOPPING)
 
+    def give_back_unstarted(self) -> None:
+        """Cancel the tasks whose handlers have not begun: their session has ended."""
+        for token, ctx in [*self._waiting.items(), *self._running.items()]:
+            if ctx._standing:
+                self.cancel(token, STOPPING)
+
+    def note_stop(self) -> None:
+        """Record that the worker drains, perhaps for a signal that handlers' programs got too."""
+        self._stopping.begin()
+        if self.processes:
+            self.processes.note_stop()
+
     async def close(self, timeout: float) -> None:
         """Cancel the remaining handlers, and wait for them for at most `timeout` seconds."""
         self.give_back()
@@ -171,7 +191,7 @@ class Pool:
                 return f"the handler {handler.name} of {ctx.function} (task {ctx.task_id})"
         return "the code below"
 
-    def _admit(self, tasks: Sequence[pb.AssignTask], now: float) -> None:
+    def _admit(self, tasks: Sequence[pb.AssignTask], now: float, standing: Standing | None) -> None:
         slots = self._settings.slots
         clients, outputs, report = self._clients, self.outputs, self.outputs.progress
         running, waiting, batch = self._running, self._waiting, self._batch
@@ -180,6 +200,7 @@ class Pool:
             if token in running or token in waiting:
                 raise ValueError(f"it assigned the token {token} twice")
             ctx = Context(task, now, report, clients, outputs)
+            ctx._standing = standing
             if len(running) < slots:
                 if not batch:
                     self._schedule_batch()
@@ -234,7 +255,12 @@ class Pool:
                 if usual and 0 < len(payload := task.payload) <= most:
                     # The usual case of Executor.run, without the cost of the others.
                     value = payload if handler.takes_bytes else handler.decode(payload)
+                    if ctx._standing and not ctx._standing.sure():
+                        await ctx._standing.wait()
+                    ctx._standing = None
                     result = await handler.call(ctx, value)
+                    if ctx._reason:
+                        ctx.raise_if_cancelled()
                     if type(result) is not bytes or handler.returns is not bytes:
                         result = handler.encode(result)
                     if type(result) is bytes and not 0 < answers.min_blob <= len(result):
@@ -261,6 +287,10 @@ class Pool:
                 break
 
     async def _fail(self, handler: Handler | None, ctx: Context, error: BaseException) -> None:
+        if not ctx.cancelled and not self._loop.is_closed():
+            with contextlib.suppress(asyncio.CancelledError):  # the context has the reason
+                if await self._stopping.explains(error):
+                    ctx._cancel(STOPPING)
         failure, token = failure_of(error, ctx, handler), ctx._assignment.token
         if (ctx._exit or not ctx.cancelled) and not self._loop.is_closed():
             await self._settings.hooks.report(ctx, ctx._exit or error)

@@ -21,7 +21,6 @@ from ._watchdog import Watchdog
 log = logging.getLogger("reparto")
 
 _TICK = 0.1
-_GRACE = 1.0  # seconds for cancelled handlers to return
 _DELIVERY_TIMEOUT = 10.0  # seconds for delivering answers, if there is no drain timeout
 _REFUSED_FOR = 60.0  # seconds for which credentials that have worked may be refused
 
@@ -108,6 +107,7 @@ class Runner:
             return
         log.info("worker %s is stopping, with %d tasks", self._settings.id, self._pool.unfinished)
         self._stopping.set_result(None)
+        self._pool.note_stop()
         if self._settings.drain_timeout is not None:
             self._cancel_at = time.monotonic() + self._settings.drain_timeout
         if self._session:
@@ -125,7 +125,7 @@ class Runner:
         finally:
             self._timer.cancel()
             self._watchdog.close()
-            await self._pool.close(0 if self._given_up.done() else _GRACE)
+            await self._pool.close(0 if self._given_up.done() else self._settings.grace)
 
     async def _serve_with_processes(self) -> None:
         """Register once all processes are ready, and give the tasks back if none is left."""
@@ -181,6 +181,7 @@ class Runner:
             self._session = None
             self._pool.answers.detach()
             self._pool.outputs.detach()
+            self._pool.give_back_unstarted()
 
     def _finished(self) -> bool:
         return self._given_up.done() or self._stopping.done() and not self._pool.held
@@ -208,7 +209,7 @@ class Runner:
         if now >= self._cancel_at:
             self._pool.give_back()
             # Many answers take a while to be sent and acknowledged.
-            grace = _GRACE + len(self._pool.answers) / 1000
+            grace = self._settings.grace + len(self._pool.answers) / 1000
             self._cancel_at, self._give_up_at = math.inf, time.monotonic() + grace
         elif self._settings.drain_timeout is None and not self._pool.unfinished:
             self._give_up_at = min(self._give_up_at, now + _DELIVERY_TIMEOUT)

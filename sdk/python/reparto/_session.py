@@ -8,6 +8,7 @@ from typing import Callable
 from ._method import describe
 from ._pool import Pool
 from ._settings import Settings
+from ._standing import Standing, now
 from ._stream import Stream
 from ._watchdog import Watchdog
 from .v1 import worker_pb2 as pb
@@ -32,6 +33,7 @@ class Session:
         self._changed = changed
         self._silence_limit = _REGISTER_TIMEOUT
         self._leaving = False
+        self._standing = Standing(now())
         self.ack: pb.Ack | None = None
         self.drain: pb.Drain | None = None  # the balancer's
         self.registered_at: float | None = None
@@ -100,8 +102,9 @@ class Session:
             if not frame.HasField("ack"):
                 raise ValueError("the first frame has no ack")
             self._begin(frame.ack)
+        self._standing.heard(self.stream.read_at)
         if tasks := frame.assign_tasks:
-            self._pool.add(tasks)
+            self._pool.add(tasks, standing=self._standing)
         for cancel in frame.cancel_tasks:
             self._pool.cancel(cancel.token, cancel.reason or "CANCELLED")
         if frame.HasField("drain"):
@@ -112,7 +115,7 @@ class Session:
     def _begin(self, ack: pb.Ack) -> None:
         self.ack, self.registered_at = ack, time.monotonic()
         interval = ack.heartbeat_interval_ms / 1000 if ack.heartbeat_interval_ms > 0 else 5.0
-        self._silence_limit = 3 * interval
+        self._silence_limit, self._standing.interval = 3 * interval, interval
         limits = ack.limits
         self.stream.configure(
             max_items=limits.max_frame_tasks, max_bytes=limits.max_message_bytes, idle=interval

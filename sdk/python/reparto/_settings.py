@@ -35,6 +35,8 @@ class Settings:
     hooks: Hooks
     limits: Limits | None  # None: handlers run in this process
     source: Source | None = None  # for the processes
+    cleanup_timeout: float = 0.5
+    start_timeout: float = 0  # 0: none
 
     def __post_init__(self) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._:@-]{0,128}", self.id):
@@ -46,6 +48,11 @@ class Settings:
         check_range("max_payload", self.max_payload, 0, 2**63 - 1)
         if not all(isinstance(text, str) for pair in self.labels.items() for text in pair):
             raise TypeError(f"invalid labels {quote(self.labels)}: keys and values must be strings")
+
+    @property
+    def grace(self) -> float:
+        """The seconds for which a stopping worker waits for the handlers that it has cancelled."""
+        return self.cleanup_timeout + 0.5
 
     @property
     def capacity(self) -> int:

@@ -13,7 +13,7 @@ from typing import Callable, Iterator
 
 import grpc
 
-from . import _status
+from . import _standing, _status
 from ._endpoint import Endpoint, is_connected
 from ._errors import NoVerdict
 from ._threads import post, resolve
@@ -54,6 +54,8 @@ class Stream:
         self.ended: asyncio.Future[NoVerdict] = self._loop.create_future()
         #: Seconds without a frame from the balancer. The stream's owner counts them up.
         self.silence = 0.0
+        #: When the frame that is being received was read.
+        self.read_at = _standing.now()
 
         headers = endpoint.headers()
         self._channel = endpoint.open()
@@ -127,7 +129,7 @@ class Stream:
         error = _status.broken("the balancer ended the stream")
         try:
             for frame in self._call:
-                post(self._loop, self._deliver, frame)
+                post(self._loop, self._deliver, frame, _standing.now())
         except grpc.RpcError as rpc:
             error = _status.from_rpc(rpc, *self._target)
         finally:
@@ -135,10 +137,10 @@ class Stream:
             self._channel.close()
             post(self._loop, self._end, error)
 
-    def _deliver(self, frame: bytes) -> None:
+    def _deliver(self, frame: bytes, read_at: _standing.Moment) -> None:
         if self._aborted:
             return
-        self.silence = 0.0
+        self.silence, self.read_at = 0.0, read_at
         try:
             self._receive(frame)
         except Exception as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import logging
 import os
 import re
 from typing import Any, Callable, Mapping, TypeVar, overload
@@ -16,8 +17,9 @@ from ._environment import DEFAULT_ADDRESS
 from ._errors import WorkerError
 from ._function import Function, Target, register
 from ._handler import Handler
-from ._hooks import ErrorHook, Hooks, Middleware
+from ._hooks import ErrorHook, Hooks, LifeHook, Middleware
 from ._implements import Implements
+from ._method import Method
 from ._options import Backoff, ClientOptions
 from ._processes import limits
 from ._retry_policy import RetryOn, RetryPolicy
@@ -34,6 +36,9 @@ P = TypeVar("P")
 R = TypeVar("R")
 M = TypeVar("M", bound=Middleware)
 H = TypeVar("H", bound=ErrorHook)
+L = TypeVar("L", bound=LifeHook)
+
+log = logging.getLogger("reparto")
 
 _SLOTS = 64
 
@@ -55,12 +60,16 @@ class Worker:
         prefetch: How many further tasks wait in this worker. No other worker can run them, so use
             it only for very short tasks. Together with `slots` at most 65,536.
         processes: Run handlers in this many child processes, 1 to 1,024, with one task in each; the
-            slots are then as many. A crash, a cancellation or a timeout ends only that process,
-            and a new one replaces it. Each imports the program again, so the worker and its
-            handlers must be at the top level of modules.
+            slots are then as many. A crash, or a handler that ignores its cancellation, ends only
+            that process, and a new one replaces it. Each imports the program again, so the worker
+            and its handlers must be at the top level of modules.
         max_tasks: Replace a process after this many tasks.
         max_memory: End a process, and fail its attempt with MEMORY_EXCEEDED, when it has more
             resident memory than this: bytes, or a text such as "500MiB". Only on Linux.
+        cleanup_timeout: How long a cancelled handler may take to return, before its process is
+            killed or a stopping worker ends without it.
+        start_timeout: How long a process may take for the import and its start hooks, before it is
+            killed. By default, any time.
         drain_timeout: How long a stopping worker continues with its tasks. Then it cancels them,
             gives them back to the balancer, and ends about a second later. None: no limit.
         stall_timeout: How long the worker keeps its tasks while the event loop is blocked. Then
@@ -90,6 +99,8 @@ class Worker:
         processes: int | None = None,
         max_tasks: int | None = None,
         max_memory: int | str | None = None,
+        cleanup_timeout: Duration = 0.5,
+        start_timeout: Duration | None = None,
         drain_timeout: Duration | None = 25,
         stall_timeout: Duration = 60,
         max_payload: int | None = None,
@@ -126,6 +137,8 @@ class Worker:
             capture_logs=capture_logs,
             hooks=Hooks(),
             limits=process_limits,
+            cleanup_timeout=seconds("cleanup_timeout", cleanup_timeout),
+            start_timeout=seconds("start_timeout", start_timeout or 0),
         )
         self._handlers: dict[str, Handler] = {}
         if all_addresses:
@@ -133,6 +146,7 @@ class Worker:
         self._all_addresses = all_addresses
         self._runner: Runner | Runners | None = None
         self._stop_early = False
+        self._lives: contextlib.AsyncExitStack | None = None  # set from the first hook to the last
 
     @overload
     def task(
@@ -228,8 +242,11 @@ class Worker:
         It gets the decoded payload, and the result before that is encoded. What it raises counts
         like an exception of the handler.
 
+        A plain `def` surrounds only plain handlers. It runs in the handler's own thread, inside
+        all async middleware, and calls `call_next` without `await`.
+
         Raises:
-            TypeError: It is not async, or has other parameters.
+            TypeError: It has other parameters.
             RuntimeError: The worker is running.
         """
         self._refuse_running()
@@ -248,6 +265,37 @@ class Worker:
         """
         self._refuse_running()
         self._settings.hooks.add_error_hook(hook)
+        return hook
+
+    def on_start(self, hook: L) -> L:
+        """Add a function without arguments, plain or async, to call before the worker connects.
+
+        It runs on the event loop, and never in a child process. Its exception ends the start.
+        """
+        self._refuse_running()
+        self._settings.hooks.worker.add(hook)
+        return hook
+
+    def on_stop(self, hook: L) -> L:
+        """Like `on_start`, for when the worker has ended. Its exception is logged."""
+        self._refuse_running()
+        self._settings.hooks.worker.add(hook, stop=True)
+        return hook
+
+    def on_process_start(self, hook: L) -> L:
+        """Like `on_start`, for each process that runs handlers, before it gets a task.
+
+        Without `processes` that is the worker's own. In a child, a plain hook runs in the thread
+        of the plain handlers.
+        """
+        self._refuse_running()
+        self._settings.hooks.process.add(hook)
+        return hook
+
+    def on_process_stop(self, hook: L) -> L:
+        """Like `on_process_start`, for when a process exits. It has 5 s; a killed one has none."""
+        self._refuse_running()
+        self._settings.hooks.process.add(hook, stop=True)
         return hook
 
     def run(self, *, reload: bool = False) -> None:
@@ -309,10 +357,20 @@ class Worker:
         settings = dataclasses.replace(self._settings, id=self._settings.id or random_id())
         if settings.limits and not settings.source:
             settings = dataclasses.replace(settings, source=_source.find(self, self._functions()))
-        if self._all_addresses:
-            self._runner = Runners(settings, self._handlers)
-        else:
-            self._runner = Runner(settings, self._handlers)
+        self._warn_of_unwrapped()
+        hooks = settings.hooks
+        self._runner, self._lives = None, contextlib.AsyncExitStack()
+        try:
+            for life in [hooks.worker] if settings.limits else [hooks.worker, hooks.process]:
+                await life.start()
+                self._lives.push_async_callback(life.stop)
+            if self._all_addresses:
+                self._runner = Runners(settings, self._handlers)
+            else:
+                self._runner = Runner(settings, self._handlers)
+        except BaseException:
+            await self._end_lives()
+            raise
         if self._stop_early:
             self._stop_early = False
             self._started().stop()
@@ -322,7 +380,10 @@ class Worker:
         """Drain the worker and wait for it. Errors are those of `serve`."""
         runner = self._started()
         runner.stop()
-        await runner.task
+        try:
+            await runner.task
+        finally:
+            await self._end_lives()
 
     async def ready(self) -> None:
         """Wait, without a time limit, until a balancer has accepted the started worker once.
@@ -361,14 +422,26 @@ class Worker:
 
     def _functions(self) -> list[object]:
         hooks, handlers = self._settings.hooks, self._handlers.values()
-        return [*(handler.function for handler in handlers), *hooks.middleware, *hooks.on_error]
+        return [*(handler.function for handler in handlers), *sum(hooks.in_processes(), [])]
+
+    async def _end_lives(self) -> None:
+        lives, self._lives = self._lives, None
+        if lives:
+            await lives.aclose()
+
+    def _warn_of_unwrapped(self) -> None:
+        handlers = self._handlers.items()
+        names = [n for n, h in handlers if h.is_async or isinstance(h, Method) or h.wraps_async]
+        if names and self._settings.hooks.plain_middleware:
+            message = "plain middleware surrounds only plain handlers, and not those of %s"
+            log.warning(message, ", ".join(names))
 
     def _refuse_running(self) -> None:
         if self._running():
             raise RuntimeError("the worker is running: add all handlers before it starts")
 
     def _running(self) -> bool:
-        return bool(self._runner and not self._runner.task.done())
+        return not self._runner.task.done() if self._runner else self._lives is not None
 
     def _started(self) -> Runner | Runners:
         if not self._runner:

@@ -67,6 +67,11 @@ def stuck() -> None:
     ctypes.PyDLL(None).sleep(300)  # holds the GIL
 
 
+@worker.task("program")
+def program() -> None:
+    subprocess.run("echo $$ >p && mv p program && exec sleep 300", shell=True, check=True)
+
+
 @worker.task("blocking")
 async def blocking() -> None:
     mark("blocking")

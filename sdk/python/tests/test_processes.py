@@ -94,13 +94,14 @@ async def test_death_fails_only_its_own_attempt(serve, balancer, client, tmp_pat
     assert "raise ValueError(how)" in log
 
 
-async def test_cancel_and_timeout_end_the_process(serve, client, tmp_path):
+async def test_cancel_and_timeout_end_only_a_process_that_is_stuck(serve, client, tmp_path):
     serve("--processes=1")
     for function in "tidy", "stuck":
         task = await client.enqueue(function)
         pid = await marked(tmp_path / function)
         await client.cancel(task)
-        assert await client.submit("pid", returns=int) != pid and is_gone(pid)
+        assert (await client.submit("pid", returns=int) != pid) == is_gone(pid)
+        assert is_gone(pid) == (function == "stuck")
     grandchild = await marked(tmp_path / "grandchild")
     await until(lambda: is_gone(grandchild))
     assert (tmp_path / "tidied").exists()
@@ -307,3 +308,77 @@ async def test_mistake_in_the_command_gets_a_clear_error(start, tmp_path, args, 
 def test_invalid_argument_is_refused(options):
     with pytest.raises(ValueError, match=next(iter(options))):
         Worker(processes=2, **options)
+
+
+@pytest.mark.parametrize(
+    "first",
+    ["import socket; socket.setdefaulttimeout(30)", "import gevent.monkey as m; m.patch_all()"],
+)
+async def test_child_works_with_sockets_that_do_not_block(serve, client, tmp_path, first):
+    (tmp_path / "script.py").write_text(first + SCRIPT)
+    serve(target="script")
+    for _ in range(2):
+        assert (await client.submit("ask", b"x" * (1 << 20))).startswith(b"one")
+
+
+async def test_task_uses_no_attempt_while_its_process_is_replaced(serve, client, tmp_path):
+    wait = "import time\nwhile os.path.exists('slow'): time.sleep(0.01)"
+    (tmp_path / "script.py").write_text(SCRIPT + "worker.task('die')(lambda: os._exit(1))\n" + wait)
+    serve(target="script")
+    await client.submit("ask")
+    (tmp_path / "slow").touch()
+    with pytest.raises(TaskFailed):
+        await client.submit("die")
+    task = await client.enqueue("ask", attempt_timeout=3, max_attempts=1)
+    async for change in client.watch([task]):
+        if (info := await client.get(change.task.id)).done or len(info.attempts) > 1:
+            break
+    (tmp_path / "slow").unlink()
+    await client.wait(task)
+
+
+HOOKS = """
+import logging, sys
+logging.getLogger("shop").addHandler(logging.StreamHandler(sys.stdout))
+worker.task("say")(lambda: logging.getLogger("shop").warning("sold"))
+for name in "start", "stop", "process_start", "process_stop":
+    getattr(worker, "on_" + name)(lambda name=name: print(name, __name__, flush=True))
+worker.run()
+"""
+
+
+async def test_hooks_and_log_handlers_run_once_and_in_their_process(start, client, tmp_path):
+    (tmp_path / "script.py").write_text(SCRIPT + HOOKS)
+    script = start("script.py")
+    await client.submit("say")
+    script.terminate()
+    assert await status_of(script) == 0
+    assert (tmp_path / "log").read_text().splitlines() == [
+        *("start __main__", "process_start __mp_main__", "sold"),
+        *("process_stop __mp_main__", "stop __main__"),
+    ]
+
+
+@pytest.mark.parametrize(
+    "option, hook, message",
+    [
+        ("", "1 / 0", "ZeroDivisionError"),
+        ("start_timeout=0.2", "__import__('time').sleep(300)", "start_timeout of 0.2 s"),
+    ],
+)
+async def test_child_that_does_not_get_ready_ends_the_worker(
+    start, tmp_path, option, hook, message
+):
+    end = f"worker.on_process_start(lambda: {hook})\nworker.run()"
+    (tmp_path / "script.py").write_text(SCRIPT.replace("=1", f"=1, {option}") + end)
+    assert await status_of(start("script.py")) == 1
+    assert message in (tmp_path / "log").read_text()
+
+
+async def test_signal_to_a_childs_program_gives_the_task_back(serve, client, tmp_path):
+    worker = serve("--processes=1")
+    task = await client.enqueue("program")
+    os.kill(await marked(tmp_path / "program"), signal.SIGTERM)
+    worker.terminate()
+    assert await status_of(worker) == 0
+    assert not (await client.get(task)).done

@@ -19,6 +19,7 @@ from typing import Any, NoReturn
 
 from .. import _green, _loading, _source
 from .._pool import Pool
+from .._stack import stack_of
 from .._threads import OwnThread, post, resolve
 from .._worker import Worker
 from ..v1 import worker_pb2 as pb
@@ -73,8 +74,8 @@ def _difference(worker: Worker, setup: dict[str, Any]) -> str:
     hooks = worker._settings.hooks
     if missing := [name for name in setup["functions"] if name not in worker._handlers]:
         lacks = f"the handler for {', '.join(missing)}"
-    elif [len(hooks.middleware), len(hooks.on_error)] != setup["hooks"]:
-        lacks = "the same middleware and error hooks"
+    elif [*map(len, hooks.in_processes())] != setup["hooks"]:
+        lacks = "the same middleware and hooks"
     else:
         return ""
     return f"the imported worker lacks {lacks}: add them at the top level of a module"
@@ -84,7 +85,13 @@ def _serve(worker: Worker, pipe: ChildEnd, setup: dict[str, Any]) -> None:
     if not logging.root.handlers:
         logging.basicConfig(handlers=[RelayedRecords(pipe)])
     logging.root.setLevel(setup["level"])  # it may come from --log-level
-    _green.prepare()
+    for name, level in setup["levels"].items():  # the program may set them under its guard
+        logging.getLogger(name).setLevel(level)
+    try:
+        _green.prepare()
+    except RuntimeError as error:
+        pipe.send("unfit", str(error))
+        return
     main_thread = OwnThread()
 
     async def work() -> None:
@@ -109,6 +116,7 @@ class _Child:
     def __init__(self, worker: Worker, pipe: ChildEnd, id: str, main_thread: OwnThread) -> None:
         settings = dataclasses.replace(worker._settings, id=id, slots=1, prefetch=0, limits=None)
         self._loop, self._pipe = asyncio.get_running_loop(), pipe
+        self._life, self._in_main_thread = settings.hooks.process, main_thread.run
         self._outputs = RelayedOutputs(pipe, self._loop)
         self._pool = Pool(settings, worker._handlers, self._outputs, main_thread)
         self._pool.answers.attach(self._answer, pb.Ack())
@@ -117,11 +125,24 @@ class _Child:
     async def run(self) -> None:
         with self._pool.installed():
             threading.Thread(target=self._read, name="reparto-pipe", daemon=True).start()
+            try:
+                await self._life.start(self._in_main_thread)
+            except Exception as error:
+                self._pipe.send("unfit", f"a start hook failed:\n{stack_of(error)}")
+                return
             self._pipe.send("ready")
             await self._exiting
+            await self._life.stop(self._in_main_thread)
             await self._pool.close(0)
 
     def _read(self) -> None:
+        try:
+            self._obey()
+        except Exception:  # without this thread, the process would take tasks and run none
+            traceback.print_exc()
+            os._exit(1)
+
+    def _obey(self) -> None:
         while message := self._pipe.receive():
             if message[0] == "exit":
                 return post(self._loop, resolve, self._exiting, None)
@@ -129,6 +150,8 @@ class _Child:
                 self._outputs.taken(*message[1:])
             elif message[0] == "task":
                 post(self._loop, self._begin, *message[1:])
+            elif message[0] == "stopping":
+                post(self._loop, self._pool.note_stop)
             else:
                 post(self._loop, self._pool.cancel, *message[1:])
         os.killpg(0, signal.SIGKILL)  # the parent has died

@@ -1,6 +1,7 @@
 """The messages between a worker and one of its processes: tuples that begin with their kind.
 
-To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `cancel`, `exit`.
+To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `cancel`,
+`stopping` and `exit`.
 To the parent: `ready` or `unfit`; then `emit`, `log`, `progress`, `answer`, and `record`.
 """
 
@@ -8,7 +9,7 @@ import asyncio
 import contextlib
 import marshal
 import os
-import socket
+import select
 import struct
 import threading
 from collections.abc import Callable
@@ -60,17 +61,17 @@ class ChildEnd:
     """Blocks, so that what was sent arrives even if the process crashes next."""
 
     def __init__(self) -> None:
-        self._socket = socket.socket(fileno=PIPE_FD)
-        self._socket.set_inheritable(False)
-        self._file = self._socket.makefile("rb")
+        # No socket object: a default timeout would apply to it. The parent's may have left its mode.
+        os.set_blocking(PIPE_FD, True)
+        os.set_inheritable(PIPE_FD, False)
         self._lock = threading.RLock()  # a finalizer may log under it
         self._pid = os.getpid()
 
     def receive(self) -> Any:
         """Return None once the parent has gone. Only one thread may call it."""
         with contextlib.suppress(OSError, EOFError, struct.error):
-            (size,) = _SIZE.unpack(self._file.read(_SIZE.size))
-            return marshal.loads(self._file.read(size))
+            (size,) = _SIZE.unpack(_read(_SIZE.size))
+            return marshal.loads(_read(size))
         return None
 
     def send(self, *message: object) -> bool:
@@ -79,5 +80,17 @@ class ChildEnd:
             return False
         data = _encode(message)
         with self._lock, contextlib.suppress(OSError):
-            self._socket.sendall(data)
+            rest = memoryview(data)
+            while rest:
+                rest = rest[os.write(PIPE_FD, rest) :]
         return True
+
+
+def _read(size: int) -> bytearray:
+    data = bytearray()
+    while len(data) < size:
+        select.select([PIPE_FD], [], [])  # under gevent, this lets the other greenlets run
+        if not (part := os.read(PIPE_FD, min(size - len(data), 1 << 20))):
+            raise EOFError
+        data += part
+    return data

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from .. import _capture
 from .._answers import Answers
 from .._context import Context
+from .._failure import STOPPING
 from .._handler import Handler
 from .._settings import Settings
 from .._threads import resolve
@@ -34,7 +35,7 @@ class Processes:
         self.started: asyncio.Future[None] = loop.create_future()
         #: Gets the reason if the worker can't go on, because its processes don't start.
         self.broken: asyncio.Future[str] = loop.create_future()
-        self._limits, self._answers = settings.limits, answers
+        self._settings, self._limits, self._answers = settings, settings.limits, answers
         if settings.capture_logs:
             _capture.configure()  # before the first process takes over the level
         self._setup = {
@@ -42,7 +43,7 @@ class Processes:
             "source": dataclasses.asdict(settings.source),
             "id": settings.id,
             "functions": list(handlers),
-            "hooks": [len(settings.hooks.middleware), len(settings.hooks.on_error)],
+            "hooks": [*map(len, settings.hooks.in_processes())],
         }
         self._turns = {
             handler.pool_owner: asyncio.Semaphore(handler.threads)
@@ -59,12 +60,16 @@ class Processes:
     async def run(self, handler: Handler, ctx: Context) -> bytes:
         """Return the encoded answer to an assignment, or raise ProcessDied."""
         async with self._turns.get(handler.pool_owner) or contextlib.nullcontext():
-            process = await self._take()
+            process = await self._take_for(ctx)
             answer = await process.run(ctx, self._answers)
         if process.tasks == self._limits.max_tasks:
             process.retire()
         self._offer(process)
         return answer
+
+    def note_stop(self) -> None:
+        for process in self._ready:
+            process.note_stop()
 
     async def close(self) -> None:
         """End all processes, and wait for them."""
@@ -79,6 +84,33 @@ class Processes:
         finally:
             for process in self._all:
                 process.kill()
+
+    async def _take_for(self, ctx: Context) -> Process:
+        """Wait for a process that is being replaced, but give the task back if that costs time.
+
+        The time of an attempt runs from its assignment, and an attempt that times out is used up.
+        """
+        task, limit = asyncio.current_task(), ctx._assignment.attempt_remaining_ms / 1000
+        assert task
+
+        def give_back() -> None:
+            if not ctx.cancelled:
+                ctx._cancel(STOPPING)
+                task.cancel()
+
+        while True:
+            if ctx._standing:
+                await ctx._standing.wait()
+            timer = task.get_loop().call_later(limit / 10, give_back) if limit else None
+            try:
+                process = await self._take()
+            finally:
+                if timer:
+                    timer.cancel()
+            if not ctx._standing or ctx._standing.sure():
+                ctx._standing = None
+                return process
+            self._offer(process)
 
     async def _take(self) -> Process:
         while True:
@@ -114,13 +146,16 @@ class Processes:
 
     async def _run_process(self) -> str:
         """Return why the process has ended before its first task, if it has."""
-        process = Process(self._limits.max_memory)
+        process = Process(self._limits.max_memory, self._settings.cleanup_timeout)
         self._all.add(process)
-        serving = asyncio.create_task(process.serve({**self._setup, "level": logging.root.level}))
+        serving = asyncio.create_task(process.serve({**self._setup, **_log_levels()}))
         try:
             slow = "process %d is still importing the program"
             timer = serving.get_loop().call_later(_SLOW_START, log.warning, slow, process.pid)
-            await asyncio.wait([process.started, serving], return_when=asyncio.FIRST_COMPLETED)
+            limit = self._settings.start_timeout or None
+            ends = process.started, serving
+            if not (await asyncio.wait(ends, timeout=limit, return_when="FIRST_COMPLETED"))[0]:
+                resolve(process.started, f"it was not ready within the start_timeout of {limit} s")
             timer.cancel()
             if process.started.done() and not process.started.result():
                 self._ready.add(process)
@@ -137,3 +172,9 @@ class Processes:
                 self._idle.remove(process)
         log.debug("process %d %s after %d tasks", process.pid, how, process.tasks)
         return process.started.result() or ("" if process.tasks else f"it {how}")
+
+
+def _log_levels() -> dict[str, object]:
+    loggers = logging.root.manager.loggerDict.copy().items()
+    levels = {name: int(level) for name, each in loggers if (level := getattr(each, "level", 0))}
+    return {"level": logging.root.level, "levels": levels}

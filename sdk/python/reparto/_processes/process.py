@@ -22,12 +22,12 @@ from .._stack import crash_stack, handler_stack
 from .._threads import post, resolve
 from ..v1 import worker_pb2 as pb
 from .pipe import ParentEnd
+from .relay import write_record
 from .spawn import DUMP_SIGNAL, describe_exit, interpreter, spawn
 
 log = logging.getLogger("reparto")
 
-_CANCEL_GRACE = 0.5  # seconds for a cancelled handler to clean up; a stopping worker waits for 1
-_DUMP_GRACE = 0.3  # further seconds to write its stack
+_DUMP_GRACE = 0.3  # seconds for a process that is stuck to write its stack
 _EXIT_GRACE = 5.0  # seconds for atexit, where a tracer sends its last spans
 _MEMORY_PERIOD = 0.025
 
@@ -37,13 +37,13 @@ _BOOT = f"import sys; sys.path[:] = sys.argv[1:]; from {__package__}.child impor
 class Process:
     """Starts when it is created, or raises OSError. Await `serve` then, and don't cancel it."""
 
-    def __init__(self, max_memory: int) -> None:
+    def __init__(self, max_memory: int, cleanup_timeout: float) -> None:
         self._loop = asyncio.get_running_loop()
         #: Gets "" once the process can take tasks, or else why it can't.
         self.started: asyncio.Future[str] = self._loop.create_future()
         self.tasks = 0
         self.usable = True  # it has not ended, and is not about to
-        self._max_memory = max_memory
+        self._max_memory, self._cleanup_timeout = max_memory, cleanup_timeout
         self._memory_at_start = 0
         self._overrun = ""
         self._stuck: Context | None = None
@@ -113,9 +113,12 @@ class Process:
             ctx._interruptible = True
         if isinstance(answer, ProcessDied):
             raise answer
-        if ctx.cancelled or self._is_nearly_full():
+        if self._is_nearly_full():
             self.retire()
         return answer
+
+    def note_stop(self) -> None:
+        self._pipe.send(("stopping",))
 
     def retire(self) -> None:
         """Ask the process to exit, and kill it if it does not, or is still starting."""
@@ -150,10 +153,10 @@ class Process:
     def _cancel(self) -> None:
         assert self._ctx
         self._pipe.send(("cancel", self._ctx._assignment.token, self._ctx.cancel_reason))
-        self._loop.call_later(_CANCEL_GRACE, self._kill_if_busy)
+        self._loop.call_later(self._cleanup_timeout, self._kill_if_busy, self.tasks)
 
-    def _kill_if_busy(self) -> None:
-        if self._ctx and not self._exit.done():
+    def _kill_if_busy(self, task: int) -> None:
+        if self._ctx and task == self.tasks and not self._exit.done():
             self._stuck, self.usable = self._ctx, False
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.kill(self.pid, signal.Signals[DUMP_SIGNAL])
@@ -161,7 +164,7 @@ class Process:
 
     def _receive(self, kind: str, *fields: Any) -> None:
         if kind == "record":
-            logging.getLogger(fields[0]["name"]).handle(logging.makeLogRecord(fields[0]))
+            write_record(*fields)
         elif kind == "unfit":
             resolve(self.started, fields[0])
         elif kind == "ready":

@@ -4,7 +4,9 @@ import asyncio
 import logging
 import time
 from collections import deque
+from collections.abc import Iterator
 from concurrent.futures import Future
+from typing import Any
 
 from .._context import Context
 from .._output import Outputs
@@ -105,7 +107,27 @@ class RelayedRecords(logging.Handler):
             self.format(record)  # sets message and exc_text
             fields = {k: v if type(v) in _PLAIN else str(v) for k, v in vars(record).items()}
             fields.update(msg=record.message, args=None, exc_info=None)
-            if not self._pipe.send("record", fields) and logging.lastResort:
+            written = [each.name for each in _chain(record.name) if each.handlers and each.parent]
+            if not self._pipe.send("record", fields, written) and logging.lastResort:
                 logging.lastResort.handle(record)
         except Exception:
             self.handleError(record)
+
+
+def write_record(fields: dict[str, Any], written: list[str]) -> None:
+    """Pass a child's record to the handlers, except those of loggers that had their own there."""
+    record = logging.makeLogRecord(fields)
+    loggers = [each for each in _chain(record.name) if each.name not in written]
+    handlers = [handler for logger in loggers for handler in logger.handlers]
+    if not handlers and not written and logging.lastResort:
+        handlers = [logging.lastResort]
+    for handler in handlers:
+        if record.levelno >= handler.level:
+            handler.handle(record)
+
+
+def _chain(name: str) -> Iterator[logging.Logger]:
+    logger: logging.Logger | None = logging.getLogger(name)
+    while logger:
+        yield logger
+        logger = logger.parent if logger.propagate else None

@@ -1,0 +1,48 @@
+"""Decides whether the assignments of a session may start; see STARTING in worker.proto."""
+
+import asyncio
+import time
+
+#: A time by the monotonic clock, which stops while the machine is suspended, and the wall clock.
+Moment = tuple[float, float]
+
+
+def now() -> Moment:
+    return time.monotonic(), time.time()
+
+
+class Standing:
+    """Whether the balancer certainly has not given a session up.
+
+    It may do so two heartbeat intervals after the worker's last read. The frames that waited
+    during such a gap prove nothing, but the end of the stream is then right behind them.
+    """
+
+    def __init__(self, registering: Moment) -> None:
+        self.interval = 5.0
+        self._heard = registering
+        self._doubt_until: float | None = None
+        self._changed = asyncio.Event()
+
+    def heard(self, read: Moment) -> None:
+        """Record when a frame was read, before it is handled."""
+        if self._is_long_ago(read):
+            self._doubt_until = read[0] + self.interval
+        elif self._doubt_until is not None and read[0] >= self._doubt_until:
+            self._doubt_until = None
+        self._heard = read
+        self._changed.set()
+
+    def sure(self) -> bool:
+        """Any thread may call it."""
+        return not self._is_long_ago(now()) and self._doubt_until is None
+
+    async def wait(self) -> None:
+        """Return once an assignment may start. The end of the session cancels the caller."""
+        while not self.sure():
+            self._changed.clear()
+            await self._changed.wait()
+
+    def _is_long_ago(self, at: Moment) -> bool:
+        monotonic, wall = self._heard
+        return max(at[0] - monotonic, at[1] - wall) >= 2 * self.interval

@@ -1,0 +1,121 @@
+"""What a worker starts and reports around a stop or a lost session, and its hooks."""
+
+import asyncio
+import contextlib
+import subprocess
+import threading
+
+import pytest
+from conftest import PATIENCE, until
+
+from reparto import Context, TaskFailed, Worker, _standing
+from reparto._pool import Pool
+from reparto.v1 import worker_pb2 as pb
+
+
+async def waits(ctx: Context, payload: bytes) -> str:
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.Event().wait()
+    return "half"
+
+
+def polls(ctx: Context) -> str:
+    with contextlib.suppress(asyncio.CancelledError):
+        ctx.sleep(PATIENCE)
+    return "half"
+
+
+@pytest.mark.parametrize("handler", [waits, polls])
+async def test_result_after_a_stop_is_no_outcome(balancer, client, handler):
+    worker = Worker(balancer.address, drain_timeout=0, cleanup_timeout=PATIENCE)
+    worker.task("f")(handler)
+    task = await client.enqueue("f", "x")
+    async with worker:
+        running = worker._runner._pool._running
+        await until(lambda: running and not any(ctx._standing for ctx in running.values()))
+    assert not (await client.get(task)).done
+
+
+async def test_program_that_is_ended_alone_fails_its_task(client, worker):
+    worker.task("f")(lambda: subprocess.run("kill $$", shell=True, check=True))
+    async with worker:
+        with pytest.raises(TaskFailed, match="SIGTERM"):
+            await client.submit("f")
+
+
+@pytest.mark.parametrize("gap", [(10, 10), (0, 10)], ids=["frozen", "suspended"])
+@pytest.mark.parametrize("plain", [False, True])
+@pytest.mark.parametrize("survives", [False, True])
+async def test_assignment_after_a_gap_starts_only_if_the_session_survives(
+    monkeypatch, gap, plain, survives
+):
+    begun, answers, worker, clock = [], [], Worker(slots=1, prefetch=1), [0, 0]
+
+    async def handler(payload):
+        begun.append(payload)
+
+    worker.task("f")((lambda payload: begun.append(payload)) if plain else handler)
+    monkeypatch.setattr(_standing, "now", lambda: tuple(clock))
+    pool, standing = Pool(worker._settings, worker._handlers), _standing.Standing((0, 0))
+    pool.answers.attach(
+        lambda f: answers.extend(pb.WorkRequest.FromString(f).task_results), pb.Ack()
+    )
+    clock[:] = gap
+    standing.heard(gap)
+    fields = {"function": "f", "payload": b"x", "time_remaining_ms": 3_600_000}
+    pool.add([pb.AssignTask(token=n, **fields) for n in (1, 2)], standing=standing)
+    await until(lambda: pool._running[1]._task)
+    assert not begun
+    if survives:
+        clock[:] = gap[0] + 5, gap[1] + 5
+        standing.heard(tuple(clock))
+    else:
+        pool.give_back_unstarted()
+    await until(lambda: len(answers) == 2)
+    await pool.close(0)
+    assert len(begun) == 2 * survives
+    expected = ("", False) if survives else ("CANCELLED", True)
+    assert {(each.failure.reason, each.failure.retry) for each in answers} == {expected}
+
+
+async def test_handler_cannot_close_the_clients_of_others(client, worker):
+    @worker.task("async")
+    async def closes(ctx: Context) -> bytes:
+        async with ctx.client as lent:
+            return await lent.submit("echo", "x")
+
+    @worker.task("plain")
+    def closes_too(ctx: Context) -> bytes:
+        with ctx.sync_client as lent:
+            return lent.submit("echo", "x")
+
+    async with worker:
+        assert [await client.submit(f) for f in ("async", "plain") * 2] == [b"x"] * 4
+
+
+async def test_plain_middleware_runs_in_the_thread_of_the_handler(client, worker, caplog):
+    worker.task("f")(lambda: threading.get_ident())
+    worker.middleware(lambda ctx, payload, call: [threading.get_ident(), call(ctx, payload)])
+    async with worker:
+        outer, inner = await client.submit("f", returns=list[int])
+    assert outer == inner != threading.get_ident()
+    assert "not those of echo" in caplog.text
+
+
+async def test_hooks_surround_each_run_of_a_worker(worker):
+    calls = []
+
+    async def opened():
+        calls.append("process_start")
+
+    worker.on_process_start(opened)
+    worker.on_start(lambda: calls.append("start"))
+    worker.on_stop(lambda: calls.append("stop"))
+    worker.on_process_stop(lambda: calls.append("process_stop") or 1 / 0)
+    async with worker:
+        calls.append("work")
+    assert calls == ["start", "process_start", "work", "process_stop", "stop"]
+    worker.on_process_start(lambda: 1 / 0)
+    with pytest.raises(ZeroDivisionError):
+        await worker.serve()
+    assert calls[5:] == ["start", "process_start", "stop"]

@@ -21,6 +21,10 @@ Op = dict[str, Any]
 releases: dict[str, Callable[[], object]] = {}
 
 
+class ExamError(Exception):
+    pass
+
+
 def emit(event: str, **fields: object) -> None:
     print(json.dumps({"ev": event, **fields}), flush=True)
 
@@ -79,6 +83,10 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
             raise reparto.Fail(message, **options(order, "reason"))
         case "retry":
             raise reparto.Retry(message, **options(order, "after"))
+        case "typed":
+            raise ExamError(message)
+        case "snooze":
+            raise reparto.Snooze(order["after_ms"] / 1000)
         case "panic":
             raise RuntimeError(message)
         case "bad_text":
@@ -165,7 +173,12 @@ def outcome(call: asyncio.Task[Op]) -> Op:
     except asyncio.CancelledError:
         return {"kind": "cancelled"}
     except reparto.TaskFailed as error:
-        return {"kind": "failed", "reason": error.reason, "message": error.message}
+        return {
+            "kind": "failed",
+            "reason": error.reason,
+            "message": error.message,
+            "error_type": error.error_type,
+        }
     except reparto.TaskFateUnknown:
         return {"kind": "fate_unknown"}
     except reparto.NoVerdict as error:

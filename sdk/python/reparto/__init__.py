@@ -31,6 +31,7 @@ from ._errors import (
     ProcessDied,
     RepartoError,
     Retry,
+    Snooze,
     TaskFailed,
     TaskFateUnknown,
     WorkerError,
@@ -43,6 +44,7 @@ from ._info import Attempt, NoRetry, Progress, State, TaskInfo
 from ._inputs import Input
 from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._outbox import OUTBOX_SQL, OutboxRow, outbox_row
+from ._outgoing import OutgoingTask
 from ._output_items import OutputItem
 from ._reports import BulkResult, Change, Explanation, FailureGroup, FailureReasons
 from ._results import Outcome
@@ -83,6 +85,7 @@ __all__ = [
     "OUTBOX_SQL",
     "OutboxRow",
     "Outcome",
+    "OutgoingTask",
     "OutputItem",
     "PlainNext",
     "ProcessDied",
@@ -94,6 +97,7 @@ __all__ = [
     "ScheduleRun",
     "Schedules",
     "Services",
+    "Snooze",
     "State",
     "Step",
     "SubmitOptions",

@@ -3,6 +3,7 @@
 from typing import Any, Callable, Iterable, Iterator
 
 from ._context import Context
+from ._text import warn_once
 from ._wire import result_frame
 from .v1 import worker_pb2 as pb
 from .v1.task_pb2 import Failure
@@ -43,6 +44,7 @@ class Answers:
         self.max_result = 3 << 20
         self.max_message = 4 << 20
         self.min_blob = 0
+        self.snoozes = True
 
     def __len__(self) -> int:
         return len(self._frames)
@@ -59,6 +61,10 @@ class Answers:
         if self._keep:
             self._frames[token] = frame
 
+    def note_snooze(self) -> None:
+        if not self.snoozes:
+            warn_once("the balancer is too old for a snooze, and runs the task again within 10 s")
+
     def acknowledge(self, tokens: Iterable[int]) -> None:
         for token in tokens:
             self._frames.pop(token, None)
@@ -67,7 +73,7 @@ class Answers:
         """Begin a session, and send all answers that are not acknowledged."""
         self.max_message = ack.limits.max_message_bytes or 4 << 20
         self.max_result = min(ack.limits.max_payload_bytes or 3 << 20, self.max_message)
-        self.min_blob = ack.limits.min_blob_bytes
+        self.min_blob, self.snoozes = ack.limits.min_blob_bytes, ack.snoozes
         self._send, self._keep = send, ack.acknowledges_results
         frames, self._frames = self._frames, {}
         for token, frame in frames.items():

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, nullcontext
 from threading import get_ident
 from typing import TYPE_CHECKING
 
-from . import _environment, _keywords, _status
+from . import _environment, _keywords, _outgoing, _status
 from ._connection import Connection
 from ._endpoint import refuse_fork
 from ._environment import DEFAULT_ADDRESS
@@ -31,6 +31,7 @@ class _Base:
         self._connect_timeout = seconds("connect_timeout", options.get("connect_timeout") or 0)
         provider = options.get("tracer_provider")
         self._tracing = Tracing(provider, "reparto/client") if provider else None
+        self._middleware = _outgoing.checked(options.get("middleware"))
         self._connection: Connection | None = None
         self._abandon: Callable[[], object] = lambda: None
         self._closed = False
@@ -74,6 +75,11 @@ class _Base:
         if self._connection and self._connection.loop.is_closed():
             self._connection = None
             self._abandon()
+
+    def _prepare(self, function: str, options: TaskOptions) -> None:
+        if self._middleware:
+            given = options.get("key") or "", options.get("priority") or 0, options.get("metadata")
+            options.update(_outgoing.apply(self._middleware, function, *given))
 
     def _span(self, verb: str, function: str, options: TaskOptions) -> AbstractContextManager[None]:
         return self._tracing.send(verb, function, options) if self._tracing else nullcontext()

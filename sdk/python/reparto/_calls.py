@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _codecs, _graphs, _keywords, _options
+from . import _codecs, _graphs, _keywords, _options, _outgoing
 from ._connection import INLINE
 from ._errors import BatchRefused
 from ._function import (
@@ -32,6 +32,7 @@ from ._queries import _Queries
 from ._results import _Results
 from ._schedules import Schedules
 from ._submit import Call
+from .v1 import task_pb2 as pb
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -128,6 +129,9 @@ class _Calls(_Results, _Queries):
             target = target_of(function)
             function, content = target.name, target.encode(payload)
             returns = result_type(returns, target.returns)
+            target.complete(options, durable=False)
+        if self._middleware:
+            self._prepare(function, options)
         decode = None if returns is bytes else _codecs.decoder(returns)
         individual = options and not _options.SHARED.issuperset(options)
         special = individual or self._tracing or self._stand_in or decode is io.BytesIO
@@ -195,6 +199,8 @@ class _Calls(_Results, _Queries):
             NoVerdict: The task was refused, or no balancer could be reached.
         """
         transport, target = self._transport(), target_of(function)
+        target.complete(options)
+        self._prepare(target.name, options)
         with self._span("enqueue", target.name, options):
             task = _options.enqueue_task(target.name, options)
             id = await transport.enqueue(task, target.encode(payload), bool(options))
@@ -271,6 +277,8 @@ class _Calls(_Results, _Queries):
         _keywords.check(options, EnqueueOptions.__annotations__, ("payload", "returns"))
         target = target_of(function)
         returns = result_type(returns, target.returns)  # an unfit type fails before the task runs
+        target.complete(options)
+        self._prepare(target.name, options)
         with self._span("enqueue", target.name, options):
             task = _options.enqueue_task(target.name, options)
             return await self._transport().run(task, target.encode(payload), returns)
@@ -369,6 +377,13 @@ class _Calls(_Results, _Queries):
 
     @contextlib.contextmanager
     def _traced(self, graph: _graphs.Graph) -> Iterator[None]:
+        for task, _ in graph if self._middleware else ():
+            changed = _outgoing.apply(
+                self._middleware, task.function, task.key, task.priority, task.metadata
+            )
+            for name in changed:
+                task.ClearField(name)
+            task.MergeFrom(pb.EnqueueTask(**_options.common(changed)))
         traced: TaskOptions = {}
         with self._span("enqueue", graph[-1][0].function, traced):
             for task, _ in graph:

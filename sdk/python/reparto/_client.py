@@ -24,8 +24,8 @@ class Client(_Calls):
         address: Host and port of the balancer, as "host:9090", ":9090" or "http://host:9090".
             "https://" selects TLS. Without an address, REPARTO_BALANCER and the command line's
             variables for the token and for TLS apply.
-        **options: tls, token, token_file, insecure, connect_timeout, tracer_provider; see
-            `ClientOptions`.
+        **options: tls, token, token_file, insecure, connect_timeout, tracer_provider,
+            middleware; see `ClientOptions`.
 
     Raises:
         ValueError: An argument is invalid.

@@ -71,12 +71,33 @@ def encode(value: object, as_json: Callable[[object], bytes] = _json.encode) -> 
 
 def decoder(kind: Any) -> Callable[[bytes], Any]:
     """Return the decoder for an annotation or a Codec. Raise TypeError if there is none."""
-    return getattr(kind, "loads", None) or _decoder(kind, isinstance(kind, type) or repr(kind))
+    if loads := getattr(kind, "loads", None):
+        return cast(Callable[[bytes], Any], loads)
+    try:
+        hash(kind)
+    except TypeError:  # because of a note in Annotated
+        return _checked_decoder.__wrapped__(kind, None)
+    return _checked_decoder(kind, isinstance(kind, type) or repr(kind))
 
 
 @functools.lru_cache(maxsize=1024)
-def _decoder(annotation: Any, spelling: object) -> Callable[[bytes], Any]:
+def _checked_decoder(annotation: Any, spelling: object) -> Callable[[bytes], Any]:
     """`spelling` is for the cache: unions are equal whatever the order of their members."""
+    decode, constraints = _decoder(annotation), _json.constraints_of(annotation)
+    if set(_members(annotation)) == {bytes, type(None)}:  # no shape reads its members
+        for member in get_args(_json.unwrap(annotation)):
+            constraints += _json.constraints_of(member)
+
+    def checked(data: bytes) -> Any:
+        value = decode(data)
+        for constraint in constraints:
+            constraint.check(value)
+        return value
+
+    return checked if constraints else decode
+
+
+def _decoder(annotation: Any) -> Callable[[bytes], Any]:
     annotation = _json.unwrap(annotation)
     if annotation is bytes:
         return bytes

@@ -47,10 +47,17 @@ class TaskFailed(RepartoError):
         task_id: The ID of the task.
         attempt: The number of the last attempt, from 1.
         worker_id: The worker of that attempt, if any.
+        error_type: The class of what the handler raised, such as "KeyError"; it may be empty.
     """
 
     def __init__(
-        self, reason: str, message: str, task_id: str = "", attempt: int = 0, worker_id: str = ""
+        self,
+        reason: str,
+        message: str,
+        task_id: str = "",
+        attempt: int = 0,
+        worker_id: str = "",
+        error_type: str = "",
     ) -> None:
         super().__init__(reason, message)
         self.reason = reason
@@ -58,6 +65,7 @@ class TaskFailed(RepartoError):
         self.task_id = task_id
         self.attempt = attempt
         self.worker_id = worker_id
+        self.error_type = error_type
 
     def __str__(self) -> str:
         return f"task {self.task_id} failed: {self.reason}: {self.message}"
@@ -169,6 +177,18 @@ class Retry(Exception):
         super().__init__(message)
         self.after = seconds("after", after)
         self.reason = reason
+
+
+class Snooze(Exception):
+    """Raise this in a handler to run the task again `after` this time, without using an attempt.
+
+    It is no error: nothing is logged, and no error hook is called. If the task would expire
+    before that time, it fails with reason SNOOZED.
+    """
+
+    def __init__(self, after: Duration) -> None:
+        self.after = seconds("after", after)
+        super().__init__(self.after)
 
 
 class ProcessDied(RepartoError):

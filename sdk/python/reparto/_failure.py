@@ -6,7 +6,7 @@ import traceback
 from collections.abc import Iterator
 
 from ._context import Context
-from ._errors import Fail, ProcessDied, Retry
+from ._errors import Fail, ProcessDied, Retry, Snooze
 from ._exits import from_signal
 from ._handler import Handler
 from ._stack import stack_of, user_frames
@@ -33,13 +33,17 @@ class StatusFailure(Fail):
 def failure_of(error: BaseException, ctx: Context, handler: Handler | None = None) -> Failure:
     """Return the answer for a handler that raised `error`, and log what was not intended."""
     if ctx._exit is not None:
-        return Failure(reason="PANIC", message=describe(ctx._exit), stack=stack_of(ctx._exit))
+        message, stack = describe(ctx._exit), stack_of(ctx._exit)
+        return Failure(reason="PANIC", message=message, stack=stack, error_type=_name(ctx._exit))
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
     if reason := ctx.cancel_reason or (not ctx.time_remaining and ctx._timeout_reason()):
         return cancellation(reason)
     if isinstance(error, ProcessDied):
         return _death(error, ctx, handler)
-    errors = list(_leaves(error))
+    if not (errors := [each for each in _leaves(error) if not isinstance(each, Snooze)]):
+        after = max(each.after for each in _leaves(error) if isinstance(each, Snooze))
+        wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
+        return Failure(reason="CANCELLED", retry=True, retry_after_ms=wait, message=message)
     unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
     if unexpected:
         log_error(error, "task %s of %s failed", ctx.task_id, ctx.function)
@@ -54,9 +58,15 @@ def failure_of(error: BaseException, ctx: Context, handler: Handler | None = Non
         interrupted = isinstance(error, asyncio.CancelledError) or from_signal(error)
         failure = Failure(reason="PANIC", retry=interrupted)
     failure.message = describe(error)
+    if causes := unexpected or [each.__cause__ for each in errors if each.__cause__ is not None]:
+        failure.error_type = clip(_name(causes[0]), 128)
     if not isinstance(error, StatusFailure):
         failure.stack = stack_of(error)
     return failure
+
+
+def is_snooze(failure: Failure) -> bool:
+    return bool(failure.reason == "CANCELLED" and failure.retry and failure.retry_after_ms)
 
 
 def cancellation(reason: str) -> Failure:

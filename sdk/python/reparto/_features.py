@@ -11,6 +11,7 @@ _OPTIONS = {
     "after": "the option after, or the condition waiting",
     "blobs": "a payload in the blob store",
     "callbacks": "the option on_finish",
+    "error-types": "the condition error_type",
     "failed-retention": "the option failed_retention",
     "keep-paused": "the option keep_paused",
     "key-filter": "the condition key",
@@ -39,6 +40,7 @@ def needed_by_request(request: object) -> tuple[str, ...]:
     used: dict[str, object] = {"output": isinstance(request, pb.ReadOutputRequest)}
     if conditions := getattr(request, "filter", None):
         used |= {"after": conditions.waiting, "key-filter": conditions.key}
+        used["error-types"] = conditions.error_type
     if isinstance(request, pb.ListTasksRequest):
         used |= {"task-filters": request.HasField("filter"), "task-order": request.order}
     return tuple(feature for feature, value in used.items() if value)

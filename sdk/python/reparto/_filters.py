@@ -34,6 +34,8 @@ class TaskFilter(TypedDict, total=False):
     """The worker of the last attempt."""
     reason: str | None
     """The reason of the failure."""
+    error_type: str | None
+    """The class of the exception, such as "KeyError"; "-" for a failure without one."""
     id_prefix: str | None
     enqueued_from: datetime | None
     """At this time or later."""

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import weakref
-from collections.abc import Awaitable, Callable, Coroutine
-from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeAlias, TypeVar, Union, cast, get_args
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar, Union, cast, get_args
 
 from . import _codecs, _keywords
 from ._codecs import Codec
 from ._text import quote
+from ._time import Duration, seconds
+
+if TYPE_CHECKING:
+    from ._options import Backoff
 
 P = TypeVar("P")
 R = TypeVar("R")
@@ -28,14 +32,33 @@ class Function(Generic[P, R]):
 
     Args:
         codec: The format of payload and result, instead of the types.
+        max_attempts, attempt_timeout, priority, backoff: The defaults of these options, for each
+            task that is made with this definition or its handler. `submit` has no backoff.
     """
 
     @_keywords.checked
-    def __init__(self, name: str, *, codec: Codec[Any] | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        codec: Codec[Any] | None = None,
+        max_attempts: int | None = None,
+        attempt_timeout: Duration | None = None,
+        priority: int | None = None,
+        backoff: Backoff | None = None,
+    ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"invalid function {quote(name)}: give its name")
         self.name = name
         self.codec = codec
+        seconds("attempt_timeout", attempt_timeout or 0)
+        given = {
+            "max_attempts": max_attempts,
+            "attempt_timeout": attempt_timeout,
+            "priority": priority,
+            "backoff": backoff,
+        }
+        self._defaults = {option: value for option, value in given.items() if value is not None}
 
     def __repr__(self) -> str:
         return f"Function({self.name!r})"
@@ -98,6 +121,13 @@ class Target:
     codec: Codec[Any] | None = None  # for the payload
     takes: Any = bytes
     defined: bool = False  # a handler has these types from a Function
+    defaults: Mapping[str, Any] = field(default_factory=dict, compare=False)
+
+    def complete(self, options: Any, *, durable: bool = True) -> None:
+        """Add the defaults to the options of a task."""
+        for name, value in self.defaults.items():
+            if options.get(name) is None and (durable or name != "backoff"):
+                options[name] = value
 
     def encode(self, payload: object) -> _codecs.Content:
         return _codecs.encode(self.codec.dumps(payload) if self.codec else payload)
@@ -127,7 +157,7 @@ def target_of(function: AnyFunction) -> Target:
         takes = get_args(getattr(function, "__orig_class__", None))[:1]
         codec = None if takes == (type(None),) else function.codec
         declared, returns = function._types()
-        return Target(function.name, returns, codec, declared)
+        return Target(function.name, returns, codec, declared, defaults=function._defaults)
     targets = _targets_of(function)
     if len(targets) > 1:
         raise TypeError(f"the handler serves {quote(sorted(targets))}: give the name of one")

@@ -75,6 +75,7 @@ class Step(Generic[R_co]):
     ) -> None:
         self._target = target_of(function)
         _keywords.check(options, EnqueueOptions.__annotations__, ("payload",))
+        self._target.complete(options)
         self.function = self._target.name
         self.payload = payload
         self.options = options

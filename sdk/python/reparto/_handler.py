@@ -9,7 +9,7 @@ import types
 import typing
 from typing import Any, Awaitable, Callable
 
-from . import _codecs
+from . import _codecs, _json
 from ._context import Context
 from ._errors import Fail
 from ._retry_policy import RetryPolicy
@@ -65,11 +65,11 @@ class Handler:
 
         takes: Any = bytes
         if payload:
-            takes = takes_declared or self._resolve(payload.annotation, body)
+            takes = takes_declared or self._resolve(payload.annotation, body, notes=True)
         #: The codec for payloads that a client sends to this handler.
         self.payload_codec = codec if payload or convention.hidden else None
         self.takes = takes
-        self.takes_file = _codecs.is_file(takes)
+        self.takes_file = _codecs.is_file(_json.unwrap(takes))
         #: Whether `decode` returns its argument.
         self.takes_bytes = takes is bytes and not convention.hidden
         returns = inspect.signature(function).return_annotation
@@ -89,7 +89,8 @@ class Handler:
         payload = inner.payload
         try:
             if payload:
-                takes = declared or self._resolve(payload.annotation, body_of(convention.wrapped))
+                body = body_of(convention.wrapped)
+                takes = declared or self._resolve(payload.annotation, body, notes=True)
                 decode = _codecs.decoder(takes)
         except TypeError:
             if payload and payload.default is payload.empty:  # the decorator supplies it
@@ -151,12 +152,13 @@ class Handler:
         result = self._call(ctx, value)
         return await result if inspect.isawaitable(result) else result
 
-    def _resolve(self, annotation: object, body: object) -> Any:
+    def _resolve(self, annotation: object, body: object, notes: bool = False) -> Any:
         if annotation is inspect.Parameter.empty:
             return bytes
         holder: Any = types.SimpleNamespace(__annotations__={"value": annotation})
         try:
-            return typing.get_type_hints(holder, getattr(body, "__globals__", {}))["value"]
+            names = getattr(body, "__globals__", {})
+            return typing.get_type_hints(holder, names, include_extras=notes)["value"]
         except NameError as error:
             raise TypeError(
                 f"the handler {self.name}: {error}: define or import it at the top of the module"

@@ -67,6 +67,7 @@ class Attempt:
     reason: str
     message: str
     stack: str = ""
+    error_type: str = ""
 
 
 @dataclass(frozen=True)
@@ -154,7 +155,8 @@ def error_of(task: pb.Task) -> TaskFailed | NoVerdict | None:
     state, message = State(task.state), task.failure.message
     if state is State.FAILED:
         last = task.attempts[-1] if task.attempts else pb.Attempt()
-        return TaskFailed(task.failure.reason, message, task.task_id, last.attempt, last.worker_id)
+        where = task.task_id, last.attempt, last.worker_id
+        return TaskFailed(task.failure.reason, message, *where, task.failure.error_type)
     if state is State.CANCELLED:
         message = message or "the task was cancelled"
         reason = task.failure.reason or "TASK_CANCELLED"
@@ -177,12 +179,13 @@ def result_of(task: pb.Task, returns: Any) -> Any:
 
 def failure_in(outcome: pb.StreamOutcome | pb.SubmitResponse) -> TaskFailed:
     reason, message = outcome.failure.reason, outcome.failure.message
-    return TaskFailed(reason, message, outcome.task_id, outcome.attempt, outcome.worker_id)
+    where = outcome.task_id, outcome.attempt, outcome.worker_id
+    return TaskFailed(reason, message, *where, outcome.failure.error_type)
 
 
 def _attempt(attempt: pb.Attempt) -> Attempt:
     times, failure = (time_of(attempt.start_time), time_of(attempt.end_time)), attempt.failure
-    why = failure.reason, failure.message, failure.stack
+    why = failure.reason, failure.message, failure.stack, failure.error_type
     return Attempt(attempt.attempt, attempt.worker_id, *times, *why)
 
 

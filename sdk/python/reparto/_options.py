@@ -16,6 +16,7 @@ from . import _after, _keywords
 from ._after import After
 from ._endpoint import TLS
 from ._function import AnyFunction, target_of
+from ._outgoing import ClientMiddleware
 from ._text import quote
 from ._time import Duration, milliseconds, seconds
 from .v1 import task_pb2 as pb
@@ -39,6 +40,8 @@ class ClientOptions(TypedDict, total=False):
     """
     tracer_provider: object
     """An OpenTelemetry TracerProvider, for a span around each task. Default: no spans."""
+    middleware: Sequence[ClientMiddleware]
+    """Plain functions that get each `OutgoingTask` in order, with the caller's context variables."""
 
 
 class TaskOptions(TypedDict, total=False):
@@ -163,7 +166,7 @@ def stream_task(function: str, options: SubmitOptions) -> pb.StreamTask:
     if not isinstance(function, str):
         raise TypeError(f"invalid function {quote(function)}: give its name")
     _keywords.check(options, SubmitOptions.__annotations__, ("payload", "returns"))
-    task = pb.StreamTask(function=function, **_common(options))
+    task = pb.StreamTask(function=function, **common(options))
     if options.get("idempotent") and not task.task_id:
         task.task_id = new_id()
     if options.get("fail_fast"):
@@ -204,14 +207,14 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
         after=_after.message(options.get("after")),
-        **_common(options),
+        **common(options),
     )
     if not task.task_id:
         task.task_id, task.fresh_id = new_id(), True
     return task
 
 
-def _common(options: TaskOptions) -> dict[str, Any]:
+def common(options: TaskOptions) -> dict[str, Any]:
     fields: dict[str, Any] = {}
     if task_id := options.get("id"):
         fields["task_id"] = task_id
@@ -239,7 +242,7 @@ def _callback(callback: Callback | None) -> pb.Callback | None:
     if not isinstance(callback, Callback):
         raise TypeError(f"invalid on_finish {quote(callback)}: give Callback(name of a function)")
     function = target_of(callback.function).name
-    return pb.Callback(function=function, **_common({"metadata": callback.metadata}))
+    return pb.Callback(function=function, **common({"metadata": callback.metadata}))
 
 
 def _backoff(backoff: Backoff | None) -> pb.Backoff | None:

@@ -50,6 +50,7 @@ def outbox_row(
         TypeError, ValueError: The task can't be encoded, or its payload exceeds 3 MiB.
     """
     target = target_of(function)
+    target.complete(options)
     task, content = _options.enqueue_task(target.name, options), target.encode(payload)
     if not isinstance(content, bytes):
         content = content.read(_MAX_PAYLOAD + 1)

@@ -14,7 +14,7 @@ from ._context import Context, current
 from ._errors import Fail
 from ._executor import Executor
 from ._exits import from_signal
-from ._failure import STOPPING, cancellation, failure_of, log_error
+from ._failure import STOPPING, cancellation, failure_of, is_snooze, log_error
 from ._handler import Handler
 from ._handler_clients import HandlerClients
 from ._isolation import reuse_check
@@ -292,6 +292,8 @@ class Pool:
                 if await self._stopping.explains(error):
                     ctx._cancel(STOPPING)
         failure, token = failure_of(error, ctx, handler), ctx._assignment.token
-        if (ctx._exit or not ctx.cancelled) and not self._loop.is_closed():
+        if is_snooze(failure):
+            self.answers.note_snooze()
+        elif (ctx._exit or not ctx.cancelled) and not self._loop.is_closed():
             await self._settings.hooks.report(ctx, ctx._exit or error)
         self.answers.add(token, self.outputs.finish(token, _answers.frame_for(ctx, failure)))

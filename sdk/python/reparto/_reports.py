@@ -40,7 +40,10 @@ class BulkResult:
 
 @dataclass(frozen=True)
 class FailureGroup:
-    """The FAILED tasks of one function with one reason, and the latest of them."""
+    """The FAILED tasks of one function with one reason and type of error, and the latest of them.
+
+    `error_type` is "-" for failures without a type, and empty from a balancer before 0.4.0.
+    """
 
     function: str
     reason: str
@@ -48,6 +51,7 @@ class FailureGroup:
     last_time: datetime | None
     last_task_id: str
     last_message: str
+    error_type: str = ""
 
 
 @dataclass(frozen=True)
@@ -128,10 +132,10 @@ def explanation_of(r: pb.ExplainTaskResponse) -> Explanation:
 
 
 def failure_reasons_of(pages: list[pb.ListFailureReasonsResponse]) -> FailureReasons:
-    parts: dict[tuple[str, str], list[pb.FailureReason]] = {}
+    parts: dict[tuple[str, str, str], list[pb.FailureReason]] = {}
     for page in pages:
         for part in page.reasons:
-            parts.setdefault((part.function, part.reason), []).append(part)
+            parts.setdefault((part.function, part.reason, part.error_type), []).append(part)
     groups = sorted(map(_group, parts.values()), key=lambda g: (-g.tasks, g.function, g.reason))
     return FailureReasons(tuple(groups), sum(page.other_tasks for page in pages))
 
@@ -140,5 +144,11 @@ def _group(parts: list[pb.FailureReason]) -> FailureGroup:
     last = max(parts, key=lambda part: int(part.last_time.ToNanoseconds()))
     tasks, time = sum(part.tasks for part in parts), time_of(last.last_time)
     return FailureGroup(
-        last.function, last.reason, tasks, time, last.last_task_id, last.last_message
+        last.function,
+        last.reason,
+        tasks,
+        time,
+        last.last_task_id,
+        last.last_message,
+        last.error_type,
     )

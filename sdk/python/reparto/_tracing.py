@@ -3,6 +3,7 @@
 import contextlib
 from typing import Any, ContextManager, Iterator, Mapping, Protocol
 
+from ._errors import Snooze
 from ._options import TaskOptions
 
 
@@ -73,6 +74,8 @@ class Tracing:
         ) as span:
             try:
                 yield
+            except Snooze:
+                raise
             except BaseException as error:
                 reason = str(getattr(error, "reason", "") or type(error).__name__)
                 span.set_attribute("error.type", reason)

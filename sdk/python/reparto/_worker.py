@@ -8,9 +8,9 @@ import dataclasses
 import logging
 import os
 import re
-from typing import Any, Callable, Mapping, TypeVar, overload
+from typing import Any, Callable, Mapping, Sequence, TypeVar, overload
 
-from . import _environment, _green, _keywords, _lookup, _reload, _signals, _source
+from . import _environment, _green, _keywords, _lookup, _outgoing, _reload, _signals, _source
 from ._codecs import Codec
 from ._endpoint import TLS, refuse_fork
 from ._environment import DEFAULT_ADDRESS
@@ -80,6 +80,7 @@ class Worker:
         build: The program's version, shown to operators.
         capture_logs: Also add to a task's log what its handler logs with `logging`. If the program
             has not configured `logging`, the worker calls `basicConfig` with the level INFO.
+        client_middleware: The `middleware` of `Context.client` and `Context.sync_client`.
         tls, token, token_file, insecure, tracer_provider: See `ClientOptions`.
 
     Raises:
@@ -112,12 +113,14 @@ class Worker:
         token_file: str | os.PathLike[str] | None = None,
         insecure: bool = False,
         tracer_provider: object = None,
+        client_middleware: Sequence[_outgoing.ClientMiddleware] = (),
     ) -> None:
         drain = None if drain_timeout is None else seconds("drain_timeout", drain_timeout)
         given = ClientOptions(tls=tls, token=token, token_file=token_file, insecure=insecure)
         address, access = _environment.complete(address, given)
         endpoint = _environment.endpoint(address, access)
         access["tracer_provider"] = tracer_provider
+        access["middleware"] = _outgoing.checked(client_middleware)
         process_limits = limits.checked(processes, max_tasks, max_memory)
         if processes and slots not in (_SLOTS, processes):
             raise ValueError(f"slots is {quote(slots)}, but each process is one slot: leave it out")
@@ -222,11 +225,12 @@ class Worker:
         if threads is not None:
             check_range("threads", threads, 1, MAX_SLOTS)
         policy = RetryPolicy(retry_on, backoff)
+        defaults = function._defaults if isinstance(function, Function) else {}
 
         def add(handler: F) -> F:
             self._add(name, added := Handler(handler, codec, threads, policy, declared))
             formats = added.returns, added.payload_codec, added.takes
-            register(handler, Target(name, *formats, defined=bool(declared)))
+            register(handler, Target(name, *formats, defined=bool(declared), defaults=defaults))
             return handler
 
         return add

@@ -19,7 +19,7 @@ from uuid import UUID
 import pydantic
 import pytest
 from conftest import identity
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 from typing_extensions import NotRequired, Required
 
@@ -29,6 +29,7 @@ T = TypeVar("T")
 seeded = settings(
     derandomize=True,
     database=None,
+    phases=[Phase.generate],  # shrinking these strategies takes minutes
     deadline=None,
     max_examples=int(os.environ.get("REPARTO_TEST_EXAMPLES", 200)),
     suppress_health_check=list(HealthCheck),

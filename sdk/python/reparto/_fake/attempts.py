@@ -5,35 +5,36 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
-import sys
 import time
+from collections.abc import Sequence
 from typing import Any, cast
 
 from .. import _capture
-from .._answers import Answers
+from .._answers import Answers, too_large
 from .._client import Client
 from .._context import Context, current
+from .._errors import Fail
 from .._executor import Executor
 from .._exits import from_signal
-from .._failure import failure_of
+from .._failure import failure_of, is_snooze
 from .._handler_clients import HandlerClients
+from .._outgoing import ClientMiddleware
 from .._sync import SyncClient
 from .._transport import Transport
 from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
+from .limits import backoff
 from .tasks import Record, Tasks, wake
 
 WORKER_ID = "fake"
-
-_TIME_TO_LIVE_MS = 7 * 86_400_000
 
 
 class LentClients(HandlerClients):
     """The clients of a handler, which reach the fake."""
 
-    def __init__(self, transport: Transport) -> None:
-        super().__init__("localhost:9090", {})
+    def __init__(self, transport: Transport, middleware: Sequence[ClientMiddleware] = ()) -> None:
+        super().__init__("localhost:9090", {"middleware": middleware})
         self._transport = transport
 
     def client(self) -> Client:
@@ -51,7 +52,7 @@ class Attempt:
     def __init__(self, tasks: Tasks, record: Record, worker: Worker, transport: Transport) -> None:
         self._tasks, self._record, self._settings = tasks, record, worker._settings
         self._handler = worker._handlers[record.task.function]
-        self._clients = LentClients(transport)
+        self._clients = LentClients(transport, self._settings.client_options["middleware"])
         self._items = 0
         task = record.task
         self._entry = task.attempts.add(attempt=len(task.attempts) + 1, worker_id=WORKER_ID)
@@ -91,7 +92,7 @@ class Attempt:
             outcome = await self._call()
         except BaseException as error:
             outcome = failure_of(error, ctx, self._handler)
-            if not ctx.cancelled:
+            if not ctx.cancelled and not is_snooze(outcome):
                 await self._settings.hooks.report(ctx, error)
             if isinstance(error, KeyboardInterrupt) and from_signal(error):
                 raise
@@ -105,7 +106,7 @@ class Attempt:
 
     async def _call(self) -> bytes:
         ctx, limits = self._ctx, Answers()
-        limits.max_result = sys.maxsize
+        limits.max_result = most = self._tasks.max_payload
         with contextlib.ExitStack() as stack:
             executor = Executor(self._settings, {ctx.function: self._handler}, limits)
             stack.callback(executor.close)
@@ -116,6 +117,8 @@ class Attempt:
             ctx._interruptible = True
             ctx.raise_if_cancelled()
             result = await executor.run(self._handler, ctx)
+        if len(result) > most:
+            raise Fail(too_large(len(result), most), reason="RESULT_TOO_LARGE")
         return cast(bytes, result)
 
     def _conclude(self, outcome: bytes | pb.Failure) -> None:
@@ -134,14 +137,27 @@ class Attempt:
         elif self._ctx.cancel_reason == "DEADLINE":
             tasks.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
         else:
+            self._retry_or_fail(outcome)
+
+    def _retry_or_fail(self, failure: pb.Failure) -> None:
+        record, task = self._record, self._record.task
+        if is_snooze(failure):
+            failure.reason = self._entry.failure.reason = "SNOOZED"
+        else:
             task.failed_attempts += 1
-            if outcome.retry and task.failed_attempts < task.max_attempts:
-                tasks.queue(record)
-                return
-            task.no_retry = (
-                pb.NO_RETRY_ATTEMPTS_USED if outcome.retry else pb.NO_RETRY_NOT_REQUESTED
-            )
-            tasks.finish(record, pb.TASK_STATE_FAILED, outcome)
+        record.skipped += failure.retry_after_ms / 1000 or backoff(
+            record.request, task.failed_attempts
+        )
+        if not failure.retry:
+            task.no_retry = pb.NO_RETRY_NOT_REQUESTED
+        elif task.failed_attempts >= task.max_attempts:
+            task.no_retry = pb.NO_RETRY_ATTEMPTS_USED
+        elif record.skipped >= record.time_to_live:
+            task.no_retry = pb.NO_RETRY_TIME_TO_LIVE
+        else:
+            self._tasks.queue(record)
+            return
+        self._tasks.finish(record, pb.TASK_STATE_FAILED, failure)
 
 
 def _assignment(record: Record) -> worker_pb2.AssignTask:
@@ -154,7 +170,7 @@ def _assignment(record: Record) -> worker_pb2.AssignTask:
         metadata=dict(task.metadata),
         key=task.key,
         priority=task.priority,
-        time_remaining_ms=request.time_to_live.ToMilliseconds() or _TIME_TO_LIVE_MS,
+        time_remaining_ms=round(1000 * (record.time_to_live - record.skipped)),
         attempt_remaining_ms=request.attempt_timeout.ToMilliseconds(),
         takes_output=not record.submitted,
     )

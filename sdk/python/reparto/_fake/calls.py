@@ -72,6 +72,7 @@ class TaskService:
                 response.reasons.add(
                     function=task.function,
                     reason=task.failure.reason,
+                    error_type=task.failure.error_type or "-",
                     tasks=1,
                     last_time=task.finish_time,
                     last_task_id=task.task_id,
@@ -120,6 +121,7 @@ def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
         and wanted.key in ("", task.key)
         and wanted.owner in ("", task.owner)
         and wanted.reason in ("", task.failure.reason)
+        and wanted.error_type in ("", task.failure.reason and (task.failure.error_type or "-"))
         and wanted.worker_id in ("", *(attempt.worker_id for attempt in task.attempts[-1:]))
         and task.task_id.startswith(wanted.id_prefix)
         and enqueued >= wanted.enqueued_from.ToNanoseconds()

@@ -101,20 +101,22 @@ class FakeClient(Client, _Recorder):
     `submit`, `run`, the waits, `output`, and `watch` with IDs. It then runs as in a worker, with
     middleware and retries, but without delay and backoff. Its handler's client is this fake.
 
-    There are no limits, rights or retention. Schedules run only by `trigger`, which always
-    enqueues. Any event loop may use a fake.
+    Sizes and times have the limits of a balancer's default settings. There are no other limits,
+    rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop
+    may use a fake.
 
     Args:
         workers: Their handlers run the tasks; don't start them. Waiting for a task without a
             handler raises `NoVerdict` (NO_WORKER).
+        blobs: Allow payloads, results and inputs above 3 MiB, for a balancer that does.
     """
 
-    def __init__(self, *workers: Worker) -> None:
+    def __init__(self, *workers: Worker, blobs: bool = False) -> None:
         for worker in workers:
             if not isinstance(worker, Worker):
                 raise TypeError(f"invalid worker {quote(worker)}: give a Worker with handlers")
         super().__init__("localhost:9090")
-        self._stand_in = self._fake = FakeTransport(workers)
+        self._stand_in = self._fake = FakeTransport(workers, blobs)
 
     async def drain(self, *, delayed: bool = False) -> None:
         """Run all tasks that can run, and those that they enqueue. A failure raises nothing.
@@ -136,10 +138,10 @@ class FakeClient(Client, _Recorder):
 class FakeSyncClient(SyncClient, _Recorder):
     """A `FakeClient` whose methods block. Pass workers, or a `FakeClient` to share its tasks."""
 
-    def __init__(self, *workers: Worker | FakeClient) -> None:
+    def __init__(self, *workers: Worker | FakeClient, blobs: bool = False) -> None:
         given: Any = workers
         shares = len(given) == 1 and isinstance(given[0], FakeClient)
-        self._async: FakeClient = given[0] if shares else FakeClient(*given)
+        self._async: FakeClient = given[0] if shares else FakeClient(*given, blobs=blobs)
         self._fake = self._async._fake
         _SyncQueries.__init__(self, self._async)
 

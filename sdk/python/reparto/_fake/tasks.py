@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import sys
 import threading
 import time
 from dataclasses import dataclass, field
@@ -12,6 +13,7 @@ from .._errors import Code, NoVerdict
 from .._text import quote
 from .._threads import post, resolve
 from ..v1 import task_pb2 as pb
+from . import limits
 
 RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
 
@@ -24,6 +26,8 @@ class Record:
     task: pb.Task
     submitted: bool
     delayed: bool
+    time_to_live: float  # seconds
+    skipped: float = 0  # seconds of the waits between its attempts
     seq: int = 0  # of its last change
     open: set["Record"] = field(default_factory=set)  # the dependencies without an outcome
     dependencies: list["Record"] = field(default_factory=list)
@@ -64,7 +68,8 @@ def wake(waiters: list[asyncio.Future[None]]) -> None:
 
 
 class Tasks:
-    def __init__(self) -> None:
+    def __init__(self, blobs: bool) -> None:
+        self.max_payload = sys.maxsize if blobs else limits.MAX_PAYLOAD
         self.lock = threading.RLock()
         self.history: list[Record] = []  # also the submitted and deleted ones
         self.stored: dict[str, Record] = {}
@@ -90,7 +95,8 @@ class Tasks:
                 message = f"the dependency {quote(id)} does not exist"
                 raise NoVerdict(Code.FAILED_PRECONDITION, "DEPENDENCY_NOT_FOUND", message)
         task = _new_task(request)
-        record = Record(request, task, submitted, task.run_at.ToNanoseconds() > time.time_ns())
+        delayed = task.run_at.ToNanoseconds() > time.time_ns()
+        record = Record(request, task, submitted, delayed, limits.time_to_live(request))
         record.dependencies = [self.stored[id] for id in request.after.task_ids]
         for dependency in record.dependencies:
             dependency.dependents.append(record)
@@ -144,7 +150,7 @@ class Tasks:
             for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
                 record.task.ClearField(name)
             record.task.callback_task_id = ""
-            record.task.state, record.delayed = pb.TASK_STATE_QUEUED, False
+            record.task.state, record.delayed, record.skipped = pb.TASK_STATE_QUEUED, False, 0
         for record in reopened:
             self._enter(record)
 
@@ -163,6 +169,7 @@ class Tasks:
         task.ClearField("waiting")
         if failure:
             task.failure.reason, task.failure.message = failure.reason, failure.message
+            task.failure.error_type = failure.error_type
         if record.request.HasField("on_finish"):
             task.callback_task_id = self.add(_callback(record)).task.task_id
         self.changed(record)

@@ -19,6 +19,7 @@ from .._info import result_of
 from .._text import quote
 from .._worker import Worker
 from ..v1 import task_pb2 as pb
+from . import limits
 from .attempts import Attempt
 from .calls import TaskService
 from .schedules import ScheduleService
@@ -32,8 +33,8 @@ _SUBMIT_TIMEOUT_MS = 300_000
 class FakeTransport:
     """Any event loop and any thread may use it."""
 
-    def __init__(self, workers: Iterable[Worker]) -> None:
-        self.tasks = Tasks()
+    def __init__(self, workers: Iterable[Worker], blobs: bool) -> None:
+        self.tasks = Tasks(blobs)
         self.workers = list(workers)
         self._services = {
             "TaskService": TaskService(self.tasks),
@@ -128,6 +129,7 @@ class FakeTransport:
     def _add(self, task: pb.EnqueueTask, payload: Content, submitted: bool = False) -> Record:
         task.payload = payload if isinstance(payload, bytes) else payload.read()
         try:
+            limits.check_new(task, submitted, self.tasks.max_payload)
             with self.tasks.lock:
                 return self.tasks.add(task, submitted)
         except NoVerdict as error:
@@ -157,6 +159,9 @@ class FakeTransport:
                 if record.ready and not self._closed:
                     if not (worker := self._worker_of(record)):
                         raise _no_worker(record)
+                    if failure := _inputs_too_large(record, self.tasks.max_payload):
+                        self.tasks.finish(record, pb.TASK_STATE_FAILED, failure)
+                        continue
                     Attempt(self.tasks, record, worker, self)
                 change = self._next(record.waiters)
                 last.waiters.append(change)  # it may be cancelled while a dependency runs
@@ -232,6 +237,15 @@ async def _either(change: asyncio.Future[None], completing: asyncio.Task[None]) 
     await asyncio.wait([change, completing], return_when=asyncio.FIRST_COMPLETED)
     if completing.done():
         completing.result()
+
+
+def _inputs_too_large(record: Record, most: int) -> pb.Failure | None:
+    after = record.request.after
+    results = [] if after.pipe or after.omit_results else record.dependencies
+    if (size := len(record.request.payload) + sum(len(d.task.result) for d in results)) <= most:
+        return None
+    message = f"payload and inputs have {size} bytes; at most {most} are allowed: set omit_results"
+    return pb.Failure(reason="NOTES_TOO_LARGE", message=message)
 
 
 def _no_worker(record: Record) -> NoVerdict:

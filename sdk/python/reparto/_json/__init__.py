@@ -8,10 +8,10 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from .annotations import shape_of, unwrap
+from .annotations import constraints_of, shape_of, unwrap
 from .write import encode, encode_result
 
-__all__ = ["decoder", "encode", "encode_result", "reader", "unwrap"]
+__all__ = ["constraints_of", "decoder", "encode", "encode_result", "reader", "unwrap"]
 
 
 def reader(annotation: Any) -> Callable[[Any], Any]:

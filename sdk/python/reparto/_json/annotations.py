@@ -13,6 +13,7 @@ from typing import Any, TypeVar, get_args, get_origin
 
 from .._text import quote
 from . import models, shapes
+from .constraints import Constraint, constraints_in
 from .shapes import Shape
 from .texts import PARSERS
 from .unions import Union
@@ -49,18 +50,30 @@ def _shape_of_subclasses(kinds: tuple[type, ...]) -> Shape:
 
 def unwrap(annotation: Any) -> Any:
     """Return the type behind Annotated, NewType, an alias, a type variable and the like."""
+    return _unwrap(annotation, [])
+
+
+def constraints_of(annotation: Any) -> list[Constraint]:
+    """Return the constraints in what `unwrap` removes."""
+    notes: list[Any] = []
+    _unwrap(annotation, notes)
+    return constraints_in(notes)
+
+
+def _unwrap(annotation: Any, notes: list[Any]) -> Any:
     if annotation is None:
         return type(None)
     if _qualifier(annotation):
-        return unwrap(get_args(annotation)[0])
+        notes += get_args(annotation)[1:]
+        return _unwrap(get_args(annotation)[0], notes)
     if isinstance(annotation, TypeVar):
-        return unwrap(annotation.__bound__ or Any)
+        return _unwrap(annotation.__bound__ or Any, notes)
     if hasattr(annotation, "__supertype__"):
-        return unwrap(annotation.__supertype__)
+        return _unwrap(annotation.__supertype__, notes)
     alias = get_origin(annotation) or annotation
     if type(alias).__name__ == "TypeAliasType":
         bindings = dict(zip(alias.__type_params__, get_args(annotation), strict=False))
-        return unwrap(_substitute(alias.__value__, bindings))
+        return _unwrap(_substitute(alias.__value__, bindings), notes)
     return annotation
 
 
@@ -70,7 +83,10 @@ class _Builder:
         self._begun: dict[object, Shape] = {}  # a type may refer to itself
 
     def build(self, annotation: Any) -> Shape:
-        annotation = unwrap(annotation)
+        shape, constraints = self._build(unwrap(annotation)), constraints_of(annotation)
+        return shapes.Constrained(shape.kind, shape, constraints) if constraints else shape
+
+    def _build(self, annotation: Any) -> Shape:
         kind, args = get_origin(annotation) or annotation, get_args(annotation)
         if shape := self._begun.get(_identity(annotation)) or _leaf(kind, args):
             return shape
@@ -90,14 +106,15 @@ class _Builder:
         raise TypeError(f"can't decode {quote(annotation)} from JSON: use another type, or a Codec")
 
     def _key(self, annotation: Any) -> Shape:
-        shape = self.build(annotation)
+        checked = self.build(annotation)
+        shape = shapes.bare(checked)
         if isinstance(shape, shapes.Anything) or unwrap(annotation) is str:
-            return shapes.Anything(str)
-        for member in shape.members if isinstance(shape, Union) else [shape]:
+            return shapes.Anything(str) if shape is checked else checked
+        for member in map(shapes.bare, shape.members if isinstance(shape, Union) else [shape]):
             simple = isinstance(member, (shapes.Text, shapes.Choice, shapes.Flags))
             if not simple and not (isinstance(member, shapes.Scalar) and member.kind is not str):
                 raise TypeError(f"can't decode keys of {quote(annotation)}: use a list of pairs")
-        return shapes.Key(shape.kind, shape)
+        return shapes.Key(shape.kind, checked)
 
     def _union(self, annotation: Any) -> Shape:
         union = self._begun[_identity(annotation)] = Union(object)

@@ -12,6 +12,7 @@ from typing import Any
 from .._text import quote, shorten, warn_once
 from . import models
 from .compare import difference
+from .constraints import Constraint
 from .texts import PARSERS, is_timestamp, text_of
 from .write import key_of, same_json
 
@@ -109,6 +110,22 @@ class Choice(Shape):
         if fit:
             fit.loss += type(member[0]) is not type(value)
         return member[1]
+
+
+@dataclass(eq=False)
+class Constrained(Shape):
+    inner: Shape
+    constraints: list[Constraint]
+
+    def read(self, value: Any, fit: Fit | None) -> Any:
+        result = self.inner.read(value, fit)
+        for constraint in self.constraints:
+            _build(constraint.check, result)
+        return result
+
+
+def bare(shape: Shape) -> Shape:
+    return shape.inner if isinstance(shape, Constrained) else shape
 
 
 class Flags(Shape):

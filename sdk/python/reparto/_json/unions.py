@@ -28,6 +28,7 @@ from .shapes import (
     Scalar,
     Shape,
     Text,
+    bare,
 )
 
 log = logging.getLogger("reparto")
@@ -96,6 +97,7 @@ class Union(Shape):
 
 def _tolerance(specific: Shape, general: Shape) -> int:
     """Return the loss below which `specific` wins over a catch-all, or 0 if `general` is none."""
+    specific, general = bare(specific), bare(general)
     anything = isinstance(general, Anything)
     if isinstance(specific, (Record, Model)):
         mapping = isinstance(general, Pairs) and isinstance(general.key, Anything)

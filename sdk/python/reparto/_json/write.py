@@ -10,7 +10,7 @@ from typing import Any
 
 from .._text import quote, shorten, warn_once
 from . import models
-from .compare import clash, difference, differences
+from .compare import clash, difference, differences, related
 from .texts import text_of
 
 # The end of a key that json may have made from a number, a bool or None.
@@ -114,8 +114,9 @@ def _dump_whole(model: Any) -> object:
     ]
     if not changes or _is_normal_form(copy, model):
         return dumped
+    stable = models.dump(copy) == dumped
     for place, sent, read in changes:
-        if _is_lost(sent, read):
+        if _is_lost(sent, read) or not stable and not related(type(sent), type(read)):
             raise Lossy(
                 f"{place} would arrive changed, since the model's JSON does not preserve it: "
                 "give the field another type or serializer, or send a dict"

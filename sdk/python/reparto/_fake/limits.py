@@ -1,0 +1,51 @@
+"""What a balancer with its default settings refuses; sdk/fake-cases.json has the cases."""
+
+import re
+import time
+
+from .._errors import Code, NoVerdict
+from ..v1 import task_pb2 as pb
+
+MAX_PAYLOAD = 3 << 20
+
+_DAY = 86_400.0
+_TIME_TO_LIVE, _MAX_TIME_TO_LIVE, _MAX_TIMEOUT = 7 * _DAY, 366 * _DAY, _DAY
+_RESERVED_ID = re.compile(
+    r".*@finish-.*|[^@]*@\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|-\d\d:\d\d)"
+)
+
+
+def check_new(task: pb.EnqueueTask, submitted: bool, max_payload: int) -> None:
+    """Raise NoVerdict for a client's task. The balancer's own may have other IDs."""
+    delay, own = task.delay.ToMilliseconds() / 1000, task.time_to_live.ToMilliseconds() / 1000
+    expires, lives = task.HasField("expire_time"), time_to_live(task)
+    rules = [
+        ("TASK_ID", _RESERVED_ID.fullmatch(task.task_id), "is for schedules and callbacks"),
+        ("PAYLOAD_TOO_LARGE", len(task.payload) > max_payload, "over 3 MiB need a blob store"),
+        ("TIMEOUT", submitted and own > _MAX_TIMEOUT, "give at most 24 hours"),
+        ("DELAY", delay and task.HasField("run_at"), "give either that or run_at"),
+        ("DELAY", delay > _MAX_TIME_TO_LIVE, "give at most 366 days"),
+        ("RUN_AT", task.run_at.seconds > time.time() + _MAX_TIME_TO_LIVE, "is over 366 days ahead"),
+        ("TIME_TO_LIVE", own and expires, "give either that or expire_at"),
+        ("TIME_TO_LIVE", own > _MAX_TIME_TO_LIVE, "give at most 366 days"),
+        ("EXPIRE_TIME", not 0 < lives <= _MAX_TIME_TO_LIVE, "give up to 366 days after the start"),
+    ]
+    for reason, broken, advice in rules:
+        if broken:
+            raise NoVerdict(Code.INVALID_ARGUMENT, reason, f"{reason.lower()}: {advice}")
+
+
+def time_to_live(task: pb.EnqueueTask) -> float:
+    """Return the seconds from when a new task may first run to its deadline."""
+    if not task.HasField("expire_time"):
+        return float(task.time_to_live.ToMilliseconds() / 1000 or _TIME_TO_LIVE)
+    delayed = time.time() + task.delay.ToMilliseconds() / 1000
+    start = max(delayed, task.run_at.ToMilliseconds() / 1000)
+    return float(task.expire_time.ToMilliseconds() / 1000 - start)
+
+
+def backoff(task: pb.EnqueueTask, failed_attempts: int) -> float:
+    """Return the seconds before the next attempt, without jitter."""
+    initial = task.backoff.initial.ToMilliseconds() / 1000 or 0.1
+    longest = task.backoff.maximum.ToMilliseconds() / 1000 or max(10, initial)
+    return float(min(initial * (task.backoff.multiplier or 2) ** (failed_attempts - 1), longest))

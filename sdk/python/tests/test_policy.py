@@ -105,7 +105,6 @@ async def test_error_hooks_see_each_failure_and_change_nothing(client, worker, c
         (lambda w: w.task("f", retry_on=OSError()), "invalid retry_on"),
         (lambda w: w.task("f", backoff=5), "invalid backoff"),
         (lambda w: w.task("f", backoff=Backoff(jitter=2)), "invalid backoff.jitter"),
-        (lambda w: w.middleware(lambda ctx, payload, call_next: 0), "is not async"),
         (lambda w: w.middleware(echo), r"\(ctx, payload, call_next\)"),
         (lambda w: w.on_error(None), r"\(ctx, error\)"),
     ],

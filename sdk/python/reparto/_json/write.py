@@ -116,7 +116,7 @@ def _dump_whole(model: Any) -> object:
         return dumped
     stable = models.dump(copy) == dumped
     for place, sent, read in changes:
-        if _is_lost(sent, read) or not stable and not related(type(sent), type(read)):
+        if _is_lost(sent, read) or not stable and _is_misread(sent, read):
             raise Lossy(
                 f"{place} would arrive changed, since the model's JSON does not preserve it: "
                 "give the field another type or serializer, or send a dict"
@@ -133,6 +133,12 @@ def _is_lost(sent: Any, read: Any) -> bool:
     if isinstance(sent, (Decimal, int)) and type(read) in (float, Decimal):
         return Decimal(str(read)) != sent
     return clash(type(sent), type(read)) and not isinstance(read, str)
+
+
+def _is_misread(sent: Any, read: Any) -> bool:
+    """Report whether a value has become another one of another type, and not just plain JSON."""
+    is_plain = type(read) in (str, float, list, dict)
+    return not is_plain and not related(type(sent), type(read)) and bool(sent != read)
 
 
 def _is_normal_form(copy: Any, model: Any) -> bool:

@@ -4,6 +4,7 @@ import { warnOnce } from "./doubts.js";
 import { parseJson } from "./json.js";
 import type { Logger } from "./log.js";
 import { onlyNames } from "./names.js";
+import { parserFor, schemaOf, valueOf, type StandardSchema } from "./schema.js";
 
 /**
  * A payload or a result. Strings are sent as UTF-8. Don't change bytes after passing them. A Blob,
@@ -32,7 +33,14 @@ export interface TypedFunction<In, Out> {
   readonly defaults?: FunctionDefaults;
 }
 
-const checkParsers = onlyNames<Partial<TypedFunction<unknown, unknown>>>("defineFunction", {
+/** `input` and `output` are functions that throw for an invalid value, or Standard Schemas, also async ones. */
+export interface FunctionOptions<In, Out> {
+  readonly input?: StandardSchema<In> | ((value: unknown) => In);
+  readonly output?: StandardSchema<Out> | ((value: unknown) => Out);
+  readonly defaults?: FunctionDefaults;
+}
+
+const checkParsers = onlyNames<FunctionOptions<unknown, unknown> & { name?: string }>("defineFunction", {
   name: true,
   input: true,
   output: true,
@@ -56,11 +64,17 @@ const checkDefaults = onlyNames<FunctionDefaults>(
  */
 export function defineFunction<In, Out>(
   name: string,
-  parsers?: Omit<TypedFunction<In, Out>, "name">,
+  parsers?: FunctionOptions<In, Out>,
 ): TypedFunction<In, Out> {
   checkParsers(parsers);
   checkDefaults(parsers?.defaults);
-  return { ...parsers, name };
+  const { input, output, ...rest } = parsers ?? {};
+  return {
+    ...rest,
+    name,
+    ...(input && { input: parserFor(input) }),
+    ...(output && { output: parserFor(output) }),
+  };
 }
 
 export const EMPTY: Uint8Array = new Uint8Array();
@@ -95,6 +109,8 @@ export type Source = Uint8Array | { size: number; chunks(): AsyncIterable<Uint8A
 export class Content<T = unknown> {
   readonly #source: Source;
   readonly #parse?: (value: unknown) => T;
+  /** Returns or throws the verdict of a schema. */
+  #validated?: () => T;
 
   constructor(source: Source, parse?: (value: unknown) => T) {
     this.#source = source;
@@ -127,8 +143,24 @@ export class Content<T = unknown> {
    * rounds integers above 2^53, of which it warns once.
    */
   json(): T {
+    if (this.#validated) return this.#validated();
     const value = parseJson(this.text());
     return this.#parse ? this.#parse(value) : (value as T);
+  }
+
+  /** @internal Runs the schema ahead of `json`, which can't wait for an async one. It never rejects. */
+  static async validate<C extends Content>(content: C): Promise<C> {
+    const schema = schemaOf(content.#parse);
+    try {
+      if (!schema) return content;
+      const verdict = await schema["~standard"].validate(parseJson(decoder.decode(content.bytes())));
+      content.#validated = () => valueOf(verdict);
+    } catch (error) {
+      content.#validated = () => {
+        throw error;
+      };
+    }
+    return content;
   }
 
   /** Yields content of any size. Only an end without an error proves that it was complete and undamaged. */

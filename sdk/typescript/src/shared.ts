@@ -1,6 +1,7 @@
 // What both entry points export.
 
 export { Code } from "@connectrpc/connect";
+export type { BeforeSend, OutgoingTask } from "./client/before-send.js";
 export type { BulkResult, FailureGroup, FailureReasons } from "./client/bulk.js";
 export type { Client } from "./client/client.js";
 export type { Explanation } from "./client/explanation.js";
@@ -30,6 +31,7 @@ export {
   type Content,
   type Data,
   type FunctionDefaults,
+  type FunctionOptions,
   type TypedFunction,
 } from "./content.js";
 export { NotAllEnqueued, NoVerdict, TaskFailed, TaskFateUnknown, type Reason } from "./errors.js";
@@ -52,6 +54,7 @@ export {
   type PutScheduleOptions,
   type TriggerOptions,
 } from "./schedules/schedules.js";
+export type { StandardSchema } from "./schema.js";
 export type { Duration } from "./time.js";
 export type { Token } from "./token.js";
 export type { Tracing } from "./tracing.js";

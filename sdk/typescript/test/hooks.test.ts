@@ -1,10 +1,17 @@
 // Hooks, defaults, snoozes and the types of errors.
 
-import { defineFunction, Fail, Snooze, Worker } from "@reparto/sdk/node";
+import {
+  defineFunction,
+  Fail,
+  Snooze,
+  Worker,
+  type OutgoingTask,
+  type StandardSchema,
+} from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { expect, test, vi } from "vitest";
 import { scripted } from "./scripted.js";
-import { balancer, echo, logger } from "./setup.js";
+import { balancer, client, echo, logger } from "./setup.js";
 
 test("hooks start before the worker is ready, and stop in reverse order", async () => {
   const seen: string[] = [];
@@ -69,4 +76,35 @@ test("in the fake, a snooze waits and uses no attempt, and failures are grouped 
     "TypeError 1",
   ]);
   expect(await c.deleteTasks({ errorType: "TypeError" })).toMatchObject({ changed: 1 });
+});
+
+test.each(["sync", "async"])("a %s Standard Schema checks payloads and results", async (kind) => {
+  const check = (value: unknown) =>
+    typeof value === "number"
+      ? { value: value + 1 }
+      : { issues: [{ message: "no number", path: ["a", { key: 0 }] }] };
+  const schema: StandardSchema<number> = {
+    "~standard": { validate: kind === "sync" ? check : async (value) => check(value) },
+  };
+  const fn = defineFunction("f", { input: schema, output: schema });
+  const c = new FakeClient().task(fn, (task) => task.json() * 10);
+  for (const result of [await c.submit(fn, 1), await c.run(fn, 1)])
+    expect(result.json() satisfies number).toBe(21);
+  await expect(c.submit("f", '"x"')).rejects.toMatchObject({
+    reason: "INVALID_PAYLOAD",
+    message: "a.0: no number",
+  });
+});
+
+test("beforeSend changes the tasks of every call, and those of handlers", async () => {
+  const { grpc } = await balancer();
+  const tenant = (key: string) => (task: OutgoingTask) => void (task.key ||= key);
+  await using w = new Worker({ balancer: grpc, logger, beforeSend: tenant("inner") });
+  w.task("key", (task) => task.key).task("send", (_, { client }) => client.enqueue("key", ""));
+  void w.run();
+  const c = client(grpc, "grpc", { beforeSend: [tenant("acme"), tenant("later")] });
+  const ids = [await c.enqueue("key", ""), await c.chain(["key"]), (await c.submit("send", "")).text()];
+  const sent = [c.submit("key", ""), c.submit("key", new Blob([])), c.run("key", "", { key: "own" })];
+  const results = [...(await Promise.all(sent)), ...(await c.waitAll(ids))];
+  expect(results.map((result) => result.text())).toEqual(["acme", "acme", "own", "acme", "acme", "inner"]);
 });

@@ -1,8 +1,9 @@
 import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
-import type { Data, TypedFunction } from "../content.js";
+import { Content, type Data, type TypedFunction } from "../content.js";
 import { TaskView, type EnqueueTask, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
 import type { Logger } from "../log.js";
+import { schemaOf } from "../schema.js";
 import { milliseconds } from "../time.js";
 import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
 import type { Caller } from "./caller.js";
@@ -86,17 +87,28 @@ export class Client {
     input: NoInfer<In>,
     options: SubmitOptions = {},
   ): Promise<Result<Out>> {
+    const result = this.#submit(fn, input, options);
+    return typeof fn === "object" && schemaOf(fn?.output) ? result.then(Content.validate) : result;
+  }
+
+  #submit<In, Out>(
+    fn: string | TypedFunction<In, Out>,
+    input: In,
+    options: SubmitOptions,
+  ): Promise<Result<Out>> {
     try {
       checkNames.submit(options, this.#logger);
       const payload = payloadOf(fn, input);
-      const { tracing } = this.#caller.settings;
+      const { tracing, beforeSend } = this.#caller.settings;
       const stream = this.#stream;
       if (stream && payload instanceof Uint8Array) {
         const task = streamTask(fn, payload, options);
+        beforeSend?.(task);
         if (!tracing) return stream.submit(task, options, parserOf(fn));
         return tracedSubmit(tracing, task, () => stream.submit(task, options, parserOf(fn)));
       }
       const request = submitRequest(fn, options);
+      beforeSend?.(request);
       const send = () => this.#submitCall.submit(request, payload, options, parserOf(fn));
       return tracing ? tracedSubmit(tracing, request, send) : send();
     } catch (error) {
@@ -117,8 +129,7 @@ export class Client {
     checkNames.enqueue(options, this.#logger);
     const task = enqueueTask(fn, options);
     const payload = payloadOf(fn, input);
-    if (!this.#caller.settings.tracing) await this.#enqueuer.one(task, payload, options.signal);
-    else await this.#traced([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
+    await this.#sending([{ task }], () => this.#enqueuer.one(task, payload, options.signal));
     return task.taskId;
   }
 
@@ -129,7 +140,7 @@ export class Client {
   async enqueueAll<In = Data>(tasks: Iterable<Step<In>>, options: CallOptions = {}): Promise<string[]> {
     checkNames.all(options);
     const all = independent(tasks);
-    return this.#traced(all, () => this.#enqueuer.all(all, options.signal));
+    return this.#sending(all, () => this.#enqueuer.all(all, options.signal));
   }
 
   /**
@@ -145,7 +156,7 @@ export class Client {
   ): Promise<string> {
     checkNames.graph(options);
     const graph = chain(steps, options.id);
-    return this.#traced(graph, () => this.#enqueuer.graph(graph, options.signal));
+    return this.#sending(graph, () => this.#enqueuer.graph(graph, options.signal));
   }
 
   /**
@@ -161,7 +172,7 @@ export class Client {
   ): Promise<string> {
     checkNames.graph(options);
     const graph = mapJoin(each, items, join, options.id);
-    return this.#traced(graph, () => this.#enqueuer.graph(graph, options.signal));
+    return this.#sending(graph, () => this.#enqueuer.graph(graph, options.signal));
   }
 
   /**
@@ -215,7 +226,7 @@ export class Client {
     checkNames.run(options, this.#logger);
     const waitMs = waitOf(options);
     const task = enqueueTask(fn, options);
-    const finished = await this.#traced([{ task }], async () => {
+    const finished = await this.#sending([{ task }], async () => {
       await this.#enqueuer.storing.before(task, options.signal);
       await this.#contents.attach(task, payloadOf(fn, input), options.signal);
       return this.#waiter.wait({ taskId: task.taskId, task, waitMs }, options.signal);
@@ -344,8 +355,10 @@ export class Client {
     return this.#caller.settings.logger;
   }
 
-  #traced<T>(tasks: readonly { task: EnqueueTask }[], send: () => Promise<T>): Promise<T> {
-    return tracedEnqueue(this.#caller.settings.tracing, tasks, send);
+  #sending<T>(tasks: readonly { task: EnqueueTask }[], send: () => Promise<T>): Promise<T> {
+    const { beforeSend, tracing } = this.#caller.settings;
+    if (beforeSend) for (const { task } of tasks) beforeSend(task);
+    return tracedEnqueue(tracing, tasks, send);
   }
 
   async #change(method: "cancelTask" | "retryTask", id: string, options: CallOptions) {

@@ -43,7 +43,7 @@ export class Contents {
     const stored = resultBlob && resultBlob.sizeBytes > result.length;
     const source = stored ? await this.#download({ taskId }, signal, Infinity) : result;
     const { attempt = 0, workerId = "" } = task.attempts.at(-1) ?? {};
-    return new Result({ taskId, attempt, workerId }, source, parse);
+    return Content.validate(new Result({ taskId, attempt, workerId }, source, parse));
   }
 
   /** Returns the payload of a task in the full view. */

@@ -22,6 +22,7 @@ export const CLIENT_NAMES: Names<CommonClientOptions> = {
   connectTimeout: true,
   logger: true,
   tracing: true,
+  beforeSend: true,
   maxInMemory: true,
   fetch: true,
 };

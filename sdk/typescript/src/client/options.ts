@@ -3,6 +3,7 @@ import type { Reason } from "../errors.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { milliseconds, type Duration } from "../time.js";
 import { tracingOf, type Tracing } from "../tracing.js";
+import { beforeSendOf, type BeforeSend } from "./before-send.js";
 import type { TaskState } from "./info.js";
 import type { OutputKind } from "./output-item.js";
 
@@ -17,6 +18,8 @@ export interface CommonClientOptions extends BlobOptions {
   logger?: Logger;
   /** Makes a span for each task: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
+  /** Middleware that may change each task before it is sent, in this order. Schedules don't pass it. */
+  beforeSend?: BeforeSend | readonly BeforeSend[];
 }
 
 export interface Settings {
@@ -26,17 +29,19 @@ export interface Settings {
   restartTimeout: number;
   logger: Logger;
   tracing?: Tracing;
+  beforeSend?: BeforeSend;
 }
 
 export function settingsOf(
   url: string,
-  { connectTimeout, logger = defaultLogger, tracing }: CommonClientOptions,
+  { connectTimeout, logger = defaultLogger, tracing, beforeSend }: CommonClientOptions,
 ): Settings {
   const ms = milliseconds("connectTimeout", connectTimeout);
   return {
     url,
     logger,
     tracing: tracingOf(tracing),
+    beforeSend: beforeSendOf(beforeSend),
     connectTimeout: ms || 20_000,
     restartTimeout: ms || 60_000,
   };

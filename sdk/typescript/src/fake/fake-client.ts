@@ -5,7 +5,7 @@ import { Blobs } from "../blobs.js";
 import { integer } from "../check.js";
 import { Caller } from "../client/caller.js";
 import { Client } from "../client/client.js";
-import { settingsOf } from "../client/options.js";
+import { settingsOf, type CommonClientOptions } from "../client/options.js";
 import type { Data, TypedFunction } from "../content.js";
 import { PayloadService } from "../gen/reparto/v1/payload_pb.js";
 import { ScheduleService } from "../gen/reparto/v1/schedule_pb.js";
@@ -33,9 +33,15 @@ export interface FakeClientOptions {
   maxPayload?: number;
   /** Gets the unexpected errors of handlers that were added with `task`. Default: the console. */
   logger?: Logger;
+  /** As for `createClient`. It also gets the tasks of handlers, in place of their worker's. */
+  beforeSend?: CommonClientOptions["beforeSend"];
 }
 
-const checkNames = onlyNames<FakeClientOptions>("FakeClient", { maxPayload: true, logger: true });
+const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
+  maxPayload: true,
+  logger: true,
+  beforeSend: true,
+});
 
 /**
  * A client for unit tests, which needs neither a balancer nor a network. It records each task. A task runs in this
@@ -76,7 +82,7 @@ export class FakeClient extends Client {
         .service(TaskService, new TaskCalls(ledger, handlers, logger).service())
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
     );
-    const caller = new Caller(settingsOf("the fake", { logger }), transport);
+    const caller = new Caller(settingsOf("the fake", { logger, beforeSend: options.beforeSend }), transport);
     const lent: Client = new Client({ caller, blobs });
     lend(lent);
     super({ caller, blobs });

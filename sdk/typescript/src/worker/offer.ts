@@ -2,9 +2,10 @@
 
 import { unwrap } from "../causes.js";
 import { quote } from "../check.js";
-import type { TypedFunction } from "../content.js";
+import { Content, type TypedFunction } from "../content.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import { onlyNames } from "../names.js";
+import { schemaOf } from "../schema.js";
 import { milliseconds, type Duration } from "../time.js";
 import { failureOf, isUnexpected } from "./failure.js";
 import type { Task, WorkerContext, WorkerHandler } from "./handler.js";
@@ -69,10 +70,13 @@ export class Offer {
 
   /** Replaces the middleware. The first is the outermost. */
   wrap(middleware: readonly Middleware[]): void {
-    this.handler = middleware.reduceRight<AnyHandler>(
+    const wrapped = middleware.reduceRight<AnyHandler>(
       (inner, outer) => (task, context) => outer(task, context, async () => inner(task, context)),
       this.#bare,
     );
+    this.handler = schemaOf(this.typed?.input)
+      ? async (task, context) => wrapped(await Content.validate(task), context)
+      : wrapped;
   }
 
   /** Converts what the handler has thrown, by the policy. It never throws. */

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 import type { BlobOptions } from "../blobs.js";
 import { integer, quote, string, strings } from "../check.js";
+import { beforeSendOf, type BeforeSend } from "../client/before-send.js";
 import { CLIENT_NAMES, WORKER_ONLY } from "../client/names.js";
 import { endpointOf, GRPC_NAMES, type GrpcOptions } from "../grpc/connection.js";
 import { defaultLogger, type Logger } from "../log.js";
@@ -76,6 +77,8 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
   onError?: (error: unknown, task: Task) => unknown;
   /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
+  /** Middleware for the tasks that handlers send with their `client`. */
+  beforeSend?: BeforeSend | readonly BeforeSend[];
 }
 
 export const WORKER_NAMES: Names<WorkerOptions> = {
@@ -85,6 +88,7 @@ export const WORKER_NAMES: Names<WorkerOptions> = {
   ...WORKER_ONLY,
   logger: true,
   tracing: true,
+  beforeSend: true,
 };
 
 const checkNames = onlyNames<WorkerOptions>(
@@ -126,6 +130,7 @@ export function settingsOf(options: WorkerOptions) {
     captureConsole: !!options.captureConsole,
     logger: options.logger ?? defaultLogger,
     onError: options.onError,
+    beforeSend: beforeSendOf(options.beforeSend),
     tracing: tracingOf(options.tracing),
   };
 }

@@ -80,8 +80,15 @@ export class Worker {
     this.#uploads = new Channel(this.#settings.endpoint);
     this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
     const { logger, maxInMemory, fetch, tracing } = options;
+    const { beforeSend } = this.#settings;
     this.#lendClient = () => {
-      this.#client ??= grpcClient(this.#settings.endpoint, { logger, maxInMemory, fetch, tracing });
+      this.#client ??= grpcClient(this.#settings.endpoint, {
+        logger,
+        maxInMemory,
+        fetch,
+        tracing,
+        beforeSend,
+      });
       this.#closeClient ??= lend(this.#client);
       return this.#client;
     };

@@ -165,6 +165,7 @@ func TestAMQP_KilledAgainAndAgain_RunsEachMessageOnce(t *testing.T) {
 }
 
 func TestAMQP_TLSAndPassword_AreTakenFromTheURL(t *testing.T) {
+	testkit.Long(t)
 	r := servers.SharedRabbitMQ(t)
 	ch, queue, replies := open(t, r)
 	ca := securetest.NewCA("mq")
@@ -214,6 +215,7 @@ func TestAMQP_TLSAndPassword_AreTakenFromTheURL(t *testing.T) {
 }
 
 func TestDocumentation_Examples_AreTrue(t *testing.T) {
+	testkit.Long(t)
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import pika").CombinedOutput(); err != nil {
 		testkit.Missing(t, "pika", fmt.Errorf("%w: %s", err, out))
 	}

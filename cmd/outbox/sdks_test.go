@@ -43,6 +43,7 @@ func TestOutboxRow_Pgx_CarriesEveryFieldAndTheTrace(t *testing.T) {
 
 // TestGuide_Programs_EnqueueWithTheirDrivers runs the guide's programs for Python and TypeScript.
 func TestGuide_Programs_EnqueueWithTheirDrivers(t *testing.T) {
+	testkit.Long(t)
 	guide := string(must(os.ReadFile("../../docs/guides/outbox.md"))(t))
 	for _, p := range []struct {
 		name, language, need, dir, probe string

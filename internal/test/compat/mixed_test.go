@@ -21,7 +21,8 @@ import (
 // adapter of each release with today's balancer, and the reverse.
 func TestMixed_ProgramsAndBalancerOfDifferentVersions_Work(t *testing.T) {
 	t.Parallel()
-	for _, commit := range releases(t) {
+	all := releases(t)
+	for _, commit := range testkit.Scale(all[len(all)-1:], all) {
 		for name, use := range map[string]func(*pairing){
 			"client": (*pairing).useClient, "worker": (*pairing).useWorker, "adapter": (*pairing).useAdapter,
 		} {

@@ -101,8 +101,11 @@ func TestCluster_BalancerIsKilled_TheOtherFinishesItsTasks(t *testing.T) {
 	b.client(append([]string{"wait"}, ids...)...)
 }
 
-func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) { // not in parallel: it has a time limit
-	a, b := pair(t)
+func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	url := servers.SharedPostgres(t).Database(t)
+	a, b := startNode(t, url, "a", "--lease", "45s"), startNode(t, url, "b", "--lease", "45s") // a beat every 6 s
 	ids := a.enqueue("sum", 10)
 	startWorker(t, b, "w")
 	a.Signal(syscall.SIGTERM)
@@ -111,7 +114,7 @@ func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) { // not in parallel: i
 	}
 	began := time.Now()
 	b.client(append([]string{"wait"}, ids...)...)
-	if took := time.Since(began); took > 5*time.Second { // a beat, if the machine is not busy
+	if took := time.Since(began); took > 35*time.Second { // the lease would end after at least 39 s
 		t.Errorf("it took %v", took)
 	}
 }

@@ -52,6 +52,7 @@ func (o *settings) size() error {
 	set(&o.Dispatch.MaxReads, l.Reads)
 	set(&o.Dispatch.Output.MaxMemory, l.Output)
 	set(&o.RPC.MaxStreams, l.Streams)
+	b.DurableHeadroom = b.MaxDurableTasks == 0 // a number that was given is exact
 	set(&b.MaxDurableTasks, l.DurableTasks)
 	set(&b.MaxWarmTasks, l.DurableTasks)
 	set(&b.MaxBytes, l.Tasks)

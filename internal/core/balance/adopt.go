@@ -20,9 +20,13 @@ type Adoption struct {
 	// gone holds the IDs of the tasks that have left memory during the present page and the one
 	// before. A page that was read meanwhile may still have them as unfinished and warm.
 	gone [2]map[string]struct{}
-	// Unfit counts the tasks that were left out because memory is full. They must be added again
-	// later.
-	Unfit int
+	// Left counts the tasks that were left out because memory is full, and inLines those of each
+	// function with lines. Rounds add them; see rotation.go.
+	Left    int
+	inLines map[*function]int
+	// A round has a choice for the reserve, and the IDs that RecallLeftOut has added meanwhile.
+	choice   *selection
+	recalled map[string]struct{}
 	// Cooling counts the added tasks that leave memory with their next write. The caller resets it.
 	Cooling int
 }
@@ -44,7 +48,7 @@ type queuePlace struct {
 // claimUntil for their workers. Call it before the first page is read, and End after the
 // last.
 func (s *State) Adopt(claimUntil time.Time) *Adoption {
-	s.adoption = &Adoption{s: s, claimUntil: claimUntil, marks: map[queuePlace][]mark{}, gone: [2]map[string]struct{}{{}, {}}}
+	s.adoption = &Adoption{s: s, claimUntil: claimUntil, marks: map[queuePlace][]mark{}, gone: [2]map[string]struct{}{{}, {}}, inLines: map[*function]int{}}
 	return s.adoption
 }
 
@@ -82,19 +86,23 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 			continue
 		}
 		s.ForgetKept(r.ID)
-		if e := s.tasks.byID[r.ID]; e != nil {
-			if e.d == nil {
-				left++
-			} else {
-				e.d.hides = true
-			}
-			continue
+		other := s.tasks.byID[r.ID]
+		if other != nil && other.d != nil {
+			other.d.hides = true
 		}
-		if s.Warm() >= s.opt.MaxWarmTasks && r.State != task.Running { // a worker may claim that
-			a.Unfit++
+		switch {
+		case other != nil && other.d != nil && (a.choice == nil || other.d.stored != task.None || other.seq == r.Seq):
+			a.review(other, r)
+			continue
+		case other != nil && a.choice == nil:
+			left++
+			continue
+		case other != nil || !a.fits(r):
+			a.leaveOut(now, r)
 			continue
 		}
 		e := s.tasks.get(s.Restore(now, r, a.claimUntil))
+		a.review(e, r)
 		s.offer(e)
 		if a.Cooling += btoi(e.d.offered); e.state == task.Queued && !e.parked() {
 			a.sort(e)
@@ -104,6 +112,15 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 	}
 	s.assignDeferred(now)
 	return added, left
+}
+
+// fits reports whether there is room for a task. One that can become cold may use the headroom.
+func (a *Adoption) fits(r *task.Record) bool {
+	s, most := a.s, a.s.opt.MaxWarmTasks
+	if s.cold.enabled && !staysWarm(&r.Task, s.functions[r.Function]) {
+		most += s.sixteenths(1) / 2
+	}
+	return s.occupied()-a.Cooling < most || r.State == task.Running // a worker may claim that
 }
 
 // TakeMissing reports whether, since the last call, the store has refused a task because of

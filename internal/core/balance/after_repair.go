@@ -82,7 +82,7 @@ func (s *State) Overtakes(ref Ref) bool {
 
 // FirstBefore returns the ID of the first task in the line of one that waits behind it, or "".
 func (s *State) FirstBefore(id string) string {
-	if e := s.tasks.byID[id]; e.isUnsettled() && e.state == task.Scheduled && e.behind() {
+	if e := s.tasks.byID[id]; e.isUnsettled() && e.state == task.Scheduled && e.behind() && e.member().index > 0 {
 		return e.member().line.members[0].entry.task.ID
 	}
 	return ""

@@ -62,7 +62,7 @@ func (s *State) tickCold(now time.Time) {
 	s.cold.now = now
 	switch at := s.coldDeadline(); {
 	case at.IsZero() || at.After(now):
-	case s.Warm() >= s.sixteenths(18): // more than is accepted, so that new tasks can't starve these
+	case s.occupied() >= s.sixteenths(18): // more than is accepted, so that new tasks can't starve these
 		s.cold.byWake.notBefore = now.Add(noRoomPause)
 	default:
 		s.cold.byWake.due = true
@@ -329,9 +329,8 @@ func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) 
 	case other.d != nil:
 		rd.pause = rd.pause || other.d.stored == task.None
 		return nil, other.d.stored != task.None
-	default: // a submitted task gives up its ID: its client could otherwise stop the queue
-		delete(s.tasks.byID, r.ID)
-		other.indexed, other.task.OwnID, other.task.FreshID = false, false, true
+	default:
+		s.giveUpID(other)
 	}
 	if r.State == task.Queued && !r.Cold.Shelf.Delayed() {
 		r.Due = time.Unix(0, r.Cold.At).Add(s.wall.ahead())
@@ -348,6 +347,12 @@ func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) 
 		s.placeLoaded(now, e, sh)
 	}
 	return e, true
+}
+
+// giveUpID frees the ID of a submitted task for a stored one. Its client could otherwise stop the queue.
+func (s *State) giveUpID(e *entry) {
+	delete(s.tasks.byID, e.task.ID)
+	e.indexed, e.task.OwnID, e.task.FreshID = false, false, true
 }
 
 func (s *State) uncountCold(sh *shelf, bytes int) {

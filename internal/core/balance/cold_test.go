@@ -75,11 +75,11 @@ func TestCold_AnyNumberOfKeys_MemoryIsBoundedAndEachKeyKeepsItsOrder(t *testing.
 
 func TestCold_EachTaskHasItsOwnFunction_IsRefusedWhenMemoryIsFull(t *testing.T) {
 	r := newColdRig(t, Options{MaxWarmTasks: 20})
-	for n := range 21 {
+	for n := range 22 { // one fits into the headroom
 		tk := r.task(n, "")
 		tk.Function = fmt.Sprint("f", n)
 		_, err := r.s.Submit(r.now, tk)
-		if _, full := errors.AsType[*QueueFullError](err); full != (n == 20) {
+		if _, full := errors.AsType[*QueueFullError](err); full != (n == 21) {
 			t.Fatalf("task %d: %v", n, err)
 		}
 		r.settle()

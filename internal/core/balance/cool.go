@@ -223,30 +223,31 @@ func (s *State) evict(now time.Time, e *entry) {
 	} else {
 		s.leaveState(e)
 	}
+	s.removeWaiting(e)
+}
+
+// removeWaiting removes a durable task from the tables that the store keeps. Call leaveState before.
+func (s *State) removeWaiting(e *entry) {
 	s.leaveRivals(e)
 	s.tasks.timers.remove(e)
 	s.owners.remove(e)
-	f.tasks--
+	e.fn.tasks--
 	s.counts.durables--
 	s.counts.resident -= e.residentBytes()
-	s.leftMemory(id)
+	s.leftMemory(e.task.ID)
 	s.tasks.free(e)
 }
 
 // leftMemory notes that pages which are under way may have an outdated record of a task.
 func (s *State) leftMemory(id string) {
+	if r := &s.rotation; r.tasks+len(r.reserved) > 0 {
+		*r.departuresOf(id)++
+		delete(r.reserved, id)
+	}
 	if s.adoption != nil {
 		s.adoption.gone[0][id] = struct{}{}
 	}
 	if s.cold.read != nil {
 		s.cold.read.gone[id] = struct{}{}
 	}
-}
-
-// checkWarmLimit returns an error if memory is full of tasks that can't become cold.
-func (s *State) checkWarmLimit() error {
-	if s.cold.enabled && s.Warm() >= s.opt.MaxWarmTasks {
-		return s.queueFull("durable tasks in memory", "", s.opt.MaxWarmTasks)
-	}
-	return nil
 }

@@ -25,6 +25,8 @@ type lineTable struct {
 	members map[*entry]*member
 	peak    int  // the most members since the map was made
 	partial bool // some durable tasks of the function may be in no line
+	// incomplete says that an Adoption has left tasks of the function in the store; see rotation.go.
+	incomplete bool
 }
 
 // line is the tasks of one key. It implements heap.Interface, because Restore adds them in any
@@ -43,6 +45,8 @@ type member struct {
 	since time.Time // when the series of tasks began that a debounce makes one
 	// early says that the task had begun before it stood behind another. That attempt continues.
 	early bool
+	// verified says that no earlier task of the key is left out, although the lines are incomplete.
+	verified bool
 }
 
 // lined reports whether the durable tasks of f stand in lines.
@@ -60,7 +64,7 @@ func (e *entry) member() *member {
 // worker does not, yet.
 func (e *entry) behind() bool {
 	m := e.member()
-	return m != nil && m.index > 0 && e.awaitedAttempt == 0
+	return m != nil && (m.index > 0 || m.unverified()) && e.awaitedAttempt == 0
 }
 
 // unstarted reports whether e waits for its first attempt.
@@ -108,9 +112,10 @@ func (s *State) lineUp(now time.Time, e *entry) {
 	if k := e.fn.queue.findKey(e.task.Owner, e.task.Key); k != nil && k.line != nil {
 		first = k.line.members[0]
 	}
-	if m := e.fn.lines.add(now, e); m.index > 0 {
+	if m := e.fn.lines.add(now, e); m.index > 0 || m.unverified() {
 		s.stepBack(now, m)
-	} else if first != nil {
+	}
+	if first != nil && first.index > 0 {
 		s.stepBack(now, first)
 	}
 }
@@ -163,7 +168,7 @@ func (s *State) stepForward(now time.Time, e *entry) {
 // formLines puts the durable tasks of f into lines. If it has tasks, that costs a step for each
 // task of any function.
 func (s *State) formLines(now time.Time, f *function) {
-	f.lines = &lineTable{members: map[*entry]*member{}, partial: len(f.shelves) > 0}
+	f.lines = &lineTable{members: map[*entry]*member{}, partial: len(f.shelves) > 0, incomplete: s.LeftOut() > 0}
 	if f.tasks == 0 || f.lines.partial {
 		return
 	}
@@ -285,7 +290,7 @@ func (s *State) linePlace(e *entry) (p LinePlace) {
 		return p
 	}
 	p.Debounced = e.fn.queue.limits.KeyDebounce > 0 && e.unstarted()
-	if !e.behind() || e.state != task.Scheduled {
+	if !e.behind() || e.state != task.Scheduled || m.index == 0 {
 		return p
 	}
 	for range m.ahead {

@@ -79,6 +79,7 @@ type State struct {
 	cold        coldTasks
 	waits       waitTable
 	adoption    *Adoption // the present one, or nil
+	rotation    rotation
 
 	functions        map[string]*function
 	functionsInOrder ordered[*function] // for listings

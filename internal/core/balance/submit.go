@@ -1,7 +1,6 @@
 package balance
 
 import (
-	"cmp"
 	"time"
 
 	"reparto/internal/core/task"
@@ -166,10 +165,7 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		}
 	}
 	if t.Durable != nil {
-		if s.counts.durables >= s.opt.MaxDurableTasks {
-			return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
-		}
-		return cmp.Or(s.admitWait(t), s.checkWarmLimit())
+		return s.checkDurableLimits(t, f)
 	}
 	if s.counts.bytes+bytes > s.opt.MaxBytes {
 		return s.queueFull("bytes in all tasks that wait or run", "", s.opt.MaxBytes)

@@ -182,8 +182,7 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 				c.log.Warn("not all tasks of another balancer could be adopted; trying again until they are", "journal", id, "tasks", tasks, "error", err)
 			}
 			failed[id] = true
-			_, shared := errors.AsType[*dispatch.SharedIDError](err)
-			if _, full := errors.AsType[*dispatch.NoRoomError](err); shared || full {
+			if _, shared := errors.AsType[*dispatch.SharedIDError](err); shared {
 				pause(ctx, c.opt.Lease)
 			}
 			pause(ctx, retryPause)

@@ -20,22 +20,18 @@ func (e *SharedIDError) Error() string {
 	return fmt.Sprintf("%d tasks have the ids of submitted tasks, and must wait for their end", e.Tasks)
 }
 
-// NoRoomError means that tasks could not be adopted yet, because memory is full of tasks that can't
-// become cold. Adopt must be called again.
-type NoRoomError struct{ Tasks, Max int }
-
-func (e *NoRoomError) Error() string {
-	return fmt.Sprintf("%d tasks must wait for room: at most %d durable tasks are in memory (--max-warm-tasks)", e.Tasks, e.Max)
-}
-
 // Adopt loads the tasks of a journal that the store has just given to this balancer, and
 // assigns them like its own. Tasks that were running wait for their workers for the claim
 // window. All other work goes on meanwhile. Adopt skips tasks that this balancer has, so it
 // can also be used for a journal whose tasks the store may have restored.
 //
-// It returns how many tasks were added. After a *StoreError, a *SharedIDError or a *NoRoomError,
-// Adopt must be called again; it then adds only the missing ones.
+// Tasks for which memory has no room stay in the store, and take turns in the background.
+//
+// It returns how many tasks were adopted. After a *StoreError or a *SharedIDError, Adopt must be
+// called again; it then adds only the missing ones.
 func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err error) {
+	d.rotation.adopting.Lock()
+	defer d.rotation.adopting.Unlock()
 	d.mu.Lock()
 	began := d.now()
 	adoption := d.state.Adopt(began.Add(d.opt.ClaimWindow))
@@ -43,16 +39,38 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
-		adoption.End()
-		d.mu.Unlock()
+		defer d.mu.Unlock()
+		if adoption.End(); adoption.Left > 0 {
+			wake(d.rotation.wanted)
+		}
 	}()
 	if _, err := d.readShelves(ctx); err != nil {
 		return 0, err
 	}
-	l, left := loading{began: began}, 0
+	l := loading{began: began}
+	tasks, shared, err := d.addJournal(ctx, adoption, journal, &l)
+	if err != nil {
+		return tasks, err
+	}
+	cold, err := d.adoptShelves(ctx)
+	if tasks += cold; err != nil {
+		return tasks, err
+	}
+	if shared > 0 {
+		return tasks, &SharedIDError{shared}
+	}
+	if err := d.takeCallbacks(ctx, &l); err != nil {
+		return tasks, err
+	}
+	loaded()
+	return tasks + adoption.Left + len(l.unnumbered), nil
+}
+
+// addJournal passes the warm tasks of a journal to an adoption. It returns the sums of Adoption.Add.
+func (d *Dispatcher) addJournal(ctx context.Context, a *balance.Adoption, journal uint32, l *loading) (tasks, shared int, _ error) {
 	for page, err := range d.pages(ctx, journal) {
 		if err != nil {
-			return tasks, err
+			return tasks, shared, err
 		}
 		page = slices.DeleteFunc(page, l.setAside)
 		d.MakeRoom(len(page))
@@ -60,39 +78,25 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 			d.mu.Lock()
 			if d.phase.closed {
 				d.mu.Unlock()
-				return tasks, ErrClosed
+				return tasks, shared, ErrClosed
 			}
 			for i := range part {
-				d.prepare(&part[i], &l)
+				d.prepare(&part[i], l)
 			}
-			added, skipped := adoption.Add(d.now(), part)
+			added, skipped := a.Add(d.now(), part)
 			d.settle()
 			d.mu.Unlock()
 			runtime.Gosched() // else this loop takes the lock again before a waiting call runs
-			tasks, left = tasks+added, left+skipped
-			if err := d.awaitCooling(ctx, adoption, false); err != nil {
-				return tasks, err
+			tasks, shared = tasks+added, shared+skipped
+			if err := d.awaitCooling(ctx, a, false); err != nil {
+				return tasks, shared, err
 			}
 		}
-		if err := d.awaitCooling(ctx, adoption, true); err != nil {
-			return tasks, err
+		if err := d.awaitCooling(ctx, a, true); err != nil {
+			return tasks, shared, err
 		}
 	}
-	cold, err := d.adoptShelves(ctx)
-	if tasks += cold; err != nil {
-		return tasks, err
-	}
-	if adoption.Unfit > 0 {
-		return tasks, &NoRoomError{adoption.Unfit, d.Options().Balance.MaxWarmTasks}
-	}
-	if left > 0 {
-		return tasks, &SharedIDError{left}
-	}
-	if err := d.takeCallbacks(ctx, &l); err != nil {
-		return tasks, err
-	}
-	loaded()
-	return tasks + len(l.unnumbered), nil
+	return tasks, shared, nil
 }
 
 // awaitCooling waits until the adopted tasks that become cold have left memory: at the end of a page,

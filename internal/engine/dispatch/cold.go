@@ -47,9 +47,12 @@ type recall struct {
 	err    error
 }
 
-func (c *coldReader) wake() {
+func (c *coldReader) wake() { wake(c.wanted) }
+
+// wake makes a receiver of ready look again.
+func wake(ready chan<- struct{}) {
 	select {
-	case c.wanted <- struct{}{}:
+	case ready <- struct{}{}:
 	default:
 	}
 }
@@ -96,20 +99,31 @@ func (d *Dispatcher) awaitRecall(ctx context.Context, r *recall) error {
 	}
 }
 
-// lockTask finds a durable task without an outcome on disk, and reads it first if it is cold. It
-// returns with d.mu held, unless there is an error.
+// lockTask finds a durable task without an outcome on disk, and reads it first if it is cold or
+// left out. It returns with d.mu held, unless there is an error.
 func (d *Dispatcher) lockTask(ctx context.Context, id string) (ref balance.Ref, held bool, err error) {
 	for absent := false; ; {
 		d.mu.Lock()
-		if ref, held = d.state.Find(id); held || absent || d.state.Cold() == 0 {
+		cold, leftOut, departures := d.state.Cold() > 0, d.state.LeftOut() > 0, d.state.Departures(id)
+		if ref, held = d.state.Find(id); held || absent || !cold && !leftOut {
 			return ref, held, nil
 		}
-		r := d.cold.recall(id)
-		d.mu.Unlock()
-		if err := d.awaitRecall(ctx, r); err != nil {
-			return ref, false, err
+		var r *recall
+		if cold {
+			r = d.cold.recall(id)
 		}
-		absent = r.absent[id]
+		d.mu.Unlock()
+		if absent = true; cold {
+			if err := d.awaitRecall(ctx, r); err != nil {
+				return ref, false, err
+			}
+			absent = r.absent[id]
+		}
+		if absent && leftOut {
+			if absent, err = d.recallLeftOut(ctx, id, departures); err != nil {
+				return ref, false, err
+			}
+		}
 	}
 }
 

@@ -355,21 +355,3 @@ func TestBacklog_StoreHasOnlyWarmTasks_StartMakesThemCold(t *testing.T) {
 		}
 	})
 }
-
-func TestAdopt_TasksCannotBecomeCold_WaitsForRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, _, journal := abandoned(t, testWarm+50, false, func(i int, tk *task.Task) { tk.Function = fmt.Sprint("f", i) })
-		tasks, err := d.Adopt(t.Context(), journal)
-		if full, _ := errors.AsType[*NoRoomError](err); full == nil || full.Tasks != 50 || warmTasks(d) != testWarm {
-			t.Fatalf("%d tasks adopted, %d in memory; %v", tasks, warmTasks(d), err)
-		}
-		for i := range 50 {
-			if _, err := d.CancelTask(t.Context(), backlogID(i)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if tasks, err := d.Adopt(t.Context(), journal); tasks != 50 || err != nil {
-			t.Errorf("then %d tasks were adopted; %v", tasks, err)
-		}
-	})
-}

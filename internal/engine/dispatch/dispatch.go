@@ -67,6 +67,7 @@ type Dispatcher struct {
 	health    storeHealth
 	reader    reader
 	cold      coldReader
+	rotation  rotation
 	limits    limitSources
 	foreign   foreignResults
 	homes     homes
@@ -96,6 +97,7 @@ func Open(o Options) (*Dispatcher, error) {
 		committer: newCommitter(&o),
 		reader:    newReader(),
 		cold:      coldReader{wanted: make(chan struct{}, 1)},
+		rotation:  rotation{wanted: make(chan struct{}, 1)},
 		foreign:   foreignResults{ready: make(chan struct{}, 1)},
 		homes:     newHomes(),
 		trails:    newTrails(o.Tracer),
@@ -118,6 +120,7 @@ func Open(o Options) (*Dispatcher, error) {
 	if d.opt.Store != nil {
 		d.reader.goroutines.Go(func() { d.waits.Run(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.waits.BreakCycles(d.reader.ctx) })
+		d.reader.goroutines.Go(func() { d.runRotation(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.committer.outputs.Run(d.reader.ctx) })
 	}
 	if d.opt.Forward != nil {

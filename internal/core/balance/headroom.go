@@ -1,0 +1,57 @@
+package balance
+
+import "reparto/internal/core/task"
+
+// One function, owner or key may fill a limit on durable tasks. So that this does not stop the others,
+// they may exceed the limit by a sixteenth, the headroom.
+
+// checkDurableLimits returns an error if there is no room for a new durable task. f may be nil.
+func (s *State) checkDurableLimits(t *task.Task, f *function) error {
+	most := s.opt.MaxDurableTasks
+	if s.counts.durables+s.LeftOut() >= most && !s.fitsHeadroom(t, f) {
+		return s.queueFull("durable tasks without an outcome", "", most)
+	}
+	if err := s.admitWait(t); err != nil {
+		return err
+	}
+	most = s.opt.MaxWarmTasks
+	if !s.cold.enabled || s.occupied()+s.LeftOut() < most {
+		return nil
+	}
+	if s.occupied() < s.sixteenths(17) && (!staysWarm(t, f) || s.hasFew(t, f, s.sixteenths(1))) {
+		return nil
+	}
+	return s.queueFull("durable tasks in memory", "", most)
+}
+
+// staysWarm reports whether a task of f can't become cold while it waits. f may be nil.
+func staysWarm(t *task.Task, f *function) bool { return t.After() != nil || f != nil && f.lined() }
+
+// fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any
+// number, so memory is the only other bound.
+func (s *State) fitsHeadroom(t *task.Task, f *function) bool {
+	return s.opt.DurableHeadroom && s.occupied() < s.sixteenths(17) && s.hasFew(t, f, s.opt.MaxDurableTasks/16)
+}
+
+// maxKeyShare is how many tasks of a key count as few. It is low, since a caller can invent keys.
+const maxKeyShare = 16
+
+// hasFew reports whether the function, the owner or the key of a new task has less than its share of
+// the headroom.
+func (s *State) hasFew(t *task.Task, f *function, headroom int) bool {
+	share := headroom / 4
+	if share == 0 {
+		return false
+	}
+	if f == nil || f.tasks < share {
+		return true
+	}
+	if u := s.owners.usage[t.Owner]; t.Owner != "" && (u == nil || u.tasks < share) {
+		return true
+	}
+	if !f.lined() && (t.Open() > 0 || t.Durable.Delayed) { // its key would not count it
+		return false
+	}
+	h, k := f.queue.find(t.Owner), f.queue.findKey(t.Owner, t.Key)
+	return h != nil && len(h.byKey) < share && (k == nil || k.waitingTasks() < min(share, maxKeyShare))
+}

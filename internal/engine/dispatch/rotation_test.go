@@ -1,0 +1,88 @@
+package dispatch
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// adoptTooMany adopts n tasks of functions with strict order, more than fit into memory.
+func adoptTooMany(t *testing.T, n int, change func(int, *task.Task)) *Dispatcher {
+	t.Helper()
+	d, _, journal := abandoned(t, n, false, change)
+	for _, name := range []string{"f", "idle"} {
+		if err := d.SetFunctionLimits(t.Context(), name, task.FunctionLimits{KeyOrder: task.StrictOrder}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if tasks, err := d.Adopt(t.Context(), journal); tasks != n || err != nil {
+		t.Fatalf("%d tasks of %d were adopted; %v", tasks, n, err)
+	}
+	return d
+}
+
+// runInTurns answers n tasks of function f, and returns their IDs in the order of their assignment.
+func runInTurns(t *testing.T, d *Dispatcher, n int) (ids []string) {
+	t.Helper()
+	ses, end := attach(t, d, "w", 50, "f"), time.Now().Add(2*time.Minute)
+	for f := (Frame{}); len(ids) < n; {
+		if err := ses.Next(&f); err != nil || time.Now().After(end) {
+			t.Fatalf("%d tasks of %d have run; %v", len(ids), n, err)
+		}
+		if ses.Heard(); warmTasks(d) > testWarm+testWarm/4 {
+			t.Fatalf("%d tasks are in memory, with a limit of %d", warmTasks(d), testWarm)
+		}
+		for _, a := range f.Assign {
+			ids = append(ids, a.TaskID)
+			answer(ses, a, "")
+		}
+	}
+	synctest.Wait()
+	checkInvariants(t, d)
+	return ids
+}
+
+func TestAdopt_LineDoesNotFit_RunsInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = testWarm + 150
+		d := adoptTooMany(t, n, func(i int, tk *task.Task) { tk.ID = backlogID(n - i) }) // the first is read last
+		ids := runInTurns(t, d, n)
+		if slices.Reverse(ids); !slices.IsSorted(ids) {
+			t.Errorf("the tasks ran in the reverse of %v", ids)
+		}
+	})
+}
+
+func TestAdopt_MemoryIsFullOfTasksThatCannotRun_OthersRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const idle = testWarm + 120
+		d := adoptTooMany(t, idle+70, func(i int, tk *task.Task) {
+			if i < idle {
+				tk.Function, tk.Key = "idle", fmt.Sprint(i)
+			}
+		})
+		if ids := runInTurns(t, d, 70); !slices.IsSorted(ids) {
+			t.Errorf("the tasks ran in the order %v", ids)
+		}
+		other := backlogTask("other", "x")
+		other.Function = "mail"
+		mustEnqueue(t, d, other)
+	})
+}
+
+func TestAdopt_CallNamesALeftOutTask_FindsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = testWarm + 150
+		d := adoptTooMany(t, n, nil)
+		if r, err := d.CancelTask(t.Context(), backlogID(n-1)); err != nil || r.State != task.Cancelled {
+			t.Fatalf("got %+v, %v; want a cancelled task", r, err)
+		}
+		if ids := runInTurns(t, d, n-1); !slices.IsSorted(ids) || slices.Contains(ids, backlogID(n-1)) {
+			t.Errorf("these tasks ran: %v", ids)
+		}
+	})
+}

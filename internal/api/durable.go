@@ -32,6 +32,9 @@ func (s *Tasks) about(
 		return nil, err
 	}
 	r, err := ask(ctx, id)
+	if err == nil && !sees(admission.From(ctx), r.Owner) { // the right may have ended during a wait
+		err = dispatch.ErrTaskNotFound
+	}
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
@@ -49,10 +52,13 @@ func (s *Tasks) mayKnow(ctx context.Context, id string) error {
 	return nil
 }
 
+// sees reports whether a caller may know of the tasks of an owner.
+func sees(who *admission.Caller, owner string) bool { return who.SeesAll() || owner == who.Owner() }
+
 // seen returns a task if its caller may see it, and ErrTaskNotFound otherwise.
 func seen(ctx context.Context, tasks TaskReader, id string) (*task.Record, error) {
 	r, err := tasks.Task(ctx, id)
-	if who := admission.From(ctx); err == nil && !who.SeesAll() && r.Owner != who.Owner() {
+	if err == nil && !sees(admission.From(ctx), r.Owner) {
 		return nil, dispatch.ErrTaskNotFound
 	}
 	return r, err

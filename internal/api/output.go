@@ -40,6 +40,9 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 		if selected.Kinds, err = visibleKinds(admission.From(ctx), r.Owner, selected.Kinds); err != nil {
 			return err
 		}
+		if err := keepSeeing(admission.From(ctx), r.Owner, selected.Kinds); err != nil {
+			return err
+		}
 		o.reader, o.owner = s.backend.OpenOutput(o.id, selected), r.Owner
 		defer o.reader.Close()
 		return o.run(ctx, r, req.GetFollow())
@@ -81,6 +84,17 @@ func visibleKinds(who *admission.Caller, owner string, asked output.Kinds) (outp
 		return 0, NewRefusal(codes.PermissionDenied, reason.ContentWithheld, "log lines are withheld from end users; ask for data and progress")
 	}
 	return cmp.Or(asked, visible), nil
+}
+
+// keepSeeing ends a call when its caller may no longer see these kinds of an owner's output.
+func keepSeeing(who *admission.Caller, owner string, kinds output.Kinds) error {
+	return who.Require(func() error {
+		if !sees(who, owner) {
+			return Refuse(dispatch.ErrTaskNotFound)
+		}
+		_, err := visibleKinds(who, owner, kinds)
+		return err
+	})
 }
 
 // taskChanged has the latest change of a followed task.

@@ -234,3 +234,30 @@ func TestRetryTask_RightTakenAway_Refused(t *testing.T) {
 		t.Errorf("an administrator: %s", got)
 	}
 }
+
+func TestReadOutput_ReaderLosesARight_EndsTheStream(t *testing.T) {
+	for rest, want := range map[string]codes.Code{"observe: true": codes.PermissionDenied, "submit: [sum]": codes.NotFound} {
+		w := newTown(t, textBoth)
+		tasks := pb.NewTaskServiceClient(w.conn)
+		w.tokens["both"] = w.addBoth()
+		testkit.Eventually(t, "the principal exists", func() bool { return w.s.auth.Principal("both") != nil })
+		resp, err := tasks.Enqueue(w.as("both"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "slow"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stream, err := tasks.ReadOutput(w.as("auditor"), &pb.ReadOutputRequest{TaskId: resp.Results[0].TaskId, Follow: true})
+		if err == nil {
+			_, err = stream.Recv()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.change(func(s string) string { return strings.Replace(s, "observe: true, payloads: true", rest, 1) })
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if status.Code(err) != want {
+			t.Errorf("with only %s, the stream ends with %v; want %v", rest, err, want)
+		}
+	}
+}

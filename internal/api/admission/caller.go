@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -113,6 +114,19 @@ func (c *Caller) MayWork(functions []string) error {
 	})
 	c.condition.Store(&all)
 	return all(p)
+}
+
+// Require ends a lasting call as soon as holds returns an error, which it may use the Caller to find
+// out. It returns the present result. Only one goroutine may call Require.
+func (c *Caller) Require(holds func() error) error {
+	if c.principal() == nil {
+		return holds()
+	}
+	if before := c.condition.Load(); before != nil {
+		both := Right(func(p *auth.Principal) error { return cmp.Or((*before)(p), holds()) })
+		c.condition.Store(&both)
+	}
+	return holds()
 }
 
 // MayRun returns a *Refusal if the caller may not work for the function. Unlike MayWork, it

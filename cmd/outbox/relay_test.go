@@ -159,3 +159,15 @@ func TestRelay_ManyRefusedRows_AreReadPast(t *testing.T) {
 	s.relay()
 	s.leaves(strings.TrimSpace(strings.Repeat("r=X ", 1001)))
 }
+
+func TestRelay_OneKeyAtItsLimit_OtherKeysContinue(t *testing.T) {
+	s := newShop(t).startBalancer()
+	limits := admin.FunctionLimits{KeyMaxRunning: 1, OnLimit: admin.Refuse}
+	must(0, admin.New(s.client).SetFunctionLimits(t.Context(), "f", limits))(t)
+	s.enqueue("f", `{"task_id":"first","key":"busy"}`)
+	s.exec(`SELECT reparto_outbox.enqueue('f', '', jsonb_build_object('task_id', 'many', 'key', 'busy')) FROM generate_series(1, 1100)`)
+	s.enqueue("f", `{"task_id":"quiet","key":"quiet"}`)
+	s.relay()
+	s.leaves(strings.TrimSpace(strings.Repeat("many ", 1100)))
+	s.task("quiet")
+}

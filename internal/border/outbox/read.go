@@ -26,6 +26,7 @@ type row struct {
 	Payload   []byte
 	Options   []byte
 	CreatedAt time.Time
+	Key       string
 }
 
 // begin takes the lock, and reports whether the first rows by seq may be many refused ones. The commit
@@ -36,6 +37,7 @@ const begin = `SELECT pg_try_advisory_xact_lock(` + lockKey + `),
 
 // There is no cursor: sequence numbers are not in the order of commits.
 const (
+	keyOfRow  = `coalesce(options->>'key', '')`
 	firstRows = `SELECT * FROM reparto_outbox.task WHERE refusal IS NULL ORDER BY seq LIMIT $1`
 	// firstRowsExcept finds each function with one step in the index, and merges their first rows.
 	firstRowsExcept = `WITH RECURSIVE functions (name) AS (
@@ -43,23 +45,24 @@ const (
 			UNION ALL
 			SELECT (SELECT min(function) FROM reparto_outbox.task WHERE refusal IS NULL AND function > name) FROM functions WHERE name IS NOT NULL)
 		SELECT t.* FROM functions, LATERAL (
-			SELECT * FROM reparto_outbox.task WHERE refusal IS NULL AND function >= name AND function <= name ORDER BY function, seq LIMIT $1) t
+			SELECT * FROM reparto_outbox.task WHERE refusal IS NULL AND function >= name AND function <= name
+				AND function || ' ' || ` + keyOfRow + ` <> ALL($4) ORDER BY function, seq LIMIT $1) t
 		WHERE name <> ALL($3) ORDER BY seq LIMIT $1`
-	withinBytes = `SELECT seq, id, function, payload, options::text, created_at FROM (
+	withinBytes = `SELECT seq, id, function, payload, options::text, created_at, ` + keyOfRow + ` FROM (
 			SELECT *, row_number() OVER w AS number, sum(octet_length(payload) + octet_length(options::text)) OVER w AS bytes
 			FROM (%s) first WINDOW w AS (ORDER BY seq ROWS UNBOUNDED PRECEDING)) counted
 		WHERE number = 1 OR bytes <= $2 ORDER BY seq`
 )
 
-// read returns the next rows, without those of the held functions; none if another relay has the lock.
-func read(ctx context.Context, tx pgx.Tx, limit int, held []string) ([]row, error) {
+// read returns the next rows, without those that are held; none if another relay has the lock.
+func read(ctx context.Context, tx pgx.Tx, limit int, held holds) ([]row, error) {
 	var locked, manyRefused bool
 	if err := tx.QueryRow(ctx, begin).Scan(&locked, &manyRefused, nil, nil); err != nil || !locked {
 		return nil, err
 	}
 	query, args := firstRows, []any{limit, maxBytes}
-	if len(held) > 0 || manyRefused {
-		query, args = firstRowsExcept, append(args, append([]string{}, held...))
+	if functions, keys := held.args(); len(functions)+len(keys) > 0 || manyRefused {
+		query, args = firstRowsExcept, append(args, functions, keys)
 	}
 	rows, _ := tx.Query(ctx, fmt.Sprintf(withinBytes, query), args...) // rows has the error
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[row])

@@ -49,8 +49,8 @@ type Relay struct {
 	relayed atomic.Int64
 
 	// Only Run uses these.
-	conn *pgx.Conn            // nil: not connected
-	held map[string]time.Time // functions whose rows wait, and until when
+	conn *pgx.Conn // nil: not connected
+	held holds
 	// limit is the most rows in a request. It is halved to find a row that makes a whole request fail.
 	limit int
 }
@@ -59,7 +59,7 @@ var errStarting = errors.New("the relay is starting")
 
 // NewRelay returns a Relay that has not connected yet.
 func NewRelay(c *client.Client, o Options) *Relay {
-	r := &Relay{client: c, o: o, held: map[string]time.Time{}, limit: maxRows}
+	r := &Relay{client: c, o: o, held: newHolds(), limit: maxRows}
 	r.trouble.Store(&errStarting)
 	return r
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -37,9 +35,8 @@ type verdicts struct {
 
 // round sends the next rows and records the answers. It reports whether there were any.
 func (r *Relay) round(ctx context.Context, tx pgx.Tx) (busy bool, err error) {
-	now := time.Now()
-	maps.DeleteFunc(r.held, func(_ string, until time.Time) bool { return !until.After(now) })
-	rows, err := read(ctx, tx, r.limit, slices.Collect(maps.Keys(r.held)))
+	r.held.expire(time.Now())
+	rows, err := read(ctx, tx, r.limit, r.held)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
@@ -121,7 +118,11 @@ func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *
 	case final && why == reason.DependencyNotFound:
 		// It may be a row that waits. That row comes earlier, so two rows never wait for each other.
 		const missing = `SELECT NOT EXISTS (SELECT FROM reparto_outbox.task WHERE function = ANY($1) AND seq < $2 AND id = $3 AND refusal IS NULL)`
-		if err := tx.QueryRow(ctx, missing, slices.AppendSeq([]string{}, maps.Keys(r.held)), row.Seq, dependency).Scan(&final); err != nil {
+		functions, _ := r.held.args()
+		for k := range r.held.keys {
+			functions = append(functions, k.function)
+		}
+		if err := tx.QueryRow(ctx, missing, functions, row.Seq, dependency).Scan(&final); err != nil {
 			return err
 		}
 	}
@@ -129,7 +130,7 @@ func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *
 		r.refuse(v, row, e.GetReason()+": "+e.GetMessage())
 	} else {
 		v.kept[row.ID] = true
-		r.hold(row.Function, e)
+		r.hold(row, e)
 	}
 	return nil
 }
@@ -140,17 +141,19 @@ func (r *Relay) refuse(v *verdicts, row *row, why string) {
 	r.o.Log.Error("a row is refused for good; see outbox status", "task_id", row.ID, "function", row.Function)
 }
 
-// hold makes the rows of a function wait. The others continue.
-func (r *Relay) hold(function string, e *pb.Error) {
-	if _, held := r.held[function]; held {
-		return
-	}
+// hold makes the rows of a row's key or function wait. The others continue.
+func (r *Relay) hold(row *row, e *pb.Error) {
 	wait := usualHold
 	if ms := e.GetRetryAfterMs(); ms > 0 {
 		wait = time.Duration(min(ms, longestHold.Milliseconds())) * time.Millisecond
 	}
-	r.held[function] = time.Now().Add(wait)
-	r.o.Log.Warn("the rows of a function wait", "function", function, "reason", e.GetReason(), "error", e.GetMessage(), "retry_in", wait)
+	log := r.o.Log.With("function", row.Function, "reason", e.GetReason(), "error", e.GetMessage(), "retry_in", wait)
+	switch added, wholeFunction := r.held.add(heldKey{row.Function, row.Key}, reason.Reason(e.GetReason()), time.Now().Add(wait)); {
+	case added && wholeFunction:
+		log.Warn("the rows of a function wait")
+	case added:
+		log.Warn("the rows of a key wait", "key", row.Key)
+	}
 }
 
 func (v *verdicts) record(ctx context.Context, tx pgx.Tx) (err error) {

@@ -256,3 +256,19 @@ func TestOutput_TaskExpires_EndsTheStream(t *testing.T) {
 	}
 	(&outputScene{T: t, door: b}).follow("").Want("EXPIRED", "end")
 }
+
+func TestOutput_EarlierAttemptWins_RestartsAndReportsItsItemsAsSkipped(t *testing.T) {
+	t.Parallel()
+	b := namedBalancer(t, "a", Options{Store: "memory:", Dispatch: dispatch.Options{ReconnectWindow: -1}})
+	s := &outputScene{T: t, holder: b, door: b, at: b}
+	s.run()
+	r := s.follow("")
+	s.w.Send(1, "a")
+	r.Want("1:1 a")
+	s.w.Disconnect()
+	testkit.NewEmitter(t, b.conn, "next").Send(1, "b")
+	r.Want("restarted", "2:1 b")
+	s.w.Connect(b.conn)
+	s.w.Finish(3, nil)
+	r.Want("restarted", "skipped 3", "SUCCEEDED")
+}

@@ -1,5 +1,7 @@
 package balance
 
+import "reparto/internal/core/task"
+
 // The State holds no output. It only says which attempt may send some, and records in a task that it
 // has.
 
@@ -64,4 +66,21 @@ func (s *State) running(ses *Session, token uint64) *entry {
 		return a.entry
 	}
 	return nil
+}
+
+// OvertakenOutput reports whether a result has just made its task succeed although a later attempt had
+// begun. The stream then ends with items of the wrong attempt, and lacks the last ones of the right one.
+// The source has the number after the last attempt, under which readers learn what they lack.
+func (s *State) OvertakenOutput(r *Result) (OutputSource, bool) {
+	e := s.tasks.byID[r.TaskID]
+	if !e.isUnsettled() || e.state != task.Succeeded || !e.d.changed || r.Failure != nil {
+		return OutputSource{}, false
+	}
+	won := e.completion.outcome.Attempt
+	if won >= int(e.attempt) || e.findPast(r.Token, won) == nil {
+		return OutputSource{}, false
+	}
+	first := !e.task.HasOutput
+	e.task.HasOutput = true
+	return OutputSource{TaskID: e.task.ID, Attempt: e.attempt + 1, First: first}, true
 }

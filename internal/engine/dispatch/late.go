@@ -42,6 +42,7 @@ func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 		d.endOutput(&r.Result)
 		worker := Registration{WorkerID: r.WorkerID, Principal: r.Principal, Functions: r.Functions}
 		if d.state.LateResult(now, &worker, &r.Result) {
+			d.skipOvertakenOutput(&r.Result)
 			durable = append(durable, r)
 		}
 	}

@@ -104,6 +104,17 @@ func (d *Dispatcher) endOutput(r *Result) {
 	}
 }
 
+// skipOvertakenOutput makes readers start anew if a late result has won, and reports its items as
+// missing. The caller holds d.mu, has just passed the result to the state, and settles.
+func (d *Dispatcher) skipOvertakenOutput(r *Result) {
+	if r.OutputItems == 0 {
+		return // see output.Reader.Saw
+	}
+	if from, ok := d.state.OvertakenOutput(r); ok {
+		d.committer.outputs.End(output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: r.Token}, r.OutputItems)
+	}
+}
+
 // takesOutput reports whether the worker of an Assign may send output. The caller holds d.mu.
 func (d *Dispatcher) takesOutput(e *balance.Effect) bool {
 	if e.Foreign {

@@ -228,6 +228,7 @@ func (s *session) Results(results []Result) {
 		foreign := s.d.opt.Forward != nil && s.d.state.Unknown(s.core, r)
 		s.endOutput(r)
 		if s.d.state.Result(now, s.core, r) {
+			s.d.skipOvertakenOutput(r)
 			g := s.d.committer.join()
 			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})
 		} else if foreign && r.Failure == nil {

@@ -81,7 +81,11 @@ func (r *Reader) Position() Position { return r.pos }
 // a later attempt has begun.
 func (r *Reader) Saw(rec *task.Record) {
 	if n := len(rec.Attempts); n > 0 {
-		r.attempt = max(r.attempt, int32(rec.Attempts[n-1].Number))
+		last := rec.Attempts[n-1].Number
+		if rec.State == task.Succeeded && rec.Outcome.Attempt > 0 && rec.Outcome.Attempt < last {
+			last++ // the items of the last attempt don't count
+		}
+		r.attempt = max(r.attempt, int32(last))
 	}
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()

@@ -19,6 +19,14 @@ groups:
           summary: The store of {{ $labels.instance }} takes no new tasks
           description: The log says why, most often a full disk, or a database that does not answer. Submitted tasks go on, and on a nearly full disk durable ones too. It goes on by itself when the store works again; docs/operate/durability.md has each failure of a disk, docs/operate/failover.md each one of a database.
 
+      - alert: RepartoStalled
+        expr: reparto_stalls > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tasks wait for {{ $labels.instance }} itself ({{ $labels.kind }})"
+          description: client doctor and the console's Problems say why, and what to do.
+
       - alert: RepartoStoreDamaged
         expr: reparto_store_damage_total > 0
         labels: {severity: critical}

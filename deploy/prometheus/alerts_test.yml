@@ -198,6 +198,20 @@ tests:
               description: It runs its tasks only at its own workers. client nodes and the log say why. Repair RabbitMQ, or the way to it; the balancer connects again by itself. docs/operate/failover.md has each failure.
       - {eval_time: 14m, alertname: RepartoLinkDown}
 
+  - name: a lasting stall, and a short one
+    interval: 15s
+    input_series:
+      - {series: 'reparto_stalls{instance="a",kind="home"}', values: '0x4 1x40'}
+      - {series: 'reparto_stalls{instance="b",kind="home"}', values: '0x14 1x4 0x26'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RepartoStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: home}
+            exp_annotations:
+              summary: Tasks wait for a itself (home)
+              description: client doctor and the console's Problems say why, and what to do.
+
   - name: a schedule is blocked
     interval: 1m
     input_series:

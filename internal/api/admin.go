@@ -124,6 +124,7 @@ func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest)
 	if req.GetCluster() && s.opt.ClusterLoad != nil {
 		all := s.opt.ClusterLoad(ctx, "", 0)
 		info.Counts, missing, coverage = all.Totals, all.Missing, s.loadCoverage(all.Missing)
+		info.Stalls = all.Stalls
 	} else if req.GetCluster() || admission.From(ctx).SeesAll() {
 		coverage = s.ownCoverage()
 	}
@@ -146,6 +147,14 @@ func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest)
 	}
 	if p := s.opt.Payloads; p != nil {
 		resp.Limits.MinBlobBytes, resp.Limits.MaxBlobBytes = p.Min(), p.Max()
+	}
+	if admission.From(ctx).SeesAll() {
+		for _, x := range info.Stalls {
+			resp.Stalls = append(resp.Stalls, &pb.Stall{
+				Kind: string(x.Kind), Function: x.Function, Problem: strings.ToValidUTF8(x.Problem, "\uFFFD"), Remedy: x.Remedy,
+				StalledFor: durationpb.New(x.For), Node: x.Balancer,
+			})
+		}
 	}
 	if info.StoreError != nil {
 		resp.StoreError = info.StoreError.Error()

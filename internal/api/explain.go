@@ -28,6 +28,9 @@ func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*p
 	if len(x.StuckAt) > 0 {
 		resp.Explanation += fmt.Sprintf(" The handler of an attempt that has ended has not returned, and still occupies a slot at worker %s.", strings.Join(x.StuckAt, ", "))
 	}
+	for _, stall := range x.Stalls {
+		resp.Explanation += fmt.Sprintf(" The balancer has been stalled for %s: %s. Remedy: %s.", about(stall.For), strings.ToValidUTF8(stall.Problem, "\uFFFD"), stall.Remedy)
+	}
 	resp.Explanation += s.admin.explainScope(ctx, x)
 	if err := s.explainAfter(ctx, resp, x.Record); err != nil {
 		return nil, err
@@ -42,7 +45,7 @@ func (s *Tasks) ExplainTask(ctx context.Context, req *pb.ExplainTaskRequest) (*p
 func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
 	r := x.Record
 	to := &pb.ExplainTaskResponse{TaskId: r.ID, State: pb.TaskState(r.State), Explanation: explain(x)}
-	if r.State.Terminal() || x.Holder != "" {
+	if r.State.Terminal() || x.Holder != "" || x.Unread {
 		return to
 	}
 	to.Workers, to.Slots, to.FreeSlots, to.Paused = int32(x.Workers), int32(x.Slots), int32(x.FreeSlots), x.Paused
@@ -72,6 +75,9 @@ func explain(x *dispatch.Explanation) string {
 	}
 	if x.Holder != "" {
 		return fmt.Sprintf("It is %s. Balancer %s holds it and has not answered, so no more is known. If that balancer is gone, another one adopts the task.", r.State, x.Holder)
+	}
+	if x.Unread {
+		return fmt.Sprintf("It is %s, and its balancer has yet to read it from the store.", r.State)
 	}
 	var says []string
 	say := func(format string, args ...any) { says = append(says, fmt.Sprintf(format, args...)) }

@@ -14,7 +14,7 @@ import (
 // explainScope says, among several balancers, for which one the explanation of a queued task
 // speaks, and which others have the worker that it lacks.
 func (s *Admin) explainScope(ctx context.Context, x *dispatch.Explanation) string {
-	if s.opt.Cluster == nil || s.opt.Nodes == nil || x.Record.State != task.Queued || x.Holder != "" {
+	if s.opt.Cluster == nil || s.opt.Nodes == nil || x.Record.State != task.Queued || x.Holder != "" || x.Unread {
 		return ""
 	}
 	nodes, journal := s.opt.Nodes(), x.Record.Journal.ID

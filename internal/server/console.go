@@ -77,6 +77,9 @@ func (s *Server) consoleHealth() console.Health {
 	if info.StoreError != nil {
 		h.StoreError = info.StoreError.Error()
 	}
+	for _, x := range info.Stalls {
+		h.Stalls = append(h.Stalls, console.Stall{Kind: string(x.Kind), Function: x.Function, Problem: x.Problem, Remedy: x.Remedy})
+	}
 	if err := s.LinkError(); err != nil {
 		h.LinkError = err.Error()
 	}

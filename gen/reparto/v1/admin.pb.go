@@ -2980,7 +2980,10 @@ type GetServerInfoResponse struct {
 	// cluster-counts, keys, linger and task-filters; otherwise it has none.
 	Features []string `protobuf:"bytes,18,rep,name=features,proto3" json:"features,omitempty"`
 	// Absent if the balancer works alone, or if the caller may not observe and has not set `cluster`.
-	Coverage      *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	Coverage *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// Why tasks wait for the balancer itself; with `cluster`, for any that has answered. Empty if the
+	// caller may not observe.
+	Stalls        []*Stall `protobuf:"bytes,21,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3148,6 +3151,102 @@ func (x *GetServerInfoResponse) GetCoverage() *Coverage {
 	return nil
 }
 
+func (x *GetServerInfoResponse) GetStalls() []*Stall {
+	if x != nil {
+		return x.Stalls
+	}
+	return nil
+}
+
+// Stall is a reason why a balancer can't make progress.
+type Stall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "adoption", "memory", "backlog" or "home". Later versions may add others.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The only function that it concerns; empty: any.
+	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
+	// What is wrong, and what to do, for people.
+	Problem    string               `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	Remedy     string               `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	StalledFor *durationpb.Duration `protobuf:"bytes,5,opt,name=stalled_for,json=stalledFor,proto3" json:"stalled_for,omitempty"`
+	// With `cluster`: the name of the balancer.
+	Node          string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stall) Reset() {
+	*x = Stall{}
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stall) ProtoMessage() {}
+
+func (x *Stall) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stall.ProtoReflect.Descriptor instead.
+func (*Stall) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Stall) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Stall) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *Stall) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Stall) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Stall) GetStalledFor() *durationpb.Duration {
+	if x != nil {
+		return x.StalledFor
+	}
+	return nil
+}
+
+func (x *Stall) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 // ServerLimits are the limits in force.
 type ServerLimits struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -3175,7 +3274,7 @@ type ServerLimits struct {
 
 func (x *ServerLimits) Reset() {
 	*x = ServerLimits{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3187,7 +3286,7 @@ func (x *ServerLimits) String() string {
 func (*ServerLimits) ProtoMessage() {}
 
 func (x *ServerLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[37]
+	mi := &file_reparto_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3200,7 +3299,7 @@ func (x *ServerLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerLimits.ProtoReflect.Descriptor instead.
 func (*ServerLimits) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ServerLimits) GetMaxPayloadBytes() int64 {
@@ -3295,7 +3394,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3307,7 +3406,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[38]
+	mi := &file_reparto_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3320,7 +3419,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 type GetSettingsResponse struct {
@@ -3335,7 +3434,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3446,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[39]
+	mi := &file_reparto_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3459,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetSettingsResponse) GetSettings() []*Setting {
@@ -3392,7 +3491,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3503,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[40]
+	mi := &file_reparto_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3516,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Setting) GetName() string {
@@ -3464,7 +3563,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3575,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[41]
+	mi := &file_reparto_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3588,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Principal) GetName() string {
@@ -3556,7 +3655,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3667,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[42]
+	mi := &file_reparto_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3680,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 type ListNodesResponse struct {
@@ -3596,7 +3695,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3707,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[43]
+	mi := &file_reparto_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3720,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3666,7 +3765,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +3777,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[44]
+	mi := &file_reparto_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +3790,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Node) GetName() string {
@@ -3784,7 +3883,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3895,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[45]
+	mi := &file_reparto_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3908,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeLink) GetConnected() bool {
@@ -3887,7 +3986,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +3998,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_admin_proto_msgTypes[46]
+	mi := &file_reparto_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +4011,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Journal) GetId() uint32 {
@@ -4167,7 +4266,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\xa4\x05\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\xcf\x05\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -4190,7 +4289,16 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x06caller\x18\x10 \x01(\v2\x15.reparto.v1.PrincipalR\x06caller\x12+\n" +
 	"\x11contract_versions\x18\x11 \x03(\tR\x10contractVersions\x12\x1a\n" +
 	"\bfeatures\x18\x12 \x03(\tR\bfeatures\x120\n" +
-	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\"\xff\x04\n" +
+	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\x12)\n" +
+	"\x06stalls\x18\x15 \x03(\v2\x11.reparto.v1.StallR\x06stalls\"\xb9\x01\n" +
+	"\x05Stall\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
+	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12:\n" +
+	"\vstalled_for\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"stalledFor\x12\x12\n" +
+	"\x04node\x18\x06 \x01(\tR\x04node\"\xff\x04\n" +
 	"\fServerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12(\n" +
@@ -4317,7 +4425,7 @@ func file_reparto_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_reparto_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_reparto_v1_admin_proto_goTypes = []any{
 	(Scope)(0),                         // 0: reparto.v1.Scope
 	(KeyOrder)(0),                      // 1: reparto.v1.KeyOrder
@@ -4361,40 +4469,41 @@ var file_reparto_v1_admin_proto_goTypes = []any{
 	(*ReportTextPeersResponse)(nil),    // 39: reparto.v1.ReportTextPeersResponse
 	(*GetServerInfoRequest)(nil),       // 40: reparto.v1.GetServerInfoRequest
 	(*GetServerInfoResponse)(nil),      // 41: reparto.v1.GetServerInfoResponse
-	(*ServerLimits)(nil),               // 42: reparto.v1.ServerLimits
-	(*GetSettingsRequest)(nil),         // 43: reparto.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),        // 44: reparto.v1.GetSettingsResponse
-	(*Setting)(nil),                    // 45: reparto.v1.Setting
-	(*Principal)(nil),                  // 46: reparto.v1.Principal
-	(*ListNodesRequest)(nil),           // 47: reparto.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),          // 48: reparto.v1.ListNodesResponse
-	(*Node)(nil),                       // 49: reparto.v1.Node
-	(*NodeLink)(nil),                   // 50: reparto.v1.NodeLink
-	(*Journal)(nil),                    // 51: reparto.v1.Journal
-	nil,                                // 52: reparto.v1.Worker.LabelsEntry
-	nil,                                // 53: reparto.v1.NodeLink.FreeSlotsEntry
-	(*durationpb.Duration)(nil),        // 54: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 55: google.protobuf.Timestamp
-	(*descriptorpb.MethodOptions)(nil), // 56: google.protobuf.MethodOptions
+	(*Stall)(nil),                      // 42: reparto.v1.Stall
+	(*ServerLimits)(nil),               // 43: reparto.v1.ServerLimits
+	(*GetSettingsRequest)(nil),         // 44: reparto.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),        // 45: reparto.v1.GetSettingsResponse
+	(*Setting)(nil),                    // 46: reparto.v1.Setting
+	(*Principal)(nil),                  // 47: reparto.v1.Principal
+	(*ListNodesRequest)(nil),           // 48: reparto.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),          // 49: reparto.v1.ListNodesResponse
+	(*Node)(nil),                       // 50: reparto.v1.Node
+	(*NodeLink)(nil),                   // 51: reparto.v1.NodeLink
+	(*Journal)(nil),                    // 52: reparto.v1.Journal
+	nil,                                // 53: reparto.v1.Worker.LabelsEntry
+	nil,                                // 54: reparto.v1.NodeLink.FreeSlotsEntry
+	(*durationpb.Duration)(nil),        // 55: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 56: google.protobuf.Timestamp
+	(*descriptorpb.MethodOptions)(nil), // 57: google.protobuf.MethodOptions
 }
 var file_reparto_v1_admin_proto_depIdxs = []int32{
 	9,  // 0: reparto.v1.ListWorkersResponse.workers:type_name -> reparto.v1.Worker
 	8,  // 1: reparto.v1.ListWorkersResponse.crash_loops:type_name -> reparto.v1.CrashLoop
 	5,  // 2: reparto.v1.ListWorkersResponse.coverage:type_name -> reparto.v1.Coverage
-	54, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
-	52, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
-	54, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
-	54, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
+	55, // 3: reparto.v1.CrashLoop.last_lost_ago:type_name -> google.protobuf.Duration
+	53, // 4: reparto.v1.Worker.labels:type_name -> reparto.v1.Worker.LabelsEntry
+	55, // 5: reparto.v1.Worker.connected_for:type_name -> google.protobuf.Duration
+	55, // 6: reparto.v1.Worker.last_heard_ago:type_name -> google.protobuf.Duration
 	10, // 7: reparto.v1.Worker.running:type_name -> reparto.v1.Running
-	54, // 8: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
+	55, // 8: reparto.v1.Running.running_for:type_name -> google.protobuf.Duration
 	13, // 9: reparto.v1.ListFunctionsResponse.functions:type_name -> reparto.v1.Function
 	5,  // 10: reparto.v1.ListFunctionsResponse.coverage:type_name -> reparto.v1.Coverage
-	54, // 11: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
+	55, // 11: reparto.v1.Function.oldest_age:type_name -> google.protobuf.Duration
 	14, // 12: reparto.v1.Function.dispatch_latency:type_name -> reparto.v1.Latency
 	14, // 13: reparto.v1.Function.run_time:type_name -> reparto.v1.Latency
 	19, // 14: reparto.v1.Function.limits:type_name -> reparto.v1.FunctionLimits
-	54, // 15: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
-	54, // 16: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
+	55, // 15: reparto.v1.Latency.p50:type_name -> google.protobuf.Duration
+	55, // 16: reparto.v1.Latency.p99:type_name -> google.protobuf.Duration
 	22, // 17: reparto.v1.FunctionLimits.rate:type_name -> reparto.v1.Rate
 	22, // 18: reparto.v1.FunctionLimits.key_rate:type_name -> reparto.v1.Rate
 	23, // 19: reparto.v1.FunctionLimits.key_weights:type_name -> reparto.v1.KeyWeight
@@ -4402,78 +4511,80 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	3,  // 21: reparto.v1.FunctionLimits.admit:type_name -> reparto.v1.Admit
 	0,  // 22: reparto.v1.FunctionLimits.scope:type_name -> reparto.v1.Scope
 	1,  // 23: reparto.v1.FunctionLimits.key_order:type_name -> reparto.v1.KeyOrder
-	54, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
+	55, // 24: reparto.v1.FunctionLimits.key_debounce:type_name -> google.protobuf.Duration
 	20, // 25: reparto.v1.FunctionLimits.key_max_running_for:type_name -> reparto.v1.KeyMaxRunning
 	21, // 26: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
-	54, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
-	54, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
+	55, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
+	55, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
 	22, // 29: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	54, // 30: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	55, // 30: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
 	19, // 31: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
 	19, // 32: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
 	30, // 33: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
 	5,  // 34: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	54, // 35: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	54, // 36: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	55, // 35: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	55, // 36: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
 	5,  // 37: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
 	37, // 38: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
 	5,  // 39: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
 	4,  // 40: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	54, // 41: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	54, // 42: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	55, // 41: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	55, // 42: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
 	37, // 43: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	54, // 44: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	42, // 45: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	55, // 46: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	46, // 47: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	55, // 44: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	43, // 45: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	56, // 46: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	47, // 47: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
 	5,  // 48: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	54, // 49: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	54, // 50: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	54, // 51: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	54, // 52: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	45, // 53: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	46, // 54: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	49, // 55: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	54, // 56: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	51, // 57: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	50, // 58: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	53, // 59: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	54, // 60: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	54, // 61: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	56, // 62: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 63: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 64: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 65: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 66: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 67: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 68: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 69: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 70: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 71: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 72: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	47, // 73: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	43, // 74: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 75: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 76: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 77: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 78: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 79: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 80: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 81: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 82: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 83: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 84: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 85: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 86: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	48, // 87: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	44, // 88: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 89: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 90: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	77, // [77:91] is the sub-list for method output_type
-	63, // [63:77] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	62, // [62:63] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	42, // 49: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	55, // 50: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	55, // 51: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	55, // 52: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	55, // 53: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	55, // 54: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	46, // 55: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	47, // 56: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	50, // 57: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	55, // 58: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	52, // 59: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	51, // 60: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	54, // 61: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	55, // 62: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	55, // 63: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	57, // 64: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 65: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 66: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 67: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 68: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 69: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 70: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 71: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 72: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 73: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 74: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	48, // 75: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	44, // 76: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 77: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 78: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 79: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 80: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 81: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 82: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 83: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 84: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 85: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 86: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 87: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 88: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	49, // 89: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	45, // 90: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 91: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 92: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	79, // [79:93] is the sub-list for method output_type
+	65, // [65:79] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	64, // [64:65] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }
@@ -4487,7 +4598,7 @@ func file_reparto_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_admin_proto_rawDesc), len(file_reparto_v1_admin_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 1,
 			NumServices:   1,
 		},

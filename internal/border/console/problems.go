@@ -117,6 +117,10 @@ func (p *page) balancerProblems(s *situation) (all []problem) {
 		if r.Health.LinkError != "" {
 			add("LinkKind", r.balancer, name+fmt.Sprintf(p.T["LinkFails"], short(r.Health.LinkError, 500)))
 		}
+		for i, x := range r.Health.Stalls {
+			add("Balancer", fmt.Sprint("stall ", r.balancer, " ", i), name+fmt.Sprintf(p.T["IsStalled"], short(x.Problem, 500), short(x.Remedy, 200)))
+			all[len(all)-1].functions = []string{x.Function}
+		}
 		if r.Health.Draining {
 			add("Balancer", "draining "+r.balancer, name+p.T["IsDraining"])
 		}

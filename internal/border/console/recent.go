@@ -21,9 +21,13 @@ type recentQuestion struct {
 
 // Health says what keeps a balancer from working. Its zero value means that nothing does.
 type Health struct {
-	StoreError, LinkError string `json:",omitempty"`
-	Draining              bool   `json:",omitempty"`
+	StoreError, LinkError string  `json:",omitempty"`
+	Draining              bool    `json:",omitempty"`
+	Stalls                []Stall `json:",omitempty"`
 }
+
+// Stall is a reason why a balancer can't make progress. Function is empty if it concerns any.
+type Stall struct{ Kind, Function, Problem, Remedy string }
 
 // recent is what pages show of a balancer beside the responses of calls. It travels as JSON.
 type recent struct {

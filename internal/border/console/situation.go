@@ -37,6 +37,9 @@ func (p *page) situation(function string, functions []*pb.Function, covered *pb.
 	s.Survey = p.survey()
 	s.recents, s.lacking = p.recents(recentQuestion{function, s.charted}, covered)
 	s.recents[0].Health = Health{StoreError: p.info.GetStoreError(), LinkError: s.nodes.GetLinkError(), Draining: p.info.GetDraining()}
+	for _, x := range p.info.GetStalls() {
+		s.recents[0].Health.Stalls = append(s.recents[0].Health.Stalls, Stall{x.GetKind(), x.GetFunction(), x.GetProblem(), x.GetRemedy()})
+	}
 	for _, r := range s.recents {
 		for name, t := range r.Tallies {
 			s.tallies[name] = s.tallies[name].plus(t)

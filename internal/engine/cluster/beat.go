@@ -82,6 +82,7 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 		c.local.SetJournals(c.Journals())
 	}
 	c.homes.Beaten()
+	c.reviewHomes()
 	wake(c.features.beat)
 	if c.local.Info().Draining { // adopted tasks would wait here until it has ended
 		return time.Time{}, nil
@@ -157,7 +158,7 @@ type loader struct {
 
 // runAdoptions loads the tasks of adopted journals.
 func (c *Cluster) runAdoptions(ctx context.Context) error {
-	failed := map[uint32]bool{}
+	failed := map[uint32]error{}
 	for {
 		select {
 		case <-ctx.Done():
@@ -166,22 +167,24 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 		}
 		for _, id := range c.toLoad() {
 			began := time.Now()
-			if n := c.expectedTasks(id); n > 0 && !failed[id] {
+			if n := c.expectedTasks(id); n > 0 && failed[id] == nil {
 				c.local.MakeRoom(n)
 			}
 			tasks, err := c.loadJournal(ctx, id)
 			if err == nil {
 				delete(failed, id)
+				c.reportAdoptions(failed)
 				c.loaded(id, tasks, time.Since(began))
 				continue
 			}
 			if ctx.Err() != nil || errors.Is(err, dispatch.ErrClosed) {
 				return nil
 			}
-			if !failed[id] {
+			if failed[id] == nil {
 				c.log.Warn("not all tasks of another balancer could be adopted; trying again until they are", "journal", id, "tasks", tasks, "error", err)
 			}
-			failed[id] = true
+			failed[id] = err
+			c.reportAdoptions(failed)
 			if _, shared := errors.AsType[*dispatch.SharedIDError](err); shared {
 				pause(ctx, c.opt.Lease)
 			}

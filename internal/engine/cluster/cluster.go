@@ -100,6 +100,7 @@ type Cluster struct {
 	features  features
 	ranks     ranks
 	loader    loader
+	silent    silentHomes
 	newcomer  chan struct{} // wakes runBeats
 
 	mu       sync.Mutex // guards what follows

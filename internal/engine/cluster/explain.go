@@ -86,6 +86,10 @@ func (b *Backend) ExplainTask(ctx context.Context, id string) (*dispatch.Explana
 	journal, c := x.Record.Journal.ID, b.c
 	number, answers := c.questions.ask(1)
 	defer c.questions.end(number)
+	if held, loaded := c.journalState(journal); x.Unread || held && !loaded { // its mail would wait too
+		x.Unread = true
+		return x, nil
+	}
 	x.Holder = c.holderName(journal)
 	if c.send(ctx, journal, askExplanation, message{ID: id, From: c.ownJournal(), Question: number}) != nil {
 		return x, nil

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
@@ -15,7 +16,12 @@ const homeRequests = topic[[]byte, []byte]("home")
 type homePeers struct{ c *Cluster }
 
 func (p homePeers) Ask(ctx context.Context, journal uint32, request []byte) ([]byte, error) {
-	return homeRequests.ask(ctx, p.c, journal, request)
+	holder := p.c.holder(journal).Holder
+	answer, err := homeRequests.ask(ctx, p.c, journal, request)
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		p.c.silent.note(journal, holder, !errors.Is(err, errNoAnswer))
+	}
+	return answer, err
 }
 
 func (p homePeers) AskAll(ctx context.Context, request []byte) {

@@ -430,3 +430,20 @@ func TestHome_JournalIsGone_IsClaimedAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestHome_ItsBalancerDies_IsAStallUntilTheAdoption(t *testing.T) {
+	homed(t, oneAtATime, func(t *testing.T, home, other *balancer, _ *worker) {
+		if stalls := other.Info().Stalls; len(stalls) > 0 {
+			t.Errorf("stalls while the home runs: %+v", stalls)
+		}
+		home.kill()
+		stalled := false
+		for range 30 {
+			time.Sleep(time.Second)
+			stalled = stalled || len(other.Stalls().Of("f")) == 1
+		}
+		if stalls := other.Info().Stalls; !stalled || len(stalls) > 0 {
+			t.Errorf("a stall was reported: %v; after the adoption: %+v", stalled, stalls)
+		}
+	})
+}

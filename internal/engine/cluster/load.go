@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/stall"
 )
 
 // load is what a balancer reports of itself.
@@ -16,12 +17,16 @@ type load struct {
 	Functions []dispatch.FunctionInfo `json:",omitempty"`
 	Features  []string                `json:",omitempty"`
 	Topics    bool                    `json:",omitempty"` // it answers questions about topics
+	Stalls    []stall.Stall           `json:",omitempty"`
 }
 
 // load returns the totals of this balancer, and at most limit functions after a name.
 func (c *Cluster) load(after string, limit int) *load {
 	info := c.local.Info()
-	l := &load{Balancer: info.ID, Totals: info.Counts, Features: c.opt.Features.Names(), Topics: true}
+	l := &load{Balancer: info.ID, Totals: info.Counts, Features: c.opt.Features.Names(), Topics: true, Stalls: info.Stalls}
+	for i := range l.Stalls {
+		l.Stalls[i].Balancer = c.holderName(c.ownJournal())
+	}
 	if limit > 0 {
 		l.Functions = c.local.Functions(after, limit)
 	}
@@ -90,6 +95,7 @@ func (c *Cluster) others() (alive map[uint32]string, silent []string) {
 func sumOf(loads map[string]*load, limit int) (sum dispatch.ClusterLoad) {
 	functions := map[string]*dispatch.FunctionInfo{}
 	for _, l := range loads {
+		sum.Stalls = append(sum.Stalls, l.Stalls...)
 		t := &sum.Totals
 		t.Sessions += l.Totals.Sessions
 		t.Queued += l.Totals.Queued
@@ -109,6 +115,7 @@ func sumOf(loads map[string]*load, limit int) (sum dispatch.ClusterLoad) {
 		sum.Functions = append(sum.Functions, *f)
 	}
 	slices.SortFunc(sum.Functions, func(a, b dispatch.FunctionInfo) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(sum.Stalls, func(a, b stall.Stall) int { return cmp.Compare(a.Balancer, b.Balancer) })
 	sum.Functions = sum.Functions[:min(limit, len(sum.Functions))]
 	return sum
 }

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // ColdStore is the index of a Store that keeps cold tasks; see task.Cold. Both methods cover all
@@ -191,6 +192,7 @@ func (d *Dispatcher) readCold() (*group, error) {
 	}()
 	q := d.state.ColdQuery(ids)
 	if q == nil { // with any recall, the reason is a failed write
+		d.stalls.Set(stall.Backlog)
 		answerRecalls(recalls, nil, &StoreError{d.health.err})
 		return nil, nil
 	}
@@ -204,9 +206,13 @@ func (d *Dispatcher) readCold() (*group, error) {
 	}
 	if err != nil {
 		d.state.NotLoaded()
+		d.stalls.Set(stall.Backlog, stall.Stall{
+			Problem: "waiting tasks can't be read from the store: " + err.Error(), Remedy: "repair the store; the balancer tries again by itself",
+		})
 		answerRecalls(recalls, nil, &StoreError{err})
 		return nil, err
 	}
+	d.stalls.Set(stall.Backlog)
 	for _, page := range append(pages.Shelves, pages.ByWake, pages.ByID) {
 		for i := range page {
 			d.prepare(&page[i].Record, &d.cold.loading)

@@ -26,6 +26,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/engine/output"
+	"reparto/internal/engine/stall"
 	"reparto/internal/engine/waits"
 )
 
@@ -51,6 +52,7 @@ type Dispatcher struct {
 	follows  follows        // has its own lock
 	waits    *waits.Tracker // has its own lock
 
+	stalls  stall.Board // has its own lock
 	notices notices
 	// graceFrom is when the stored tasks were loaded. It does not change afterwards.
 	graceFrom time.Time

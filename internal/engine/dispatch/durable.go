@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // Errors of calls about durable tasks.
@@ -50,6 +51,10 @@ type Explanation struct {
 	// Holder is another balancer that holds the task and has not answered. Then only
 	// Record is set as well.
 	Holder string
+	// Unread says that the task can't be brought into memory. Then only Record and Stalls are set.
+	Unread bool `json:",omitempty"`
+	// Stalls are those that may delay the task.
+	Stalls []stall.Stall `json:",omitempty"`
 	// Workers is how many workers offer the function, accept the payload's size and are
 	// not draining; Slots and FreeSlots are their totals. TooSmall is how many offer the
 	// function but accept only smaller payloads.

@@ -5,6 +5,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/crashloop"
+	"reparto/internal/engine/stall"
 )
 
 // FunctionInfo describes a function at one moment.
@@ -30,14 +31,19 @@ type Info struct {
 	Store      string
 	Durable    bool // whether there is a store
 	StoreError error
+	// Stalls say why tasks wait for the balancer itself.
+	Stalls []stall.Stall
 }
 
 // Info returns the balancer's totals.
 func (d *Dispatcher) Info() Info {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: d.health.notAccepting()}
+	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: d.health.notAccepting(), Stalls: d.stalls.List()}
 }
+
+// Stalls returns the board on which all parts of the balancer report that they can't make progress.
+func (d *Dispatcher) Stalls() *stall.Board { return &d.stalls }
 
 // Check returns an error if the state breaks an invariant; see balance.State.Check.
 func (d *Dispatcher) Check() error {

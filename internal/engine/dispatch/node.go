@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // NodeInfo describes one of the balancers that share a store.
@@ -60,4 +61,5 @@ type ClusterLoad struct {
 	// Missing has the names of the balancers that did not answer. Their numbers are
 	// missing.
 	Missing []string
+	Stalls  []stall.Stall
 }

@@ -2,12 +2,14 @@ package dispatch
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // rotation runs the rounds for the tasks that an adoption has left in the store; see
@@ -43,6 +45,7 @@ func (d *Dispatcher) runRotation(ctx context.Context) {
 			if err != nil && !failed {
 				d.log.Error("adopted tasks can't be read from the store; they wait until they can", "store", d.opt.StoreName, "error", err)
 			}
+			d.reportLeftOut(left, err)
 			if failed = err != nil; left == 0 {
 				d.log.Info("all adopted tasks are in memory")
 				break
@@ -53,6 +56,22 @@ func (d *Dispatcher) runRotation(ctx context.Context) {
 			case <-time.After(max(roundPause, pausesPerRound*time.Since(began))):
 			}
 		}
+	}
+}
+
+// reportLeftOut reports the result of a round as a stall.
+func (d *Dispatcher) reportLeftOut(left int, err error) {
+	s := stall.Stall{
+		Problem: fmt.Sprintf("memory has no room for about %d adopted tasks, so they take turns", left),
+		Remedy:  "raise --memory or --max-warm-tasks, or wait until the backlog has shrunk",
+	}
+	if err != nil {
+		s.Problem, s.Remedy = s.Problem+"; "+err.Error(), "repair the store; the balancer tries again by itself"
+	}
+	if left == 0 {
+		d.stalls.Set(stall.Memory)
+	} else {
+		d.stalls.Set(stall.Memory, s)
 	}
 }
 

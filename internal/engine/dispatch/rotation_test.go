@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // adoptTooMany adopts n tasks of functions with strict order, more than fit into memory.
@@ -78,11 +79,19 @@ func TestAdopt_CallNamesALeftOutTask_FindsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = testWarm + 150
 		d := adoptTooMany(t, n, nil)
+		synctest.Wait()
+		if x, err := d.ExplainTask(t.Context(), backlogID(n-2)); err != nil || len(x.Stalls) != 1 || x.Stalls[0].Kind != stall.Memory {
+			t.Errorf("got %+v, %v; want a stall for memory", x, err)
+		}
 		if r, err := d.CancelTask(t.Context(), backlogID(n-1)); err != nil || r.State != task.Cancelled {
 			t.Fatalf("got %+v, %v; want a cancelled task", r, err)
 		}
 		if ids := runInTurns(t, d, n-1); !slices.IsSorted(ids) || slices.Contains(ids, backlogID(n-1)) {
 			t.Errorf("these tasks ran: %v", ids)
+		}
+		time.Sleep(2 * roundPause)
+		if stalls := d.Info().Stalls; len(stalls) > 0 {
+			t.Errorf("these stalls remain: %+v", stalls)
 		}
 	})
 }

@@ -205,8 +205,19 @@ func orError(err, or error) error {
 
 // ExplainTask reports why a durable task is in its current state.
 func (d *Dispatcher) ExplainTask(ctx context.Context, id string) (*Explanation, error) {
+	x, err := d.explainTask(ctx, id)
+	if err == nil && !x.Record.State.Terminal() {
+		x.Stalls = d.stalls.Of(x.Record.Function)
+	}
+	return x, err
+}
+
+func (d *Dispatcher) explainTask(ctx context.Context, id string) (*Explanation, error) {
 	ref, ok, err := d.lockTask(ctx, id)
 	if err != nil {
+		if r, unreadable := d.stored(ctx, id); unreadable == nil && len(d.stalls.Of(r.Function)) > 0 {
+			return &Explanation{Record: r, Unread: true, LastHeard: -1}, nil
+		}
 		return nil, err
 	}
 	now := d.now()

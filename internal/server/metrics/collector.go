@@ -5,6 +5,7 @@ import (
 
 	"reparto/internal/api"
 	"reparto/internal/api/textpeers"
+	"reparto/internal/engine/stall"
 )
 
 // others is the value of the label function that sums up all functions without series of
@@ -47,6 +48,7 @@ var (
 	heldBytes = describe("held_bytes", "Bytes of all tasks that wait or run.")
 	draining  = describe("draining", "1 while the balancer is stopping, else 0.")
 	storeUp   = describe("store_up", "1 while the store can be written to, else 0.")
+	stalls    = describe("stalls", "Reasons why the balancer can't make progress.", "kind")
 	textPeers = describe("text_peers", "Addresses that are connected and speak the text protocol.", "kind")
 	textTasks = describe("text_tasks_total", "Tasks that text clients submitted and that text workers answered.", "kind")
 )
@@ -106,6 +108,13 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	gauge(heldBytes, float64(info.Bytes))
 	gauge(draining, one(info.Draining))
 	gauge(storeUp, one(info.StoreError == nil))
+	stalled := map[stall.Kind]float64{}
+	for _, s := range info.Stalls {
+		stalled[s.Kind]++
+	}
+	for _, kind := range stall.Kinds {
+		gauge(stalls, stalled[kind], string(kind))
+	}
 
 	calls, tasks := c.border.RefusalCounts()
 	for why, n := range calls {

@@ -1,0 +1,96 @@
+// Package stall records why a balancer can't make progress. Each part that waits for something reports
+// it here. Explanations, the doctor, the console and the metrics all read this one list.
+//
+//	var b stall.Board
+//	b.Set(stall.Backlog, stall.Stall{Problem: "…", Remedy: "…"})
+//	b.List()
+//	b.Set(stall.Backlog) // it has ended
+package stall
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// Kind is what is stalled. The values are part of the contract, and labels of a metric.
+type Kind string
+
+// The kinds of stalls.
+const (
+	Adoption Kind = "adoption" // an adopted journal can't be loaded
+	Memory   Kind = "memory"   // adopted tasks don't fit, and take turns
+	Backlog  Kind = "backlog"  // cold tasks can't be read
+	Home     Kind = "home"     // the home of a function is missing, or does not answer
+)
+
+// Kinds lists all kinds.
+var Kinds = []Kind{Adoption, Memory, Backlog, Home}
+
+// Stall is one reason why tasks wait. It travels as JSON between balancers.
+type Stall struct {
+	Kind Kind
+	// Function is the only one that it concerns; empty: any.
+	Function string `json:",omitempty"`
+	// Problem and Remedy are clauses for people, without a final period.
+	Problem, Remedy string
+	// For is how long it has lasted. List sets it.
+	For time.Duration
+	// Balancer is its name, in a list of several balancers.
+	Balancer string `json:",omitempty"`
+	// Patience is how long the wait is normal. List leaves the Stall out until then.
+	Patience time.Duration `json:"-"`
+
+	since time.Time
+}
+
+// Board holds the present stalls. The zero value is empty. Methods may be called concurrently, and
+// don't block.
+type Board struct {
+	mu     sync.Mutex
+	byKind map[Kind][]Stall
+}
+
+// maxOfAKind bounds a Board, and the messages that carry it.
+const maxOfAKind = 100
+
+// Set replaces the stalls of a kind. One for the same function as before keeps its age.
+func (b *Board) Set(kind Kind, all ...Stall) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(all) == 0 {
+		delete(b.byKind, kind)
+		return
+	}
+	if b.byKind == nil {
+		b.byKind = map[Kind][]Stall{}
+	}
+	was, all := b.byKind[kind], slices.Clone(all[:min(len(all), maxOfAKind)])
+	for i := range all {
+		s := &all[i]
+		s.Kind, s.since = kind, time.Now()
+		if j := slices.IndexFunc(was, func(w Stall) bool { return w.Function == s.Function }); j >= 0 {
+			s.since = was[j].since
+		}
+	}
+	b.byKind[kind] = all
+}
+
+// List returns the stalls in the order of Kinds.
+func (b *Board) List() (all []Stall) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, kind := range Kinds {
+		for _, s := range b.byKind[kind] {
+			if s.For = time.Since(s.since); s.For >= s.Patience {
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}
+
+// Of returns the stalls that may delay a task of a function.
+func (b *Board) Of(function string) []Stall {
+	return slices.DeleteFunc(b.List(), func(s Stall) bool { return s.Function != "" && s.Function != function })
+}

@@ -100,7 +100,6 @@ func (l *idleness) submitted(task int) {
 
 // watch looks every millisecond until stop is closed.
 func (l *idleness) watch(stop chan struct{}) {
-	r := rand.New(rand.NewPCG(1, 2))
 	for {
 		select {
 		case <-stop:
@@ -152,6 +151,7 @@ func (l *idleness) join(t *testing.T, b *node, slots int) {
 
 // move makes a worker leave every 500 ms, and another one join at some balancer.
 func (l *idleness) move(t *testing.T, nodes []*node, stop chan struct{}) {
+	r := rand.New(rand.NewPCG(1, 2))
 	for {
 		select {
 		case <-stop:

@@ -157,5 +157,10 @@ func (s *State) countRunning() (map[*keyQueue]int, error) {
 			}
 		}
 	}
+	for _, w := range s.sessions.disconnected.byWorker {
+		for _, o := range w.orphans {
+			running[o.key]++
+		}
+	}
 	return running, nil
 }

@@ -308,11 +308,13 @@ func (s *State) requeueByRank(now time.Time, e *entry) {
 type disconnectedWorkers struct {
 	byWorker   map[string]*disconnectedWorker
 	nextExpiry time.Time // when the first of them ends; zero if there is none
+	orphans    int       // of all workers
 }
 
 type disconnectedWorker struct {
-	until time.Time
-	tasks []Ref
+	until   time.Time
+	tasks   []Ref
+	orphans []orphan
 }
 
 func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) {

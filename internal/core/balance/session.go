@@ -192,6 +192,7 @@ func (s *State) Replace(now time.Time, r Registration, was Leaving) *Session {
 	ses.setAvailable(ses.Slots > 0)
 	s.claim(now, ses)
 	ses.Running = nil
+	s.claimOrphans(ses)
 	s.loseUnclaimed(now, ses)
 	if old != nil {
 		s.afterLeave(now, old)

@@ -189,6 +189,9 @@ func (s *State) NextDeadline() (time.Time, bool) {
 	if x := &s.sessions.expected; len(x.tasks) > 0 && (wake.IsZero() || x.until.Before(wake)) {
 		wake = x.until
 	}
+	if d := &s.sessions.disconnected; d.orphans > 0 && (wake.IsZero() || d.nextExpiry.Before(wake)) {
+		wake = d.nextExpiry
+	}
 	if at := s.coldDeadline(); !at.IsZero() && (wake.IsZero() || at.Before(wake)) {
 		wake = at
 	}
@@ -214,6 +217,7 @@ func (s *State) Tick(now time.Time) {
 			s.dueWhileQueued(now, e)
 		}
 	}
+	s.expireOrphans(now)
 	s.endExpecting(now)
 	s.wakeGates(now)
 	s.handOverDue(now)

@@ -46,15 +46,16 @@ class Constraint:
 
 
 def constraints_in(notes: Iterable[Any]) -> list[Constraint]:
-    """Return those that can be checked, and warn of the others."""
-    found = []
+    """Return the constraints of one value. If one can't be checked, warn and return none."""
+    found, complete = [], True
     for note in _flattened(notes):
         bounds = ((name, getattr(note, name, None)) for name in _TESTS)
         found += [Constraint(name, bound) for name, bound in bounds if bound is not None]
         unchecked = any(getattr(note, name, None) is not None for name in _UNCHECKED)
         if unchecked and "Serializer" not in type(note).__name__:
-            warn_once(f"{quote(note)} in an annotation is not applied: put it into a model")
-    return found
+            warn_once(f"an annotation with {quote(note)} is not applied: put it into a model")
+            complete = False
+    return found if complete else []
 
 
 def _flattened(notes: Iterable[Any]) -> Iterator[Any]:

@@ -61,7 +61,7 @@ class ChildEnd:
     """Blocks, so that what was sent arrives even if the process crashes next."""
 
     def __init__(self) -> None:
-        # No socket object: a default timeout would apply to it. The parent's may have left its mode.
+        # Not a socket object, since a default timeout applies to those, also to the parent's.
         os.set_blocking(PIPE_FD, True)
         os.set_inheritable(PIPE_FD, False)
         self._lock = threading.RLock()  # a finalizer may log under it

@@ -259,6 +259,7 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.TaskResult.result_ref":      "only sent if the balancer asks", "reparto.v1.TaskResult.result_metadata": "only for calls of services",
 	"reparto.v1.Failure.status":          "only for calls of services",
 	"reparto.v1.Failure.stack":           "the failure is complete without it",
+	"reparto.v1.Failure.error_type":      "the failure is complete without it",
 	"reparto.v1.TaskResult.output_items": "only for assignments with takes_output",
 	"reparto.v1.WorkRequest.output":      "only for assignments with takes_output",
 }

@@ -83,7 +83,7 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 	testkit.Eventually(t, "the tables have version 3", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "3" })
 	for query, want := range map[string]string{
 		withoutIdentity:                       "",
-		"SELECT reads_from FROM reparto.meta": "3", // the task has a retention for failures
+		"SELECT reads_from FROM reparto.meta": "1",
 		"SELECT (count(*), count(DISTINCT id)) FROM reparto.outcome":                                                               "(3002,3001)",
 		"SELECT count(*) FROM pg_index WHERE indrelid = 'reparto.outcome_rest'::regclass AND indexrelid::regclass::text !~ '_by_'": "3",
 	} {

@@ -18,7 +18,7 @@ func Needs(r *task.Record) int { return neededFor(encodeTagged(r)) }
 
 // ValueNeeds is like Needs, for the output of Append.
 func ValueNeeds(value []byte) int {
-	if len(value) < 2 || value[0] < taggedEncoding {
+	if len(value) < 2 || value[0] != taggedEncoding { // it is the last encoding, so a higher one is damaged
 		return 1
 	}
 	d := Decoder{b: value[2:]}

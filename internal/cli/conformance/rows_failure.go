@@ -11,7 +11,7 @@ import (
 var failureRows = []Row{
 	{"handler/error-type", "A failure has the type of the handler's error.", must, func(x *scene) {
 		s := x.worker(script.Worker{})
-		f := s.failed(s.do(script.Action{Do: "typed", Message: "no"}), reason.HandlerError)
+		f := s.failed(s.do(script.Action{Do: "typed", Message: "no"}), crashReasons...)
 		x.check(strings.HasSuffix(f.ErrorType, "ExamError"), "want the type ExamError, got {%v}", f)
 	}},
 	{"handler/snooze", "A snooze gives the task back with its time. If the balancer ignores that time, the log says so.", must, func(x *scene) {

@@ -62,7 +62,7 @@ func failAtRandom(t *testing.T, seed uint64) {
 	for i := range tasks {
 		tk := newTask("f")
 		tk.Payload = fmt.Append(nil, i) // its ID is random
-		if i%7 == 0 { // its results may be late
+		if i%7 == 0 {                   // its results may be late
 			tk.AttemptTimeout, tk.MaxAttempts = 200*time.Millisecond, 100
 		}
 		nodes[i%3].submit(t, clients[i%3], uint64(i), tk)

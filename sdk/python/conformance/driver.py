@@ -83,7 +83,7 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
         case "retry":
             raise reparto.Retry(message, **options(order, "after"))
         case "typed":
-            raise ExamError(message)
+            raise reparto.Fail(message) from ExamError(message)
         case "snooze":
             raise reparto.Snooze(order["after_ms"] / 1000)
         case "panic":

@@ -12,6 +12,7 @@ from .._answers import Answers
 from .._context import Context
 from .._failure import STOPPING
 from .._handler import Handler
+from .._method import Method
 from .._settings import Settings
 from .._threads import resolve
 from .._time import backoff
@@ -60,7 +61,7 @@ class Processes:
     async def run(self, handler: Handler, ctx: Context) -> bytes:
         """Return the encoded answer to an assignment, or raise ProcessDied."""
         async with self._turns.get(handler.pool_owner) or contextlib.nullcontext():
-            process = await self._take_for(ctx)
+            process = await self._take_for(handler, ctx)
             answer = await process.run(ctx, self._answers)
         if process.tasks == self._limits.max_tasks:
             process.retire()
@@ -85,16 +86,17 @@ class Processes:
             for process in self._all:
                 process.kill()
 
-    async def _take_for(self, ctx: Context) -> Process:
+    async def _take_for(self, handler: Handler, ctx: Context) -> Process:
         """Wait for a process that is being replaced, but give the task back if that costs time.
 
         The time of an attempt runs from its assignment, and an attempt that times out is used up.
         """
-        task, limit = asyncio.current_task(), ctx._assignment.attempt_remaining_ms / 1000
+        task = asyncio.current_task()
+        limit = 0 if isinstance(handler, Method) else ctx.time_remaining  # a call would fail
         assert task
 
         def give_back() -> None:
-            if not ctx.cancelled:
+            if task and not ctx.cancelled:
                 ctx._cancel(STOPPING)
                 task.cancel()
 

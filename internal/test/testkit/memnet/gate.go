@@ -40,3 +40,10 @@ func (g *Gate) Pass(abort <-chan struct{}) bool {
 		return false
 	}
 }
+
+// IsShut reports whether Pass would block.
+func (g *Gate) IsShut() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.shut > 0
+}

@@ -1,0 +1,153 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"reparto/internal/store/faultfs"
+)
+
+type faultKind string
+
+const (
+	killBalancer    faultKind = "kill a balancer"
+	killAll         faultKind = "kill all balancers"
+	restartBalancer faultKind = "restart a balancer"
+	// isolateBalancer stands for a freeze too. The balancer's timers go on, as those of a goroutine must.
+	isolateBalancer faultKind = "isolate a balancer"
+	stallBalancer   faultKind = "stall a balancer's network"
+	breakBalancer   faultKind = "break a balancer's connections"
+	cutStore        faultKind = "cut a balancer from the store"
+	stopStore       faultKind = "stop the store"
+	slowStore       faultKind = "slow the store"
+	failWrites      faultKind = "fail writes"
+	loseAnswers     faultKind = "lose the answers to writes"
+	failMail        faultKind = "lose and repeat mail"
+	stopBroker      faultKind = "stop the broker"
+	killWorker      faultKind = "kill a worker"
+	restartWorker   faultKind = "restart a worker"
+	freezeWorker    faultKind = "freeze a worker"
+	stallWorker     faultKind = "stall a worker's network"
+	breakWorker     faultKind = "break a worker's connections"
+
+	// down lasts from the moment at which a process begins to end until it runs again.
+	down faultKind = "down"
+)
+
+var allFaults = []faultKind{
+	killBalancer, killAll, restartBalancer, isolateBalancer, stallBalancer, breakBalancer,
+	cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail, stopBroker,
+	killWorker, restartWorker, freezeWorker, stallWorker, breakWorker,
+}
+
+// A fault is an entry of the history. Its target is the name of a process, or empty for all balancers.
+type fault struct {
+	span
+	kind   faultKind
+	target string
+}
+
+func (f *fault) hitsWorker() bool { return strings.HasPrefix(f.target, "w") }
+
+func (f *fault) hitsStore() bool {
+	return slices.Contains([]faultKind{cutStore, stopStore, slowStore, failWrites, loseAnswers, failMail}, f.kind)
+}
+
+// injectFaults returns when ctx has ended and all faults are over.
+func (w *world) injectFaults(ctx context.Context) {
+	d := diceOf(w.plan.Seed, "faults")
+	var lasting sync.WaitGroup
+	defer lasting.Wait()
+	apart := pick(d, 8*time.Second, 20*time.Second, 40*time.Second)
+	for len(w.plan.Faults) > 0 && sleep(ctx, d.between(0, apart)) {
+		kind, b, worker := pick(d, w.plan.Faults...), pick(d, w.balancers...), pick(d, w.workers...)
+		length := d.between(0, pick(d, time.Second, 10*time.Second, 45*time.Second))
+		w.history.count("fault: " + string(kind))
+		target, start := w.faultOf(kind, b, worker, length)
+		if start == nil {
+			continue
+		}
+		f, mend := w.history.begin(kind, target), start()
+		lasting.Go(func() {
+			sleep(w.ctx, length)
+			mend()
+			w.history.heal(f)
+		})
+	}
+}
+
+// faultOf returns the target of a fault and the function that starts it. It returns nil if the fault
+// does not apply, and after it has ended a process: the supervisor then records the fault.
+func (w *world) faultOf(kind faultKind, b *balancer, worker *process, length time.Duration) (target string, start func() (mend func())) {
+	bl, wl := b.life.Load(), worker.life.Load()
+	once := func(f func()) func() func() { return func() func() { f(); return func() {} } }
+	switch kind {
+	case killBalancer, restartBalancer:
+		w.end(&b.process, kind == killBalancer, length)
+	case killWorker, restartWorker:
+		w.end(worker, kind == killWorker, length)
+	case killAll:
+		for _, b := range w.balancers {
+			w.end(&b.process, true, length)
+		}
+	case isolateBalancer:
+		return b.name, func() func() {
+			connect, thaw := bl.host.Shut(), bl.frozen.Shut()
+			return func() { connect(); thaw() }
+		}
+	case stallBalancer:
+		return b.name, bl.host.Shut
+	case breakBalancer:
+		return b.name, once(bl.host.Break)
+	case freezeWorker:
+		return worker.name, wl.frozen.Shut
+	case stallWorker:
+		return worker.name, wl.host.Shut
+	case breakWorker:
+		return worker.name, once(wl.host.Break)
+	case stopBroker:
+		if w.plan.Link {
+			return "", w.broker.fail
+		}
+	default:
+		return w.storeFaultOf(kind, b)
+	}
+	return "", nil
+}
+
+func (w *world) storeFaultOf(kind faultKind, b *balancer) (target string, start func() (mend func())) {
+	if w.plan.Balancers == 1 {
+		effect, applies := map[faultKind]faultfs.Kind{failWrites: faultfs.Fails, loseAnswers: faultfs.FailsAfter}[kind]
+		if disk := b.faulty.Load(); applies {
+			return b.name, func() func() { disk.Break(faultfs.Fault{Op: faultfs.Sync, Kind: effect}); return disk.Mend }
+		}
+		return "", nil
+	}
+	target, hit := b.name, []*balancer{b}
+	if kind == stopStore {
+		target, hit = "", w.balancers
+	}
+	add := func(n int32) {
+		for _, b := range hit {
+			f := &b.store
+			map[faultKind]*atomic.Int32{
+				cutStore: &f.cut, stopStore: &f.cut, slowStore: &f.slow, failWrites: &f.failWrites, loseAnswers: &f.loseAnswers, failMail: &f.failMail,
+			}[kind].Add(n)
+		}
+	}
+	return target, func() func() { add(1); return func() { add(-1) } }
+}
+
+// end kills a process, or sends it SIGTERM. It starts again after the pause.
+func (w *world) end(p *process, kill bool, pause time.Duration) {
+	l := p.life.Load()
+	l.ending(w.history, p.name, pause)
+	if kill {
+		l.kill()
+	}
+	l.stop()
+}

@@ -1,0 +1,164 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// A promise is a line of docs/start/promises.md, or another rule that a world checks.
+type promise string
+
+const (
+	oneOutcome        promise = "1 one outcome"
+	inItsTime         promise = "2 in its time"
+	noStaleStart      promise = "3 no stale start"
+	cancelArrives     promise = "4 a cancel arrives"
+	wholeOutput       promise = "5 whole output"
+	strictOrder       promise = "6 strict order"
+	latestWins        promise = "7 the latest wins"
+	replacedBySure    promise = "8 replaced by a sure task"
+	limitsHold        promise = "9 limits hold"
+	afterDependencies promise = "10 after its dependencies"
+	deletableOnceDone promise = "11 a dependency may be deleted"
+	repairable        promise = "12 a graph can be repaired"
+	waitingJoinRuns   promise = "13 a join that only waits runs"
+	bulkIsAtOnce      promise = "14 a bulk action is at once"
+	noActionDeadlocks promise = "15 no action deadlocks"
+	everyTaskEnds     promise = "16 every task ends"
+	troubleStaysApart promise = "17 trouble stays apart"
+	troubleIsReported promise = "18 trouble is reported"
+	nothingStays      promise = "19 nothing stays counted"
+	noRightOutlives   promise = "21 no call outlives its right"
+	invariant         promise = "the core's invariants"
+	harness           promise = "the simulation's own set-up"
+)
+
+// findings are the promises that a world has broken, each with its first example.
+type findings struct {
+	plan    *plan
+	history *history
+	length  time.Duration // simulated
+	settled bool          // all tasks have ended
+
+	mu     sync.Mutex // guards broken
+	broken []finding
+}
+
+type finding struct {
+	promise promise
+	text    string
+	stories []*story
+}
+
+func (f *findings) report(p promise, stories []*story, format string, args ...any) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !slices.ContainsFunc(f.broken, func(o finding) bool { return o.promise == p }) {
+		f.broken = append(f.broken, finding{p, fmt.Sprintf(format, args...), stories})
+	}
+}
+
+// checkPromises reads the history. The promises 15, 16 and 19 are checked while the world settles.
+func (f *findings) checkPromises() {
+	for _, s := range f.history.stories {
+		for _, check := range []func(*story){
+			f.checkOneOutcome, f.checkInItsTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
+			f.checkReplacedBySure, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
+			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.countOutcome,
+		} {
+			if !s.foreign {
+				check(s)
+			}
+		}
+	}
+	f.checkStrictOrder()
+	f.checkLatestWins()
+	f.checkLimitsHold()
+	f.checkBulkIsAtOnce()
+	f.checkTroubleIsReported()
+	f.checkNoRightOutlives()
+}
+
+func (f *findings) countOutcome(s *story) {
+	if s.refusal != "" {
+		f.history.counts["refusal: "+s.refusal]++
+	}
+	if v, ok := s.lastOutcome(); ok {
+		f.history.counts[fmt.Sprintf("outcome: %s %s", v.State, reasonOf(v.Err))]++
+	}
+}
+
+// tell returns a finding with all that helps to understand it.
+func (f *findings) tell(o finding) string {
+	lines := []string{fmt.Sprintf("seed %d breaks promise %q: %s", f.plan.Seed, o.promise, o.text)}
+	for _, s := range o.stories {
+		lines = append(lines, f.history.tell(s))
+	}
+	for _, fault := range f.history.faults {
+		if fault.from < f.length {
+			lines = append(lines, fmt.Sprintf("fault %v %s %s", fault.span, fault.target, fault.kind))
+		}
+	}
+	return strings.Join(append(lines, f.plan.String()), "\n")
+}
+
+// The functions below say what the faults excuse. Each check is strict where they excuse nothing.
+
+func anyFault(*fault) bool { return true }
+
+// calm reports whether no fault that counts overlaps a span.
+func (h *history) calm(within span, counts func(*fault) bool) bool {
+	return !slices.ContainsFunc(h.faults, func(f *fault) bool { return f.overlaps(within) && counts(f) })
+}
+
+// recovery is how long after a fault its effects may last: a lease, a claim window and reconnections.
+const recovery = time.Minute
+
+// quiet reports whether a span is free of faults and their effects.
+func (h *history) quiet(s span) bool { return h.calm(span{s.from - recovery, s.to}, anyFault) }
+
+// givenUp returns the first moment at which a balancer may have given an attempt up as lost, or never.
+func (f *findings) givenUp(a *attempt) moment {
+	first := never
+	for _, fault := range f.history.faults {
+		switch {
+		case !fault.overlaps(span{a.from - f.plan.silence(), a.to}) || fault.hitsWorker() && fault.target != a.worker:
+		case !fault.hitsWorker() && (fault.kind == down || fault.hitsStore()) && !f.plan.Link:
+			first = min(first, fault.from+f.plan.ClaimWindow) // the next holder of the task waits for the worker
+		default:
+			first = min(first, fault.from)
+		}
+	}
+	return first
+}
+
+// stale reports whether an attempt may have been given up before it started, too recently for its
+// worker to know.
+func (f *findings) stale(a *attempt) bool { return f.givenUp(a) <= a.from }
+
+// lastOutcome returns the latest sight of the task with an outcome.
+func (s *story) lastOutcome() (sight, bool) {
+	for _, v := range slices.Backward(s.sights) {
+		if v.ended() {
+			return v, true
+		}
+	}
+	return sight{}, false
+}
+
+// unique reports whether the task was stored only once. A call that is repeated after the task was
+// deleted stores it again.
+func (f *findings) unique(s *story) bool {
+	if f.history.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault) {
+		return true
+	}
+	return !f.history.may(deletions, s, span{0, s.sent.to + recovery}) && f.plan.Retention > time.Hour
+}
+
+// once reports whether the task has had one life: it was stored once, and never retried by hand.
+func (f *findings) once(s *story) bool {
+	return f.unique(s) && !f.history.may(retries, s, span{0, never})
+}

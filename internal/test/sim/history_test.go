@@ -1,0 +1,271 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"reparto/client"
+	"reparto/worker"
+)
+
+// A moment is a time since the start of the world. No two events have the same.
+type moment = time.Duration
+
+// never is the end of what has not ended.
+const never = moment(math.MaxInt64 / 2)
+
+type span struct{ from, to moment }
+
+func (s span) overlaps(o span) bool { return s.from <= o.to && o.from <= s.to }
+
+// history is what the users of a world have done and seen, and the faults. Its mutex guards all that
+// it points to.
+type history struct {
+	start time.Time
+
+	mu      sync.Mutex
+	last    moment
+	stories []*story
+	byID    map[string]*story
+	actions []*action
+	faults  []*fault
+	limits  []*limitChange
+	reports []storeReport
+	revoked moment   // when the guest lost its right
+	guest   []moment // when the guest received something
+	log     []string
+	counts  map[string]int // of rare paths
+}
+
+// A story is the history of one task.
+type story struct {
+	id, owner, batch string
+	task             client.DurableTask // also has the options of a submitted task
+	script           script
+	submitted        bool
+	probe            string // the balancer of a call whose duration counts
+	foreign          bool   // the balancer has made it: a callback or a tick
+	request          int    // the tasks of one EnqueueAll have the same
+
+	sent    span   // from the start of its call to the end
+	acked   bool   // Enqueue has succeeded
+	refusal string // the reason of the call's error
+	after   []*story
+
+	attempts []*attempt
+	sights   []sight
+	readings []reading
+}
+
+// An attempt is one call of a handler.
+type attempt struct {
+	span
+	number    int
+	worker    string
+	payload   string
+	inputs    []worker.Input
+	cancelled moment // when its context ended
+	result    string
+}
+
+// A sight is an answer about a task, which was true at some moment of its span.
+type sight struct {
+	span
+	client.TaskInfo
+	missing bool
+}
+
+func (s sight) ended() bool { return !s.Finished.IsZero() }
+
+// reasonOf returns the reason of an error of the SDK, or "".
+func reasonOf(err error) string {
+	if e, is := errors.AsType[*client.TaskError](err); is {
+		return e.Reason
+	}
+	if e, is := errors.AsType[*client.Error](err); is {
+		return e.Reason
+	}
+	return ""
+}
+
+// A reading is what a reader of output has built by the task's outcome.
+type reading struct {
+	text    string
+	skipped bool
+	task    client.TaskInfo
+}
+
+// A storeReport is whether a balancer said that its store fails.
+type storeReport struct {
+	span
+	balancer string
+	failing  bool
+}
+
+func newHistory() *history {
+	return &history{start: time.Now(), byID: map[string]*story{}, counts: map[string]int{}, revoked: never}
+}
+
+func (h *history) locked(f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f()
+}
+
+// now returns a new moment. The caller holds h.mu.
+func (h *history) now() moment {
+	h.last = max(h.last+1, time.Since(h.start))
+	return h.last
+}
+
+// during calls f, and returns when that was.
+func (h *history) during(f func()) (s span) {
+	h.locked(func() { s.from = h.now() })
+	f()
+	h.locked(func() { s.to = h.now() })
+	return s
+}
+
+// at converts a time of a balancer.
+func (h *history) at(t time.Time) moment { return t.Sub(h.start) }
+
+func (h *history) count(path string) { h.locked(func() { h.counts[path]++ }) }
+
+// add records that tasks are being sent.
+func (h *history) add(stories ...*story) {
+	h.locked(func() {
+		sent, request := span{h.now(), never}, len(h.stories)
+		for _, s := range stories {
+			s.sent, s.request, h.byID[s.id] = sent, request, s
+		}
+		h.stories = append(h.stories, stories...)
+	})
+}
+
+// started records the start of a handler, and returns what it must do.
+func (h *history) started(t worker.Task, name string) (a *attempt, s script, broken bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	st := h.byID[t.ID]
+	if st == nil {
+		st = &story{id: t.ID, foreign: true, task: client.DurableTask{Function: t.Function, Metadata: t.Metadata}}
+		h.stories, h.byID[t.ID] = append(h.stories, st), st
+	}
+	a = &attempt{span: span{h.now(), never}, number: t.Attempt, worker: name, payload: string(t.Payload), inputs: t.Inputs, cancelled: never}
+	st.attempts = append(st.attempts, a)
+	return a, st.script, st.script.Broken && !h.may(retries, st, span{0, a.from})
+}
+
+// saw records an answer about a task, unless it only repeats the one before.
+func (h *history) saw(id string, v sight) {
+	h.locked(func() {
+		s := h.byID[id]
+		if s == nil {
+			return
+		}
+		if n := len(s.sights); n > 1 && v.Attempts == nil && s.sights[n-1].Attempts == nil && v.repeats(s.sights[n-1]) && v.repeats(s.sights[n-2]) {
+			s.sights = s.sights[:n-1]
+		}
+		s.sights = append(s.sights, v)
+	})
+}
+
+func (s sight) repeats(o sight) bool {
+	return s.missing == o.missing && s.State == o.State && s.Finished.Equal(o.Finished) && s.ExpireAt.Equal(o.ExpireAt)
+}
+
+func (h *history) begin(kind faultKind, target string) *fault {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := &fault{span{h.now(), never}, kind, target}
+	h.faults = append(h.faults, f)
+	return f
+}
+
+func (h *history) heal(f *fault) { h.locked(func() { f.to = h.now() }) }
+
+// logHandler puts the log of a life into the history, and counts its messages.
+type logHandler struct {
+	history *history
+	name    string
+	life    *life
+}
+
+func (l logHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return (level >= slog.LevelInfo || *showLog) && !l.life.isDead()
+}
+
+func (l logHandler) Handle(_ context.Context, r slog.Record) error {
+	line := fmt.Sprintf("%v %s %s", short(time.Since(l.history.start)), l.name, r.Message)
+	r.Attrs(func(a slog.Attr) bool { line += " " + a.String(); return true })
+	l.history.locked(func() {
+		if l.history.log = append(l.history.log, line); r.Level >= slog.LevelWarn {
+			l.history.counts["log: "+r.Message]++
+		}
+	})
+	return nil
+}
+
+func (l logHandler) WithAttrs([]slog.Attr) slog.Handler { return l }
+func (l logHandler) WithGroup(string) slog.Handler      { return l }
+
+func short(m moment) string {
+	if m >= never {
+		return "never"
+	}
+	return fmt.Sprintf("%.3f", m.Seconds())
+}
+
+func (s span) String() string { return short(s.from) + ".." + short(s.to) }
+
+// tell returns the story of a task as text.
+func (h *history) tell(s *story) string {
+	t := &s.task
+	lines := []string{fmt.Sprintf("task %s: function=%s owner=%s key=%s submitted=%t sent=%v acked=%t %s priority=%d delay=%v timeout=%v after=%+v %+v",
+		s.id, t.Function, s.owner, t.Key, s.submitted, s.sent, s.acked, s.refusal, t.Priority, t.Delay, t.AttemptTimeout, t.After, s.script)}
+	if !t.ExpireAt.IsZero() {
+		lines[0] += " expires=" + short(h.at(t.ExpireAt))
+	}
+	type event struct {
+		at   moment
+		text string
+	}
+	var events []event
+	for _, a := range s.attempts {
+		events = append(events, event{a.from, fmt.Sprintf("%v attempt %d at %s, cancelled %s, result %q", a.span, a.number, a.worker, short(a.cancelled), a.result)})
+	}
+	for _, a := range h.actions {
+		if a.reaches(s) {
+			events = append(events, event{a.from, a.String()})
+		}
+	}
+	for _, v := range s.sights {
+		events = append(events, event{v.from, fmt.Sprintf("%v seen %s", v.span, h.describe(v))})
+	}
+	slices.SortFunc(events, func(a, b event) int { return int(a.at - b.at) })
+	for _, e := range events {
+		lines = append(lines, "    "+e.text)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (h *history) describe(v sight) string {
+	switch {
+	case v.missing:
+		return "missing"
+	case !v.ended():
+		return string(v.State)
+	}
+	text := fmt.Sprintf("%s at %s: %.200v", v.State, short(h.at(v.Finished)), v.Err)
+	for _, a := range v.Attempts {
+		text += fmt.Sprintf(" [%d %s %s %s]", a.Number, a.WorkerID, span{h.at(a.Started), max(0, h.at(a.Ended))}, reasonOf(a.Err))
+	}
+	return text
+}

@@ -1,0 +1,267 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"reparto/client"
+)
+
+// A caller is a program that sends batches of tasks, and follows some of them.
+type caller struct {
+	*client.Client
+	w           *world
+	name, owner string
+	serves      int
+	dice        dice
+	batches     int
+}
+
+func (w *world) newCaller(number int) *caller {
+	c := &caller{w: w, name: fmt.Sprintf("c%d", number)}
+	c.dice = diceOf(w.plan.Seed, c.name)
+	if c.serves = c.dice.IntN(w.plan.Balancers); number > 0 && c.dice.chance(60) {
+		c.serves = anyBalancer
+	}
+	if w.plan.has(owners) {
+		c.owner = pick(c.dice, "ann", "bob")
+	}
+	c.Client = w.dial(c.name, c.owner, c.serves)
+	return c
+}
+
+// run returns when ctx has ended and the calls have returned.
+func (c *caller) run(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	if c.w.plan.has(probes) && c.serves >= 0 {
+		calls.Go(func() { c.probe(ctx) })
+	}
+	for sleep(ctx, c.dice.between(0, 8*time.Second)) {
+		c.batches++
+		name := fmt.Sprintf("%s-%02d", c.name, c.batches)
+		b := &batch{caller: c, name: name, dice: diceOf(c.w.plan.Seed, name)}
+		calls.Go(b.send)
+	}
+}
+
+// probe enqueues plain tasks, which no other function may delay.
+func (c *caller) probe(ctx context.Context) {
+	for i := 0; sleep(ctx, 3*time.Second); i++ {
+		s := &story{id: fmt.Sprintf("%s-probe-%d", c.name, i), owner: c.owner, probe: c.w.balancers[c.serves].name}
+		s.task = client.DurableTask{ID: s.id, Function: plain, Payload: []byte(s.id)}
+		c.enqueue(s)
+	}
+}
+
+// A batch is tasks whose IDs have one prefix.
+type batch struct {
+	*caller
+	name    string
+	dice    dice
+	stories []*story
+}
+
+func (b *batch) send() {
+	p, d := b.w.plan, b.dice
+	switch {
+	case p.has(submits) && d.chance(25):
+		b.submit(b.newStory(pick(d, p.Functions...)))
+		return
+	case p.has(reminders) && d.chance(15):
+		for range 1 + d.IntN(12) {
+			b.newStory(plain).task.Delay = reminderDelay
+		}
+	case p.has(graphs) && d.chance(60):
+		b.addGraph()
+	default:
+		function, size := pick(d, p.Functions...), 1+d.IntN(5)
+		if p.has(backlogs) && d.chance(25) {
+			size = 10 + d.IntN(30)
+		}
+		for range size {
+			b.addOptions(b.newStory(function))
+		}
+	}
+	if d.chance(50) {
+		b.enqueue(b.stories...)
+	} else {
+		for _, s := range b.stories {
+			b.enqueue(s)
+			sleep(b.w.ctx, d.between(0, pick(d, 0, time.Second)))
+		}
+	}
+	for _, s := range b.stories {
+		b.follow(s)
+	}
+}
+
+// reminderDelay is longer than any world.
+const reminderDelay = 24 * time.Hour
+
+func (b *batch) newStory(function string) *story {
+	p, d := b.w.plan, b.dice
+	s := &story{id: fmt.Sprintf("%s.%02d", b.name, len(b.stories)), owner: b.owner, batch: b.name}
+	s.task = client.DurableTask{ID: s.id, Function: function, Payload: []byte(s.id), Key: fmt.Sprintf("k%d", d.IntN(p.Keys))}
+	s.script.Takes = d.between(0, pick(d, 10*time.Millisecond, 300*time.Millisecond, 2*time.Second))
+	if p.has(priorities) {
+		s.task.Priority = d.IntN(6)
+	}
+	if p.has(longHandlers) && d.chance(12) {
+		s.script.Takes, s.script.Outlasts = d.between(5*time.Second, 50*time.Second), d.between(0, pick(d, 0, 20*time.Second))
+		s.task.AttemptTimeout = pick(d, 0, 0, 0, 4*time.Second)
+	}
+	if p.has(failures) {
+		s.script.Retries, s.script.Broken, s.script.Message = pick(d, 0, 0, 0, 1, 2), d.chance(20), pick(d, 10, 10, 2000)
+	}
+	b.stories = append(b.stories, s)
+	return s
+}
+
+// addOptions chooses the options that only durable tasks have.
+func (b *batch) addOptions(s *story) *story {
+	p, d, t := b.w.plan, b.dice, &s.task
+	if p.has(delays) && d.chance(25) {
+		t.Delay = d.between(time.Second, 30*time.Second)
+	}
+	if p.has(deadlines) && d.chance(30) {
+		t.ExpireAt = time.Now().Add(t.Delay + d.between(2*time.Second, pick(d, 5*time.Second, 40*time.Second)))
+	}
+	if p.has(failures) {
+		t.Backoff.Initial = pick(d, 0, 5*time.Second)
+	}
+	if p.has(callbacks) && d.chance(30) {
+		t.OnFinish.Function = callback
+	}
+	if p.has(output) && d.chance(40) {
+		s.script.Items, s.script.ItemSize = 1+d.IntN(6), pick(d, 0, 0, 6000)
+	}
+	return s
+}
+
+// addGraph adds a chain, a join or any graph, across all functions.
+func (b *batch) addGraph() {
+	d := b.dice
+	add := func(after ...*story) {
+		s := b.addOptions(b.newStory(pick(d, append([]string{plain}, b.w.plan.Functions...)...)))
+		for _, dependency := range after {
+			if !slices.Contains(s.after, dependency) {
+				s.after, s.task.After.IDs = append(s.after, dependency), append(s.task.After.IDs, dependency.id)
+			}
+		}
+		switch a := &s.task.After; {
+		case len(a.IDs) == 0:
+		case len(a.IDs) == 1 && d.chance(30):
+			a.Pipe, s.task.Payload = true, nil
+		default:
+			a.Always, a.OmitResults = d.chance(40), d.chance(30)
+		}
+	}
+	add()
+	switch size := 1 + d.IntN(pick(d, 3, 12)); d.IntN(3) {
+	case 0:
+		for range size {
+			add(b.stories[len(b.stories)-1])
+		}
+	case 1:
+		for range size {
+			add()
+		}
+		add(b.stories...)
+	default:
+		for range size {
+			add(pick(d, b.stories...), pick(d, b.stories...))
+		}
+	}
+}
+
+// callLimit ends a call that would otherwise keep a broken world from ending.
+const callLimit = 3 * time.Minute
+
+// enqueue sends tasks in one call.
+func (c *caller) enqueue(stories ...*story) {
+	h := c.w.history
+	ctx, cancel := context.WithTimeout(c.w.ctx, callLimit)
+	defer cancel()
+	var tasks []client.DurableTask
+	for _, s := range stories {
+		tasks = append(tasks, s.task)
+	}
+	h.add(stories...)
+	answers := make([]client.Enqueued, 1)
+	if len(tasks) == 1 {
+		answers[0].ID, answers[0].Err = c.Enqueue(ctx, tasks[0])
+	} else {
+		answers = c.EnqueueAll(ctx, tasks)
+	}
+	h.locked(func() {
+		now := h.now()
+		for i, s := range stories {
+			s.sent.to, s.acked, s.refusal = now, answers[i].Err == nil, reasonOf(answers[i].Err)
+		}
+	})
+}
+
+// submit submits a task, and sometimes leaves before its outcome.
+func (b *batch) submit(s *story) {
+	h, d, t := b.w.history, b.dice, &s.task
+	timeout := pick(d, 2*time.Second, 10*time.Second, time.Minute)
+	ctx, leave := context.WithCancel(b.w.ctx)
+	defer leave()
+	if d.chance(30) {
+		defer time.AfterFunc(d.between(0, 3*time.Second), leave).Stop()
+	}
+	s.submitted = true
+	h.add(s)
+	out, err := b.Submit(ctx, client.Task{
+		ID: s.id, Function: t.Function, Payload: t.Payload, Key: t.Key, Priority: t.Priority, AttemptTimeout: t.AttemptTimeout, Timeout: timeout,
+	})
+	h.locked(func() {
+		if s.sent.to, s.refusal = h.now(), reasonOf(err); err == nil {
+			s.sights = append(s.sights, sight{span: s.sent, TaskInfo: client.TaskInfo{State: client.Succeeded, Result: out.Result}})
+		}
+	})
+}
+
+// follow waits for some tasks, and reads the output of some, from now or from later.
+func (b *batch) follow(s *story) {
+	w := b.w
+	if !s.acked || s.task.Delay == reminderDelay {
+		return
+	}
+	if b.dice.chance(15) {
+		w.processes.Go(func() {
+			_, _ = b.Wait(w.ctx, s.id)
+			w.get(b.Client, s)
+		})
+	}
+	if late := b.dice.between(0, pick(b.dice, 0, time.Minute)); s.script.Items > 0 {
+		w.processes.Go(func() {
+			if sleep(w.ctx, late) {
+				b.read(s)
+			}
+		})
+	}
+}
+
+// read reads output as the manual says: it discards its text when another attempt begins.
+func (c *caller) read(s *story) {
+	var r reading
+	for item, err := range c.Output(c.w.ctx, s.id, client.OutputOptions{Follow: true}) {
+		if err != nil {
+			return
+		}
+		if item.Restarted {
+			r = reading{}
+		}
+		r.text, r.skipped = r.text+strings.TrimSpace(string(item.Data)), r.skipped || item.Skipped > 0
+		if item.Kind == client.OutputEnd {
+			r.task = *item.Task
+			c.w.history.locked(func() { s.readings = append(s.readings, r) })
+		}
+	}
+}

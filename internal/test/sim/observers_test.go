@@ -1,0 +1,78 @@
+package sim
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"reparto/client"
+	"reparto/client/admin"
+)
+
+// checkInvariants runs the core's own check at each balancer, until the world ends.
+func (w *world) checkInvariants() {
+	for sleep(w.ctx, time.Second) {
+		for _, b := range w.balancers {
+			if s := b.server.Load(); s != nil {
+				if _, err := s.Inspect(); err != nil {
+					w.findings.report(invariant, nil, "%s at %s: %v", b.name, short(time.Since(w.history.start)), err)
+					return
+				}
+			}
+		}
+	}
+}
+
+// askHealth asks each balancer whether its store works, until ctx ends.
+func (w *world) askHealth(ctx context.Context) {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	for number, b := range w.balancers {
+		a := admin.New(w.dial("health of "+b.name, "ops", number))
+		asking.Go(func() {
+			for sleep(ctx, 10*time.Second) {
+				var s admin.Server
+				var err error
+				if when := w.history.during(func() { s, err = a.Server(ctx) }); err == nil {
+					w.history.locked(func() { w.history.reports = append(w.history.reports, storeReport{when, b.name, s.StoreError != ""}) })
+				}
+			}
+		})
+	}
+}
+
+// visit plays a guest that reads the output of the tasks of others, and watches them. After a
+// while it loses its right.
+func (w *world) visit() {
+	h, d := w.history, diceOf(w.plan.Seed, "guest")
+	guest := w.dial("guest", "guest", anyBalancer)
+	received := func() { h.locked(func() { h.guest = append(h.guest, h.now()) }) }
+	if !sleep(w.ctx, d.between(10*time.Second, loadTime)) {
+		return
+	}
+	open, _ := w.list()
+	for _, t := range open[:min(len(open), 10)] {
+		w.processes.Go(func() {
+			for _, err := range guest.Output(w.ctx, t.ID, client.OutputOptions{Follow: true}) {
+				if err == nil {
+					received()
+				}
+			}
+		})
+		w.processes.Go(func() {
+			if _, err := guest.Wait(w.ctx, t.ID); err == nil {
+				received()
+			}
+		})
+		w.processes.Go(func() {
+			for change, err := range guest.Watch(w.ctx, client.Watched{IDs: []string{t.ID}}) {
+				if err == nil && change.Task.Function != "" {
+					received()
+				}
+			}
+		})
+	}
+	sleep(w.ctx, time.Second)
+	w.writeAuth(false)
+	h.locked(func() { h.revoked = h.now() })
+}

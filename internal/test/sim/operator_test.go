@@ -1,0 +1,219 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"reparto/client"
+	"reparto/client/admin"
+)
+
+type actionKind string
+
+const (
+	cancelOne    actionKind = "cancel"
+	cancelAll    actionKind = "cancel all"
+	retryOne     actionKind = "retry"
+	retryAll     actionKind = "retry all"
+	deleteOne    actionKind = "delete"
+	deleteAll    actionKind = "delete all that succeeded"
+	pause        actionKind = "pause"
+	drain        actionKind = "drain"
+	changeLimits actionKind = "change limits"
+)
+
+var (
+	allActions = []actionKind{cancelOne, cancelAll, retryOne, retryAll, deleteOne, deleteAll, pause, drain, changeLimits}
+	cancels    = []actionKind{cancelOne, cancelAll}
+	retries    = []actionKind{retryOne, retryAll}
+	deletions  = []actionKind{deleteOne, deleteAll}
+)
+
+// An action is a call of the operator about tasks. If it has failed without a clear answer, it may
+// still take effect, and its span has no end.
+type action struct {
+	span
+	kind  actionKind
+	named *story // nil for a bulk action
+	batch string
+	err   error
+	state client.State      // of the named task afterwards
+	dry   client.BulkResult // of the dry run just before
+	did   client.BulkResult
+}
+
+// reaches reports whether the action may have changed a task.
+func (a *action) reaches(s *story) bool {
+	if a.named == nil {
+		return a.batch == s.batch
+	}
+	return a.named == s || a.kind == retryOne && a.named.needs(s)
+}
+
+func (a *action) String() string {
+	if a.named == nil {
+		return fmt.Sprintf("%v %s of %s: dry run %+v, then %+v, %v", a.span, a.kind, a.batch, a.dry, a.did, a.err)
+	}
+	return fmt.Sprintf("%v %s %s: %s %v", a.span, a.kind, a.named.id, a.state, a.err)
+}
+
+// needs reports whether s waits for o, directly or through other tasks.
+func (s *story) needs(o *story) bool {
+	return slices.ContainsFunc(s.after, func(d *story) bool { return d == o || d.needs(o) })
+}
+
+// may reports whether an action of these kinds may have changed a task within a span.
+func (h *history) may(kinds []actionKind, s *story, within span) bool {
+	return slices.ContainsFunc(h.actions, func(a *action) bool {
+		return slices.Contains(kinds, a.kind) && a.overlaps(within) && a.reaches(s)
+	})
+}
+
+// A limitChange is a span in which a value of the limited function's MaxRunning may have been in force.
+type limitChange struct {
+	span
+	maxRunning int
+}
+
+// operate acts until ctx ends, one action at a time.
+func (w *world) operate(ctx context.Context) {
+	d := diceOf(w.plan.Seed, "operator")
+	apart := pick(d, 2*time.Second, 6*time.Second)
+	for n := 0; len(w.plan.Actions) > 0 && sleep(ctx, d.between(0, apart)); n++ {
+		kind, own := pick(d, w.plan.Actions...), diceOf(w.plan.Seed, fmt.Sprint("action ", n))
+		call, cancel := context.WithTimeout(w.ctx, callLimit)
+		switch kind {
+		case pause:
+			w.togglePause(call, own)
+		case drain:
+			w.drainWorker(call, own)
+		case changeLimits:
+			w.changeLimit(call, own)
+		default:
+			w.act(call, kind, own)
+		}
+		cancel()
+	}
+}
+
+// choose returns a task for which the action makes sense, by what was last seen of it; or nil.
+func (h *history) choose(kind actionKind, d dice) *story {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var fit, running []*story
+	for _, s := range h.stories {
+		var last sight
+		if n := len(s.sights); n > 0 {
+			last = s.sights[n-1]
+		}
+		switch {
+		case !s.acked || s.batch == "" || last.missing && !slices.Contains(retries, kind):
+		case slices.Contains(cancels, kind) && !last.ended():
+			if fit = append(fit, s); slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.to == never }) {
+				running = append(running, s)
+			}
+		case slices.Contains(retries, kind) && last.ended() && last.State != client.Succeeded,
+			slices.Contains(deletions, kind) && last.State == client.Succeeded:
+			fit = append(fit, s)
+		}
+	}
+	if len(running) > 0 && d.chance(50) {
+		fit = running
+	}
+	if len(fit) == 0 {
+		return nil
+	}
+	return fit[len(fit)-1-d.IntN(min(len(fit), pick(d, 10, 1000)))]
+}
+
+// act cancels, retries or deletes a task or its batch.
+func (w *world) act(ctx context.Context, kind actionKind, d dice) {
+	h, c := w.history, w.operator
+	s := h.choose(kind, d)
+	if s == nil {
+		return
+	}
+	a := action{kind: kind, named: s}
+	filter := client.Filter{IDPrefix: s.batch + "."}
+	bulk := map[actionKind]func(context.Context, client.Filter, client.BulkOptions) (client.BulkResult, error){
+		cancelAll: c.CancelTasks, retryAll: c.RetryTasks, deleteAll: c.DeleteTasks,
+	}[kind]
+	if kind == deleteAll {
+		filter.State = client.Succeeded
+	}
+	if bulk != nil {
+		a.named, a.batch = nil, s.batch
+		if a.dry, a.err = bulk(ctx, filter, client.BulkOptions{DryRun: true}); a.err != nil {
+			return
+		}
+	}
+	recorded := new(action)
+	h.locked(func() {
+		a.span = span{h.now(), never}
+		*recorded, h.actions = a, append(h.actions, recorded)
+	})
+	var info client.TaskInfo
+	switch kind {
+	case cancelOne:
+		info, a.err = c.CancelTask(ctx, s.id)
+	case retryOne:
+		info, a.err = c.RetryTask(ctx, s.id)
+	case deleteOne:
+		a.err = c.DeleteTask(ctx, s.id)
+	default:
+		a.did, a.err = bulk(ctx, filter, client.BulkOptions{})
+	}
+	h.locked(func() {
+		// The SDK repeats a call after a fault, and the first copy may still be on its way.
+		if now := h.now(); h.calm(span{a.from - 15*time.Second, now}, anyFault) || a.err == nil && now-a.from < time.Second {
+			a.to = now
+		}
+		a.state = info.State
+		*recorded = a
+		h.counts[fmt.Sprintf("action: %s %s", kind, reasonOf(a.err))]++
+	})
+}
+
+func (w *world) togglePause(ctx context.Context, d dice) {
+	function := pick(d, w.plan.Functions...)
+	if d.chance(40) {
+		_, _ = admin.New(w.operator).Pause(ctx, function) // settle resumes all functions
+	} else {
+		_, _ = admin.New(w.operator).Resume(ctx, function)
+	}
+}
+
+// drainWorker drains a worker, which then exits. Its supervisor starts it again.
+func (w *world) drainWorker(ctx context.Context, d dice) {
+	if !d.chance(30) {
+		return
+	}
+	for info, err := range admin.New(w.operator).Workers(ctx, "") {
+		if err == nil && d.chance(50) {
+			_ = admin.New(w.operator).DrainWorker(ctx, info.ID) // it may have gone
+			return
+		}
+	}
+}
+
+func (w *world) changeLimit(ctx context.Context, d dice) {
+	limits, inUse := w.plan.Limits[limited]
+	if !inUse {
+		return
+	}
+	h := w.history
+	limits.MaxRunning = 1 + d.IntN(4)
+	h.locked(func() { h.limits = append(h.limits, &limitChange{span{h.now(), never}, limits.MaxRunning}) })
+	var err error
+	call := h.during(func() { err = admin.New(w.operator).SetFunctionLimits(ctx, limited, limits) })
+	h.locked(func() {
+		if err != nil || !h.calm(span{0, never}, anyFault) {
+			return // a balancer may not have learned of it, or may get an earlier call later
+		}
+		for _, earlier := range h.limits[:len(h.limits)-1] {
+			earlier.to = min(earlier.to, call.to+time.Second)
+		}
+	})
+}

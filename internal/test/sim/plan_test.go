@@ -1,0 +1,199 @@
+package sim
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"reparto/client/admin"
+	"reparto/internal/server"
+)
+
+// dice are the choices of one actor. They depend on the seed, the actor's name and the number of
+// its earlier choices, and on no other goroutine.
+type dice struct{ *rand.Rand }
+
+func diceOf(seed uint64, actor string) dice {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(actor))
+	return dice{rand.New(rand.NewPCG(seed, h.Sum64()))}
+}
+
+func (d dice) chance(percent int) bool { return d.IntN(100) < percent }
+
+func (d dice) between(least, most time.Duration) time.Duration {
+	return (least + time.Duration(d.Int64N(int64(most-least)+1))).Truncate(time.Millisecond)
+}
+
+func pick[T any](d dice, from ...T) T { return from[d.IntN(len(from))] }
+
+// some returns each element with a chance that it chooses too, so that some seeds press a few
+// elements hard.
+func some[T any](d dice, from []T) (chosen []T) {
+	percent := pick(d, 20, 40, 70)
+	for _, v := range from {
+		if d.chance(percent) {
+			chosen = append(chosen, v)
+		}
+	}
+	return chosen
+}
+
+// A feature is a kind of load.
+type feature string
+
+const (
+	submits      feature = "submits"
+	priorities   feature = "priorities"
+	delays       feature = "delays"
+	deadlines    feature = "deadlines"
+	failures     feature = "failures"
+	longHandlers feature = "long handlers" // some of which outlast their contexts
+	graphs       feature = "graphs"
+	callbacks    feature = "callbacks"
+	ticks        feature = "schedules"
+	output       feature = "output"
+	owners       feature = "owners"
+	backlogs     feature = "backlogs"
+	reminders    feature = "reminders" // tasks that are due after the end, and only take room
+	probes       feature = "probes"    // plain calls whose duration counts
+)
+
+var allFeatures = []feature{
+	submits, priorities, delays, deadlines, failures, longHandlers, graphs, callbacks, ticks, output, owners, backlogs, reminders, probes,
+}
+
+// The functions. Each of the last four has the limits that its name says.
+const (
+	plain     = "plain"
+	callback  = "callback"
+	tick      = "tick"
+	limited   = "limited"
+	strict    = "strict"
+	latest    = "latest"
+	debounced = "debounced"
+)
+
+// A plan is all that a seed decides before its world starts. A limit of 0 is the default.
+type plan struct {
+	Seed      uint64
+	Balancers int // one has the file store, and several share a store
+	Link      bool
+	Workers   []workerPlan
+	Features  []feature
+	Functions []string // of the callers' tasks
+	Actions   []actionKind
+	Faults    []faultKind
+	Keys      int
+
+	MaxWarm, MaxDurable, MaxQueued, MaxResident, MaxPayload, MaxKeys, Quota int
+	MaxTaskOutput, MaxOutputMemory, MaxEnqueueBytes, MaxReads, PageSize     int
+
+	Lease, Heartbeat, ClaimWindow, DrainTimeout, Retention, FailedRetention time.Duration
+	StoreLatency, Skew                                                      time.Duration
+
+	Limits map[string]admin.FunctionLimits
+}
+
+// workerPlan describes a worker. It serves the balancer with the number Serves, or all, or the one
+// that the proxy chooses.
+type workerPlan struct{ Serves, Slots, Prefetch int }
+
+const (
+	everyBalancer = -1
+	anyBalancer   = -2
+)
+
+// loadTime is how long callers, the operator and the faults go on.
+const loadTime = 90 * time.Second
+
+func planOf(seed uint64) *plan {
+	d := diceOf(seed, "plan")
+	p := &plan{Seed: seed, Balancers: pick(d, 1, 1, 1, 2, 2, 2, 3, 3, 3, 5), Keys: pick(d, 1, 2, 4, 30)}
+	p.Link = p.Balancers > 1 && d.chance(30)
+	p.Features, p.Actions, p.Faults = some(d, allFeatures), some(d, allActions), some(d, allFaults)
+	if p.Functions = some(d, []string{plain, limited, strict, latest, debounced}); len(p.Functions) == 0 {
+		p.Functions = []string{plain, pick(d, limited, strict, latest, debounced)}
+	}
+	p.chooseWorkers(diceOf(seed, "workers"))
+	p.chooseLimits(diceOf(seed, "limits"))
+	p.chooseFunctionLimits(diceOf(seed, "functions"))
+	return p
+}
+
+// chooseWorkers gives every balancer a worker, directly or by the link.
+func (p *plan) chooseWorkers(d dice) {
+	add := func(serves int) {
+		p.Workers = append(p.Workers, workerPlan{serves, pick(d, 1, 2, 4, 16), pick(d, 0, 0, 2)})
+	}
+	switch {
+	case p.Link && d.chance(50):
+		add(0)
+	case d.chance(70):
+		add(everyBalancer)
+	default:
+		for b := range p.Balancers {
+			add(b)
+		}
+	}
+	for range d.IntN(3) {
+		add(pick(d, everyBalancer, everyBalancer, anyBalancer))
+	}
+}
+
+func (p *plan) chooseLimits(d dice) {
+	const s = time.Second
+	p.MaxWarm, p.MaxDurable, p.MaxQueued = pick(d, 0, 12, 24, 60), pick(d, 0, 0, 0, 40, 200), pick(d, 0, 0, 4)
+	p.MaxResident, p.MaxPayload, p.MaxKeys = pick(d, 0, 1, 512), pick(d, 0, 4<<10), pick(d, 0, 0, 0, 10)
+	p.MaxTaskOutput, p.MaxOutputMemory = pick(d, 0, 16<<10), pick(d, 0, 0, 32<<10)
+	p.MaxEnqueueBytes, p.MaxReads, p.PageSize, p.Quota = pick(d, 0, 0, 2<<10), pick(d, 0, 1), pick(d, 1000, 1000, 50), pick(d, 0, 30)
+	p.Lease, p.Heartbeat = pick(d, 4*s, 8*s, 15*s), pick(d, 2*s, 2*s, 10*s)
+	p.ClaimWindow, p.DrainTimeout = pick(d, 5*s, 20*s), pick(d, s, 5*s, 30*s)
+	p.Retention, p.FailedRetention = pick(d, 24*time.Hour, 24*time.Hour, 30*s), pick(d, 0, 48*time.Hour)
+	if p.Balancers > 1 {
+		p.StoreLatency, p.Skew = pick(d, 0, time.Millisecond, 20*time.Millisecond), pick(d, 0, 0, 300*time.Millisecond)
+	}
+}
+
+func (p *plan) chooseFunctionLimits(d dice) {
+	l := admin.FunctionLimits{MaxRunning: pick(d, 0, 1, 3), KeyMaxRunning: pick(d, 0, 1, 2), Scope: pick(d, admin.ScopeBalancer, admin.ScopeCluster)}
+	if d.chance(50) || l.MaxRunning+l.KeyMaxRunning == 0 {
+		l.Rate = admin.Rate{Count: pick(d, 2, 10), Per: time.Second, Burst: pick(d, 1, 5)}
+	}
+	l.OnLimit = pick(d, admin.Wait, admin.Wait, admin.Wait, admin.Refuse)
+	all := map[string]admin.FunctionLimits{
+		limited:   l,
+		strict:    {KeyOrder: admin.StrictOrder},
+		latest:    {KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster},
+		debounced: {KeyDebounce: pick(d, 500*time.Millisecond, 5*time.Second)},
+	}
+	p.Limits = map[string]admin.FunctionLimits{}
+	for name, limits := range all {
+		if slices.Contains(p.Functions, name) {
+			p.Limits[name] = limits
+		}
+	}
+}
+
+func (p *plan) has(f feature) bool { return slices.Contains(p.Features, f) }
+
+// options returns the limits of each balancer.
+func (p *plan) options() (o server.Options) {
+	o.Cluster.Lease, o.DrainTimeout, o.API.MaxEnqueueBytes = p.Lease, p.DrainTimeout, p.MaxEnqueueBytes
+	d, b := &o.Dispatch, &o.Dispatch.Balance
+	d.Heartbeat, d.ClaimWindow, d.DefaultRetention, d.MaxPayload, d.MaxReads = p.Heartbeat, p.ClaimWindow, p.Retention, p.MaxPayload, p.MaxReads
+	d.Output.MaxTask, d.Output.MaxMemory = p.MaxTaskOutput, p.MaxOutputMemory
+	b.MaxWarmTasks, b.MaxDurableTasks, b.MaxFunctionQueuedTasks = p.MaxWarm, p.MaxDurable, p.MaxQueued
+	b.MaxResident, b.MaxKeys, b.FailedRetention = p.MaxResident, p.MaxKeys, p.FailedRetention
+	return o
+}
+
+// tolerance is how far apart the times of two balancers can be.
+func (p *plan) tolerance() time.Duration { return 2*p.Skew + 10*time.Millisecond }
+
+// silence is how long one side of a session may hear nothing before it gives the session up.
+func (p *plan) silence() time.Duration { return 3*p.Heartbeat + p.Heartbeat/4 }
+
+func (p *plan) String() string { return fmt.Sprintf("%+v", *p) }

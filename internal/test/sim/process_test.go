@@ -1,0 +1,114 @@
+package sim
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"reparto/internal/test/testkit/memnet"
+)
+
+// A process is a balancer or a worker, with a supervisor that starts it again after each exit.
+type process struct {
+	name string
+	run  func(*life)
+	life atomic.Pointer[life] // the latest
+}
+
+// A life is one run of a process. Its goroutines can't be killed. So kill cuts them off from all
+// others, and they end unseen.
+type life struct {
+	ctx    context.Context // ends with SIGTERM
+	stop   context.CancelFunc
+	host   *memnet.Host
+	frozen memnet.Gate // holds up all that the process does beside the network
+	killed chan struct{}
+	ready  func() // ends the fault that the end of the previous life began
+
+	mu      sync.Mutex // guards what follows
+	down    *fault     // set once the life is ending
+	pause   time.Duration
+	dead    bool
+	onDeath func()
+}
+
+// supervise runs p until the world ends.
+func (w *world) supervise(p *process) {
+	ready := func() {}
+	for w.ctx.Err() == nil {
+		l := &life{host: w.network.Host(), killed: make(chan struct{}), ready: ready, pause: time.Second}
+		l.ctx, l.stop = context.WithCancel(w.ctx)
+		p.life.Store(l)
+		exited := make(chan struct{})
+		w.processes.Go(func() {
+			defer close(exited)
+			defer l.stop()
+			p.run(l)
+		})
+		select {
+		case <-exited:
+		case <-l.killed:
+		}
+		l.host.Kill()
+		down, pause := l.ending(w.history, p.name, 0)
+		previous := ready
+		ready = sync.OnceFunc(func() { previous(); w.history.heal(down) })
+		sleep(w.ctx, pause)
+	}
+}
+
+// ending records that the process goes down, unless it does already. The next life begins after
+// the pause that it returns.
+func (l *life) ending(h *history, name string, pause time.Duration) (*fault, time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.down == nil {
+		l.down, l.pause = h.begin(down, name), max(pause, 10*time.Millisecond)
+	}
+	return l.down, l.pause
+}
+
+func (l *life) kill() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dead {
+		return
+	}
+	l.dead = true
+	l.host.Kill()
+	if l.onDeath != nil {
+		l.onDeath()
+	}
+	close(l.killed)
+	l.stop()
+}
+
+// atDeath sets what kill does after it has cut the network. It returns false if that is past.
+func (l *life) atDeath(f func()) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onDeath = f
+	return !l.dead
+}
+
+func (l *life) isDead() bool {
+	select {
+	case <-l.killed:
+		return true
+	default:
+		return false
+	}
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

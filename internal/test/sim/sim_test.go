@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	firstSeed  = flag.Uint64("sim.seed", 0, "the seed of TestRepeat, and the first of TestExplore (default: a random one)")
+	exploreFor = flag.Duration("sim.for", 0, "how long TestExplore and TestRepeat go on")
+	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
+)
+
+// run simulates one seed, and fails the test for each promise that it breaks.
+func run(t *testing.T, seed uint64) (f *findings) {
+	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) { f = simulate(t.Context(), planOf(seed), dir) })
+		for _, o := range f.broken {
+			t.Error(f.tell(o))
+		}
+		if t.Failed() && *showLog {
+			t.Log("\n" + strings.Join(f.history.log, "\n"))
+		}
+	})
+	return f
+}
+
+func TestExplore(t *testing.T) {
+	if *exploreFor == 0 {
+		t.Skip("it tries new seeds: run make sim")
+	}
+	seed := *firstSeed
+	if seed == 0 {
+		seed = rand.Uint64N(1e12)
+	}
+	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
+	for ; time.Since(began) < *exploreFor; seeds++ {
+		f := run(t, seed+uint64(seeds))
+		simulated += f.length
+		for path, n := range f.history.counts {
+			counts[path] += n
+		}
+		for _, o := range f.broken {
+			counts["BROKEN: "+string(o.promise)]++
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Printf("%8d %.150s\n", counts[path], path)
+	}
+	fmt.Printf("%d seeds from %d: %.1f simulated hours, %.1f a minute\n", seeds, seed, simulated.Hours(), simulated.Hours()/time.Since(began).Minutes())
+}
+
+func TestRepeat(t *testing.T) {
+	if *firstSeed == 0 {
+		t.Skip("it repeats the seed of -sim.seed")
+	}
+	for began := time.Now(); len(run(t, *firstSeed).broken) == 0 && (*exploreFor == 0 || time.Since(began) < *exploreFor); {
+	}
+}

@@ -1,0 +1,146 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"reparto/internal/wire/dial"
+	"reparto/worker"
+)
+
+// A script is what the handlers of a task do.
+type script struct {
+	Takes    time.Duration
+	Outlasts time.Duration // how long a handler goes on after its context has ended
+	Retries  int           // how many attempts ask for another one
+	Broken   bool          // it fails until the operator has retried it
+	Message  int           // bytes of a failure's message
+	Items    int           // of output
+	ItemSize int
+}
+
+func workerNumber(name string) int { return int(name[1] - '0') }
+
+func (w *world) newWorker(number int) *process {
+	p, plan := &process{name: fmt.Sprintf("w%d", number)}, w.plan.Workers[number]
+	var lives atomic.Int32
+	p.run = func(l *life) {
+		handlers := worker.Handlers{}
+		for _, name := range append([]string{plain, callback, tick}, w.plan.Functions...) {
+			handlers[name] = func(ctx context.Context, t worker.Task) ([]byte, error) { return w.handle(ctx, t, p.name, l) }
+		}
+		o := worker.Options{
+			ID: fmt.Sprintf("%s.%d", p.name, lives.Add(1)), Slots: plan.Slots, Prefetch: plan.Prefetch, DrainTimeout: 5 * time.Second,
+			Log: slog.New(logHandler{w.history, p.name, l}), Reconnecting: true,
+		}
+		token, _ := dial.Token(w.token("workers"), proxyAddress)
+		options := append(worker.DialOptions(nil), w.dialer(l.host, o.ID), token, grpc.WithChainStreamInterceptor(l.freezeStream))
+		l.ready()
+		if plan.Serves == everyBalancer {
+			_ = worker.RunAll(l.ctx, worker.Balancers{Target: "localhost:9090", DialOptions: options, Resolver: w}, handlers, o)
+			return
+		}
+		conn, err := grpc.NewClient(w.addressOf(plan.Serves), options...)
+		if err != nil {
+			panic(err)
+		}
+		defer conn.Close()
+		_ = worker.Run(l.ctx, conn, handlers, o) // the log has the reason
+	}
+	return p
+}
+
+// LookupNetIP returns the addresses of all balancers.
+func (w *world) LookupNetIP(context.Context, string, string) (all []netip.Addr, _ error) {
+	for _, b := range w.balancers {
+		all = append(all, netip.MustParseAddrPort(b.address).Addr())
+	}
+	return all, nil
+}
+
+// freezeStream makes a frozen worker read, once it thaws, the message that arrived meanwhile.
+func (l *life) freezeStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+	l.frozen.Pass(ctx.Done())
+	s, err := open(ctx, desc, cc, method, o...)
+	return frozenStream{s, l}, err
+}
+
+type frozenStream struct {
+	grpc.ClientStream
+	life *life
+}
+
+func (s frozenStream) RecvMsg(m any) error {
+	defer s.life.frozen.Pass(s.life.killed)
+	return s.ClientStream.RecvMsg(m)
+}
+
+func (s frozenStream) SendMsg(m any) error {
+	s.life.frozen.Pass(s.life.killed)
+	return s.ClientStream.SendMsg(m)
+}
+
+var errKilled = errors.New("the worker was killed")
+
+// handle is the handler of all functions.
+func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life) (result []byte, err error) {
+	if l.isDead() {
+		return nil, errKilled
+	}
+	a, s, broken := w.history.started(t, name)
+	noted := context.AfterFunc(ctx, func() { w.history.locked(func() { a.cancelled = w.history.now() }) })
+	defer func() {
+		noted()
+		l.frozen.Pass(l.killed)
+		w.history.locked(func() { a.to, a.result = w.history.now(), string(result) })
+	}()
+	alive, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	w.processes.Go(func() {
+		select {
+		case <-l.killed:
+			stop()
+		case <-alive.Done():
+		}
+	})
+	if !work(ctx, alive, s, t.Attempt) {
+		sleep(alive, s.Outlasts)
+		return nil, errors.Join(ctx.Err(), alive.Err())
+	}
+	switch failure := errors.New(strings.Repeat("x", s.Message+1)); {
+	case broken:
+		return nil, worker.Fail("BROKEN", failure)
+	case t.Attempt <= s.Retries:
+		return nil, worker.Retry(failure, 0)
+	}
+	return resultOf(t.ID, t.Attempt), nil
+}
+
+// work spends the script's time, and sends its output meanwhile. It returns false if ctx or alive ends.
+func work(ctx, alive context.Context, s script, attempt int) bool {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(alive, stop)()
+	step := s.Takes / time.Duration(s.Items+1)
+	for i := range s.Items {
+		if !sleep(ctx, step) || worker.Emit(ctx, itemOf(s, attempt, i)) != nil {
+			return false
+		}
+	}
+	return sleep(ctx, step)
+}
+
+func resultOf(id string, attempt int) []byte { return fmt.Appendf(nil, "%s#%d", id, attempt) }
+
+func itemOf(s script, attempt, i int) []byte {
+	return append(fmt.Appendf(nil, "%d:%d;", attempt, i), bytes.Repeat([]byte{' '}, s.ItemSize)...)
+}

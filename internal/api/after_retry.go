@@ -22,7 +22,7 @@ type retrier struct {
 	// bulk leaves out tasks whose dependencies stand in lines, since it takes them in any order.
 	bulk bool
 	// graph is held while dependencies are retried, so that tasks of one graph don't all search it.
-	graph sync.Mutex
+	graph chan struct{}
 	done  sync.Map // the IDs of the tasks that were retried
 }
 
@@ -32,8 +32,8 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 	if root.Open() == 0 || !root.State.Terminal() {
 		return nil
 	}
-	r.graph.Lock()
-	defer r.graph.Unlock()
+	r.graph <- struct{}{}
+	defer func() { <-r.graph }()
 	if r.did(root.ID) {
 		return nil
 	}
@@ -114,8 +114,8 @@ func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 		err = r.one(ctx, t.ID)
 	}
 	if errors.Is(err, dispatch.ErrNotFinished) { // perhaps it is being retried as a dependency
-		r.graph.Lock()
-		defer r.graph.Unlock()
+		r.graph <- struct{}{}
+		defer func() { <-r.graph }()
 		return r.did(t.ID), nil
 	}
 	return err == nil, err

@@ -70,7 +70,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		}
 		return !lined
 	}
-	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{backend: s.backend, bulk: true}).listed)
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{graph: make(chan struct{}, 1), backend: s.backend, bulk: true}).listed)
 	if err != nil {
 		return nil, err
 	}

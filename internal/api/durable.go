@@ -128,7 +128,7 @@ func (s *Tasks) retry(ctx context.Context, id string) (*task.Record, error) {
 		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
 	}
 	if err == nil {
-		err = (&retrier{backend: s.backend}).dependencies(ctx, r)
+		err = (&retrier{graph: make(chan struct{}, 1), backend: s.backend}).dependencies(ctx, r)
 	}
 	if err != nil {
 		return nil, err

@@ -8,6 +8,8 @@ package memnet
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -165,6 +167,20 @@ func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if !c.peer.Pass(c.closed) || !c.host.Pass(c.closed) {
 		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+// Write drops what the other end can't take any more, since only Read may reveal that it has closed.
+func (c *conn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	select {
+	case <-c.closed:
+		return n, net.ErrClosed
+	default:
+	}
+	if errors.Is(err, io.ErrClosedPipe) {
+		return len(p), nil
 	}
 	return n, err
 }

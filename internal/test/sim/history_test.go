@@ -52,7 +52,7 @@ type story struct {
 	submitted        bool
 	probe            string // the balancer of a call whose duration counts
 	foreign          bool   // the balancer has made it: a callback or a tick
-	request          int    // the tasks of one EnqueueAll have the same
+	request, place   int    // the tasks of one EnqueueAll have the same request
 
 	sent    span   // from the start of its call to the end
 	acked   bool   // Enqueue has succeeded
@@ -142,8 +142,8 @@ func (h *history) count(path string) { h.locked(func() { h.counts[path]++ }) }
 func (h *history) add(stories ...*story) {
 	h.locked(func() {
 		sent, request := span{h.now(), never}, len(h.stories)
-		for _, s := range stories {
-			s.sent, s.request, h.byID[s.id] = sent, request, s
+		for i, s := range stories {
+			s.sent, s.request, s.place, h.byID[s.id] = sent, request, i, s
 		}
 		h.stories = append(h.stories, stories...)
 	})
@@ -263,7 +263,7 @@ func (h *history) describe(v sight) string {
 	case !v.ended():
 		return string(v.State)
 	}
-	text := fmt.Sprintf("%s at %s: %.200v", v.State, short(h.at(v.Finished)), v.Err)
+	text := fmt.Sprintf("%s at %s: %.100v", v.State, short(h.at(v.Finished)), v.Err)
 	for _, a := range v.Attempts {
 		text += fmt.Sprintf(" [%d %s %s %s]", a.Number, a.WorkerID, span{h.at(a.Started), max(0, h.at(a.Ended))}, reasonOf(a.Err))
 	}

@@ -45,6 +45,7 @@ func (c *caller) run(ctx context.Context) {
 		c.batches++
 		name := fmt.Sprintf("%s-%02d", c.name, c.batches)
 		b := &batch{caller: c, name: name, dice: diceOf(c.w.plan.Seed, name)}
+		b.stride, b.brokenShare = pick(b.dice, 1, 37, 99), pick(b.dice, 10, 20, 80)
 		calls.Go(b.send)
 	}
 }
@@ -64,6 +65,9 @@ type batch struct {
 	name    string
 	dice    dice
 	stories []*story
+
+	stride      int // between the IDs of two tasks, so that listings are not in the order of enqueueing
+	brokenShare int // in percent
 }
 
 func (b *batch) send() {
@@ -105,18 +109,18 @@ const reminderDelay = 24 * time.Hour
 
 func (b *batch) newStory(function string) *story {
 	p, d := b.w.plan, b.dice
-	s := &story{id: fmt.Sprintf("%s.%02d", b.name, len(b.stories)), owner: b.owner, batch: b.name}
+	s := &story{id: fmt.Sprintf("%s.%02d", b.name, len(b.stories)*b.stride%100), owner: b.owner, batch: b.name}
 	s.task = client.DurableTask{ID: s.id, Function: function, Payload: []byte(s.id), Key: fmt.Sprintf("k%d", d.IntN(p.Keys))}
 	s.script.Takes = d.between(0, pick(d, 10*time.Millisecond, 300*time.Millisecond, 2*time.Second))
 	if p.has(priorities) {
 		s.task.Priority = d.IntN(6)
 	}
-	if p.has(longHandlers) && d.chance(12) {
-		s.script.Takes, s.script.Outlasts = d.between(5*time.Second, 50*time.Second), d.between(0, pick(d, 0, 20*time.Second))
+	if p.has(longHandlers) && d.chance(p.LongShare) {
+		s.script.Takes, s.script.Outlasts = d.between(5*time.Second, 30*time.Second), d.between(0, pick(d, 0, 20*time.Second))
 		s.task.AttemptTimeout = pick(d, 0, 0, 0, 4*time.Second)
 	}
 	if p.has(failures) {
-		s.script.Retries, s.script.Broken, s.script.Message = pick(d, 0, 0, 0, 1, 2), d.chance(20), pick(d, 10, 10, 2000)
+		s.script.Retries, s.script.Broken, s.script.Message = pick(d, 0, 0, 0, 1, 2), d.chance(b.brokenShare), pick(d, 10, 2000)
 	}
 	b.stories = append(b.stories, s)
 	return s
@@ -137,7 +141,7 @@ func (b *batch) addOptions(s *story) *story {
 	if p.has(callbacks) && d.chance(30) {
 		t.OnFinish.Function = callback
 	}
-	if p.has(output) && d.chance(40) {
+	if p.has(output) && d.chance(60) {
 		s.script.Items, s.script.ItemSize = 1+d.IntN(6), pick(d, 0, 0, 6000)
 	}
 	return s
@@ -158,7 +162,7 @@ func (b *batch) addGraph() {
 		case len(a.IDs) == 1 && d.chance(30):
 			a.Pipe, s.task.Payload = true, nil
 		default:
-			a.Always, a.OmitResults = d.chance(40), d.chance(30)
+			a.Always, a.OmitResults = d.chance(50), d.chance(40)
 		}
 	}
 	add()

@@ -87,6 +87,8 @@ type plan struct {
 	Actions   []actionKind
 	Faults    []faultKind
 	Keys      int
+	LongShare int // percent of the tasks that have long handlers
+	Theme     string
 
 	MaxWarm, MaxDurable, MaxQueued, MaxResident, MaxPayload, MaxKeys, Quota int
 	MaxTaskOutput, MaxOutputMemory, MaxEnqueueBytes, MaxReads, PageSize     int
@@ -117,8 +119,12 @@ func planOf(seed uint64) *plan {
 	if p.Functions = some(d, []string{plain, limited, strict, latest, debounced}); len(p.Functions) == 0 {
 		p.Functions = []string{plain, pick(d, limited, strict, latest, debounced)}
 	}
+	p.LongShare = pick(d, 12, 40)
 	p.chooseWorkers(diceOf(seed, "workers"))
 	p.chooseLimits(diceOf(seed, "limits"))
+	if d.chance(75) {
+		p.press(d, pick(d, themes...))
+	}
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p
 }

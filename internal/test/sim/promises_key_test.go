@@ -15,7 +15,7 @@ func (s *story) line() line { return line{s.task.Function, s.owner, s.task.Key} 
 
 // precedes reports whether s is surely older than o.
 func (f *findings) precedes(s, o *story) bool {
-	together := s.request == o.request && s.id < o.id && o.acked && f.history.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault)
+	together := s.request == o.request && s.place < o.place && o.acked && f.history.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault)
 	return s.acked && (s.sent.to < o.sent.from || together && s.task.Function != latest)
 }
 
@@ -84,7 +84,7 @@ func (f *findings) checkReplacedBySure(s *story) {
 	replaces := func(o *story) bool {
 		renewed := o.task.Delay > 0 || !f.once(o)
 		sure := !o.submitted || len(o.attempts) > 0 || !f.history.quiet(o.sent)
-		return o != s && sure && o.sent.from < v.to && (renewed || !f.precedes(o, s))
+		return o != s && sure && o.sent.from < f.history.at(v.Finished)+f.plan.tolerance() && (renewed || !f.precedes(o, s))
 	}
 	if line := f.lines(s.task.Function)[s.line()]; !slices.ContainsFunc(line, replaces) {
 		f.report(replacedBySure, []*story{s, line[len(line)-1]}, "%s was replaced, and no newer task of its key is sure to run", s.id)

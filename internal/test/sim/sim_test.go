@@ -42,7 +42,7 @@ func TestExplore(t *testing.T) {
 		seed = rand.Uint64N(1e12)
 	}
 	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
-	for ; time.Since(began) < *exploreFor; seeds++ {
+	for ; seeds == 0 || time.Since(began) < *exploreFor; seeds++ {
 		f := run(t, seed+uint64(seeds))
 		simulated += f.length
 		for path, n := range f.history.counts {

@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// A theme is features, actions and faults that meet in one mechanism. Chance alone seldom chooses them
+// together, and seldom leaves out the rest.
+type theme struct {
+	name      string
+	features  []feature
+	functions []string
+	actions   []actionKind
+	faults    []faultKind
+	shape     func(*plan, dice)
+}
+
+var themes = []theme{
+	{
+		"repairs", []feature{graphs, failures}, []string{plain}, []actionKind{retryOne, retryAll, deleteOne, deleteAll, cancelAll}, nil,
+		func(p *plan, d dice) { p.MaxPayload = pick(d, 0, 4<<10, 4<<10) },
+	},
+	{
+		"ordered graphs", []feature{graphs, failures}, []string{strict}, []actionKind{retryOne}, []faultKind{killBalancer, restartBalancer},
+		func(p *plan, d dice) { p.several(d); p.Keys = pick(d, 1, 30) },
+	},
+	{
+		"cancels", []feature{longHandlers, graphs}, []string{strict, limited}, []actionKind{cancelOne, cancelAll}, []faultKind{killBalancer, restartBalancer},
+		func(p *plan, _ dice) { p.ClaimWindow, p.Link = 20*time.Second, false; p.enoughWorkers() },
+	},
+	{
+		"replacements", []feature{submits, priorities, deadlines, backlogs}, []string{latest, debounced}, []actionKind{pause, retryAll}, nil,
+		func(*plan, dice) {},
+	},
+	{
+		"room", []feature{backlogs, reminders}, []string{strict, plain}, []actionKind{pause}, []faultKind{killBalancer, restartBalancer},
+		func(p *plan, d dice) { p.several(d); p.MaxWarm = pick(d, 12, 24, 60) },
+	},
+	{
+		"lost workers", []feature{output, longHandlers}, []string{plain, strict}, nil, []faultKind{freezeWorker, stallWorker},
+		func(p *plan, _ dice) { p.Heartbeat = 2 * time.Second; p.enoughWorkers() },
+	},
+	{
+		"homes", []feature{probes}, []string{strict, debounced}, nil, []faultKind{isolateBalancer, cutStore},
+		func(p *plan, d dice) { p.several(d) },
+	},
+}
+
+// press adds a theme to the plan. In half of the plans, it also replaces the other functions, actions
+// and faults.
+func (p *plan) press(d dice, t theme) {
+	if p.Theme = t.name; d.chance(50) {
+		p.Functions, p.Actions, p.Faults = nil, nil, nil
+	}
+	p.Features, p.Functions = slices.Concat(p.Features, t.features), slices.Concat(p.Functions, t.functions)
+	p.Actions, p.Faults = slices.Concat(p.Actions, t.actions), slices.Concat(p.Faults, t.faults)
+	t.shape(p, d)
+}
+
+// several makes a lone balancer a cluster.
+func (p *plan) several(d dice) {
+	if p.Balancers == 1 {
+		p.Balancers = pick(d, 2, 3)
+		p.enoughWorkers()
+	}
+}
+
+// enoughWorkers replaces the workers by two that serve every balancer.
+func (p *plan) enoughWorkers() {
+	p.Workers = []workerPlan{{everyBalancer, 16, p.Workers[0].Prefetch}, {everyBalancer, 16, 0}}
+}

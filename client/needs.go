@@ -30,6 +30,7 @@ func needs(request any) (s feature.Set) {
 	case *pb.SetFunctionLimitsRequest:
 		l := r.GetLimits()
 		return feature.ClusterLimits.If(l.GetScope() == pb.Scope_SCOPE_CLUSTER || l.GetKeyOrder() == pb.KeyOrder_KEY_ORDER_STRICT || l.GetKeyDebounce().AsDuration() != 0) |
+			feature.DebounceMax.If(l.GetKeyDebounceMax().AsDuration() != 0) |
 			feature.KeyPatterns.If(len(l.GetKeyMaxRunningFor())+len(l.GetKeyRateFor()) > 0) |
 			feature.FunctionDefaults.If(l.GetDefaultMaxAttempts() != 0 || l.GetDefaultAttemptTimeout().AsDuration() != 0 || l.GetDefaultRetention().AsDuration() != 0)
 	case *pb.ListFunctionsRequest:

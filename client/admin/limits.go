@@ -33,7 +33,7 @@ type FunctionLimits struct {
 	KeyOrder KeyOrder `json:"key_order"`
 	// KeyDebounce (1 ms to 24 h) delays each new task, which cancels the tasks of its key that
 	// have never started, with the reason SUPERSEDED. Constant traffic postpones the run of a key
-	// by at most ten such periods.
+	// by at most KeyDebounceMax.
 	KeyDebounce time.Duration `json:"key_debounce"`
 	// KeyMaxRunningFor and KeyRateFor replace KeyMaxRunning and KeyRate for some keys. Each has at
 	// most 100 entries.
@@ -44,6 +44,8 @@ type FunctionLimits struct {
 	DefaultMaxAttempts    int           `json:"default_max_attempts,omitzero"`
 	DefaultAttemptTimeout time.Duration `json:"default_attempt_timeout,omitzero"`
 	DefaultRetention      time.Duration `json:"default_retention,omitzero"`
+	// KeyDebounceMax is from KeyDebounce to 240 h. 0: ten times KeyDebounce.
+	KeyDebounceMax time.Duration `json:"key_debounce_max,omitzero"`
 }
 
 // Rate allows Count attempts (1 to 1,000,000) in each Per (1 ms to 24 h), evenly spaced.
@@ -138,6 +140,9 @@ func (a *Admin) SetFunctionLimits(ctx context.Context, function string, l Functi
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
 	}
+	if l.KeyDebounceMax != 0 {
+		to.KeyDebounceMax = durationpb.New(l.KeyDebounceMax)
+	}
 	for _, m := range l.KeyMaxRunningFor {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, &pb.KeyMaxRunning{Pattern: m.Pattern, MaxRunning: convert.Int32(m.MaxRunning)})
 	}
@@ -202,6 +207,7 @@ func functionLimitsOf(l *pb.FunctionLimits) FunctionLimits {
 		MaxRunning: int(l.GetMaxRunning()), Rate: rateOf(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateOf(l.GetKeyRate()),
 		OnLimit: OnLimit(l.GetOnLimit()), Admit: Admit(l.GetAdmit()),
 		Scope: Scope(l.GetScope()), KeyOrder: KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
+		KeyDebounceMax:     l.GetKeyDebounceMax().AsDuration(),
 		DefaultMaxAttempts: int(l.GetDefaultMaxAttempts()), DefaultAttemptTimeout: l.GetDefaultAttemptTimeout().AsDuration(), DefaultRetention: l.GetDefaultRetention().AsDuration(),
 	}
 	for _, m := range l.GetKeyMaxRunningFor() {

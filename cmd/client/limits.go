@@ -161,7 +161,8 @@ func limitsFromSDK(l *admin.FunctionLimits) task.FunctionLimits {
 	to := task.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: task.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: task.Rate(l.KeyRate),
 		OnLimit: task.OnLimit(l.OnLimit), Admit: task.Admit(l.Admit), Scope: task.Scope(l.Scope), KeyOrder: task.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
-		Defaults: task.FunctionDefaults{MaxAttempts: l.DefaultMaxAttempts, AttemptTimeout: l.DefaultAttemptTimeout, Retention: l.DefaultRetention},
+		KeyDebounceMax: l.KeyDebounceMax,
+		Defaults:       task.FunctionDefaults{MaxAttempts: l.DefaultMaxAttempts, AttemptTimeout: l.DefaultAttemptTimeout, Retention: l.DefaultRetention},
 	}
 	for _, m := range l.KeyMaxRunningFor {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, task.KeyMaxRunning(m))
@@ -179,6 +180,7 @@ func limitsToSDK(l *task.FunctionLimits) admin.FunctionLimits {
 	to := admin.FunctionLimits{
 		MaxRunning: l.MaxRunning, Rate: admin.Rate(l.Rate), KeyMaxRunning: l.KeyMaxRunning, KeyRate: admin.Rate(l.KeyRate),
 		OnLimit: admin.OnLimit(l.OnLimit), Admit: admin.Admit(l.Admit), Scope: admin.Scope(l.Scope), KeyOrder: admin.KeyOrder(l.KeyOrder), KeyDebounce: l.KeyDebounce,
+		KeyDebounceMax:     l.KeyDebounceMax,
 		DefaultMaxAttempts: l.Defaults.MaxAttempts, DefaultAttemptTimeout: l.Defaults.AttemptTimeout, DefaultRetention: l.Defaults.Retention,
 	}
 	for _, m := range l.KeyMaxRunningFor {

@@ -43,7 +43,8 @@ func TestFunctionsLimits_EachCommand_ShowsTheirEffect(t *testing.T) {
 		{"functions limits f --scope balancer", cli.Usage, `.*leave the scope out.*`},
 		{"functions limits f --key-debounce 10s", cli.Usage, `.*remove one of them.*`},
 		{"functions limits f --key-debounce 10s --key-order none --output json", cli.OK, `.*"key_debounce":"10s".*`},
-		{"functions limits f --key-debounce 0", cli.OK, `f has no limits\n`},
+		{"functions limits f --key-debounce-max 30s --output json", cli.OK, `.*"key_debounce_max":"30s".*`},
+		{"functions limits f --key-debounce 0 --key-debounce-max 0", cli.OK, `f has no limits\n`},
 		{"functions limits sum --clear", cli.OK, `sum has no limits\n`},
 		{"wait second", cli.OK, `7\n`},
 	} {

@@ -80,6 +80,7 @@ func TestParseFile_ValuesAtTheirBounds(t *testing.T) {
 		"key_rate: 1/s, key-rate: 2/s":       "given twice",
 		"scope: balancer, key-order: strict": "leave the scope out", "scope: balancer": "",
 		"scope: world": "one of balancer, cluster", "key-order: fifo": "one of none, strict", "key-debounce: 10": "such as 10s",
+		"key-debounce-max: 1m": "give key_debounce too", "key-debounce: 2s, key-debounce-max: 1s": "2s to 240h", "key-debounce: 2s, key-debounce-max: 1h": "",
 		"key-debounce: 0": "", "key-debounce: 1d": "", "key-debounce: 25h": "1ms to 24h", "key-debounce: -1s": "1ms to 24h",
 		"key-order: strict, key-debounce: 1s": "remove one", "key-order: strict, on-limit: keep-latest": "remove one",
 		"key-debounce: 1s, on-limit: keep-latest": "by itself", "scope: cluster, on-limit: keep-latest": "",

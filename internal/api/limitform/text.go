@@ -66,6 +66,8 @@ var Fields = []Field{
 	choice("key-order", "`ORDER` of the tasks of a key: none, or strict, which starts each only after the one before has its outcome",
 		[]string{"none", "strict"}, func(l *task.FunctionLimits) *task.KeyOrder { return &l.KeyOrder }),
 	duration("key-debounce", "a task waits for this `DURATION`, and a newer one of its key replaces it", func(l *task.FunctionLimits) *time.Duration { return &l.KeyDebounce }),
+	duration("key-debounce-max", "constant traffic postpones the run of a key by this `DURATION` at most (default ten times --key-debounce)",
+		func(l *task.FunctionLimits) *time.Duration { return &l.KeyDebounceMax }),
 	defaultMaxAttempts, defaultAttemptTimeout, defaultRetention,
 }
 

@@ -21,6 +21,9 @@ func ToWire(l *task.FunctionLimits) *pb.FunctionLimits {
 	if l.KeyDebounce != 0 {
 		to.KeyDebounce = durationpb.New(l.KeyDebounce)
 	}
+	if l.KeyDebounceMax != 0 {
+		to.KeyDebounceMax = durationpb.New(l.KeyDebounceMax)
+	}
 	for _, m := range l.KeyMaxRunningFor {
 		to.KeyMaxRunningFor = append(to.KeyMaxRunningFor, &pb.KeyMaxRunning{Pattern: m.Pattern, MaxRunning: int32(m.MaxRunning)})
 	}
@@ -46,6 +49,7 @@ func FromWire(l *pb.FunctionLimits) task.FunctionLimits {
 		MaxRunning: int(l.GetMaxRunning()), Rate: rateFromWire(l.GetRate()), KeyMaxRunning: int(l.GetKeyMaxRunning()), KeyRate: rateFromWire(l.GetKeyRate()),
 		OnLimit: task.OnLimit(l.GetOnLimit()), Admit: task.Admit(l.GetAdmit()),
 		Scope: task.Scope(l.GetScope()), KeyOrder: task.KeyOrder(l.GetKeyOrder()), KeyDebounce: l.GetKeyDebounce().AsDuration(),
+		KeyDebounceMax: l.GetKeyDebounceMax().AsDuration(),
 		Defaults: task.FunctionDefaults{
 			MaxAttempts: int(l.GetDefaultMaxAttempts()), AttemptTimeout: l.GetDefaultAttemptTimeout().AsDuration(), Retention: l.GetDefaultRetention().AsDuration(),
 		},

@@ -19,7 +19,7 @@ var limitLabels = map[string]string{
 	"max-running": "MaxRunning", "rate": "Rate", "burst": "Burst", "key-max-running": "KeyMaxRunning", "key-rate": "KeyRate",
 	"key-burst": "KeyBurst", "key-weight": "KeyWeights", "on-limit": "OnLimit", "admit": "Admit",
 	"key-max-running-for": "KeyMaxRunningFor", "key-rate-for": "KeyRateFor", "key-burst-for": "KeyBurstFor",
-	"scope": "LimitsScope", "key-order": "KeyOrder", "key-debounce": "KeyDebounce",
+	"scope": "LimitsScope", "key-order": "KeyOrder", "key-debounce": "KeyDebounce", "key-debounce-max": "KeyDebounceMax",
 	"default-max-attempts": "DefaultMaxAttempts", "default-attempt-timeout": "DefaultAttemptTimeout", "default-retention": "DefaultRetention",
 }
 

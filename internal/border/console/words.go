@@ -71,6 +71,7 @@ var commonWords = map[string]text{
 	"KeyBurstFor":       {"Bursts of those rates, one per line, such as paid-*=20", "Ráfagas de esos ritmos, una por línea, como paid-*=20"},
 	"LimitsScope":       {"Scope (an order or a debounce implies cluster)", "Ámbito (un orden o una espera implican cluster)"},
 	"KeyOrder":          {"Order of the tasks of a key", "Orden de las tareas de una clave"},
+	"KeyDebounceMax":    {"Longest wait of the debounce (default: ten periods)", "Espera máxima (por defecto: diez periodos)"},
 	"KeyDebounce":       {"Debounce: wait for a newer task of the key, such as 10s", "Espera por una tarea más nueva de la clave, como 10s"},
 	"Behind":            {"Behind the first", "Tras la primera"},
 	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order or a debounce: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden o una espera: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},

@@ -22,8 +22,8 @@ func (s *State) joinLine(now time.Time, e *entry) {
 	if !e.fn.debounces(&e.task) {
 		return
 	}
-	period := e.fn.queue.limits.KeyDebounce
-	due := now.Add(min(period, m.since.Add(task.MaxDebouncePeriods*period).Sub(now)))
+	l := e.fn.queue.limits
+	due := now.Add(min(l.KeyDebounce, m.since.Add(l.LongestDebounce()).Sub(now)))
 	if own := later(now, e.task.Durable.RunAt.Add(-s.wall.ahead())); due.After(own) {
 		d := *e.task.Durable // the original is shared
 		d.RunAt, d.Delayed = due.Add(s.wall.ahead()), true

@@ -138,3 +138,16 @@ func (c *coldChaos) wantNoStaleStart(started []string, came []time.Time) {
 		newest[key] = max(newest[key], n)
 	}
 }
+
+func TestDebounce_ConstantTraffic_RunsAfterTheLongestWait(t *testing.T) {
+	r := newRig(t, Options{}, task.FunctionLimits{KeyDebounce: time.Second, KeyDebounceMax: 3 * time.Second})
+	r.join("w", 9)
+	for range 20 {
+		r.submit("a", 1, enqueued)
+		r.finishAll()
+		r.pass(250 * time.Millisecond)
+	}
+	if starts := r.starts("a"); len(starts) != 1 || starts[0].Sub(start) != 3*time.Second {
+		t.Errorf("runs at %v after %v", starts, start)
+	}
+}

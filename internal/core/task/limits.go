@@ -28,6 +28,8 @@ type FunctionLimits struct {
 	KeyOrder KeyOrder `json:"key_order,omitzero"`
 	// KeyDebounce delays each new task, which then replaces those of its key that have not begun.
 	KeyDebounce time.Duration `json:"key_debounce_ns,omitzero"`
+	// KeyDebounceMax is how long constant traffic can postpone the run of a key; see LongestDebounce.
+	KeyDebounceMax time.Duration `json:"key_debounce_max_ns,omitzero"`
 	// KeyMaxRunningFor and KeyRateFor must not be modified.
 	KeyMaxRunningFor []KeyMaxRunning `json:"key_max_running_for,omitempty"`
 	KeyRateFor       []KeyRate       `json:"key_rate_for,omitempty"`

@@ -1,6 +1,9 @@
 package task
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Scope is where the limits of a function hold. The values are those of the contract.
 type Scope int32
@@ -26,9 +29,14 @@ const (
 const (
 	MinDebounce = time.Millisecond
 	MaxDebounce = 24 * time.Hour
-	// MaxDebouncePeriods is how many periods constant traffic can postpone the run of a key.
+	// MaxDebouncePeriods is how many periods constant traffic can postpone the run of a key by default.
 	MaxDebouncePeriods = 10
 )
+
+// LongestDebounce returns KeyDebounceMax or its default.
+func (l *FunctionLimits) LongestDebounce() time.Duration {
+	return cmp.Or(l.KeyDebounceMax, MaxDebouncePeriods*l.KeyDebounce)
+}
 
 // Lined reports whether the tasks of each key form a line, of which only the first may run.
 func (l *FunctionLimits) Lined() bool { return l.KeyOrder == StrictOrder || l.KeyDebounce > 0 }
@@ -44,6 +52,10 @@ func (l *FunctionLimits) checkOrder() error {
 		return badLimit("key_order is %d, which this balancer does not know", l.KeyOrder)
 	case l.KeyDebounce != 0 && (l.KeyDebounce < MinDebounce || l.KeyDebounce > MaxDebounce):
 		return badLimit("key_debounce is %v; give 1ms to 24h, or 0 for none", l.KeyDebounce)
+	case l.KeyDebounceMax != 0 && l.KeyDebounce == 0:
+		return badLimit("key_debounce_max is %v without a debounce; give key_debounce too, or 0 for key_debounce_max", l.KeyDebounceMax)
+	case l.KeyDebounceMax != 0 && (l.KeyDebounceMax < l.KeyDebounce || l.KeyDebounceMax > MaxDebouncePeriods*MaxDebounce):
+		return badLimit("key_debounce_max is %v; give %v to 240h, or 0 for ten periods", l.KeyDebounceMax, l.KeyDebounce)
 	case l.KeyOrder == StrictOrder && l.KeyDebounce > 0:
 		return badLimit("key_order runs every task of a key, and key_debounce only the latest; remove one of them")
 	case l.KeyOrder == StrictOrder && l.OnLimit == KeepLatest:

@@ -30,7 +30,7 @@ const laterAdmit Admit = -1
 
 // takeLater copies the fields of the second setting.
 func (l *FunctionLimits) takeLater(from *FunctionLimits) {
-	l.Scope, l.KeyOrder, l.KeyDebounce = from.Scope, from.KeyOrder, from.KeyDebounce
+	l.Scope, l.KeyOrder, l.KeyDebounce, l.KeyDebounceMax = from.Scope, from.KeyOrder, from.KeyDebounce, from.KeyDebounceMax
 	l.KeyMaxRunningFor, l.KeyRateFor, l.Defaults = from.KeyMaxRunningFor, from.KeyRateFor, from.Defaults
 }
 

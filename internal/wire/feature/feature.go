@@ -27,6 +27,7 @@ const (
 	Output
 	KeepPaused
 	FunctionDefaults
+	DebounceMax
 	ErrorTypes
 
 	end
@@ -66,6 +67,7 @@ var features = []Feature{
 	{"output", "the output of a task"},
 	{"keep-paused", "keeping the pause of a schedule"},
 	{"function-defaults", "a default for the tasks of a function"},
+	{"debounce-max", "the longest wait of a debounce"},
 	{"error-types", "a filter by the type of an error"},
 }
 

@@ -30,8 +30,8 @@ const (
 	everyTaskEnds     promise = "16 every task ends"
 	troubleStaysApart promise = "17 trouble stays apart"
 	troubleIsReported promise = "18 trouble is reported"
-	nothingStays      promise = "19 nothing stays counted"
-	noRightOutlives   promise = "21 no call outlives its right"
+	nothingStays      promise = "nothing stays counted"
+	noRightOutlives   promise = "19 no call outlives its right"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"
 )
@@ -61,7 +61,7 @@ func (f *findings) report(p promise, stories []*story, format string, args ...an
 	}
 }
 
-// checkPromises reads the history. The promises 15, 16 and 19 are checked while the world settles.
+// checkPromises reads the history. The promises 15 and 16 are checked while the world settles.
 func (f *findings) checkPromises() {
 	for _, s := range f.history.stories {
 		for _, check := range []func(*story){

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"testing"
@@ -42,7 +44,9 @@ func TestExplore(t *testing.T) {
 		seed = rand.Uint64N(1e12)
 	}
 	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
-	for ; seeds == 0 || time.Since(began) < *exploreFor; seeds++ {
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	defer stop()
+	for ; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seeds++ {
 		f := run(t, seed+uint64(seeds))
 		simulated += f.length
 		for path, n := range f.history.counts {

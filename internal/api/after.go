@@ -21,6 +21,7 @@ import (
 type Graphs interface {
 	Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error)
 	PlanRetry(ctx context.Context, r *task.Record) (steps [][]*task.Record, err error)
+	Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error)
 	HoldTasks(ctx context.Context, tasks []task.Record) error
 }
 

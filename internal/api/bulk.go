@@ -77,17 +77,6 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	return &pb.RetryTasksResponse{Ordered: ordered, Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
-func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
-	b, err := s.changeAll(ctx, req, task.FinishedStates, everyTask, func(ctx context.Context, listed *task.Record) (bool, error) {
-		err := s.backend.DeleteTask(ctx, listed)
-		return err == nil, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &pb.DeleteTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
-}
-
 func everyTask(*task.Record) bool { return true }
 
 // bulk is the result of changeAll.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -38,5 +39,54 @@ func (s *Tasks) delete(ctx context.Context, id string) error {
 	if !r.State.Terminal() {
 		return dispatch.ErrNotFinished
 	}
+	needs, err := s.backend.Needs(ctx, []task.Record{*r}, nil)
+	if err != nil {
+		return err
+	}
+	if by := needs[id]; by != nil {
+		return NewRefusal(codes.FailedPrecondition, reason.TaskNotFinished,
+			"task "+by.ID+" still needs the outcome of this one; let that task succeed, or cancel and delete it first")
+	}
 	return s.backend.DeleteTask(ctx, r)
+}
+
+// DeleteTasks implements TaskService. It leaves out the tasks that a dependent needs, unless it deletes
+// that one too.
+func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*pb.DeleteTasksResponse, error) {
+	q, err := changeable(ctx, req.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	q.Among = task.FinishedStates
+	b := &bulk{}
+	b.next, err = s.scan(ctx, q, req.GetPageToken(), everyTask, func(found []task.Record) error {
+		needs, err := s.backend.Needs(ctx, found, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
+		found = slices.DeleteFunc(found, func(r task.Record) bool { return needs[r.ID] != nil })
+		if b.matched += int64(len(found)); err != nil || req.GetDryRun() {
+			return err
+		}
+		for some := range slices.Chunk(found, maxChanging) {
+			err := b.change(ctx, some, func(ctx context.Context, listed *task.Record) (bool, error) {
+				err := s.backend.DeleteTask(ctx, listed)
+				return err == nil, err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.DeleteTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+}
+
+// selects reports whether a query is known to select a task of a listing.
+func (s *Tasks) selects(ctx context.Context, q *task.Query, r *task.Record) bool {
+	if q.Worker == "" && len(q.Metadata) == 0 {
+		return q.Matches(r)
+	}
+	whole, err := s.backend.Task(ctx, r.ID)
+	return err == nil && q.Matches(whole) && q.MatchesMetadata(whole.Metadata)
 }

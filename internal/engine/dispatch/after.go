@@ -164,7 +164,7 @@ func (d *Dispatcher) Dependencies(ctx context.Context, r *task.Record) ([]task.I
 
 // PlanRetry returns the tasks that must be retried before r; see waits.PlanRetry.
 func (d *Dispatcher) PlanRetry(ctx context.Context, r *task.Record) ([][]*task.Record, error) {
-	return waits.PlanRetry(ctx, retained{d}, r)
+	return waits.PlanRetry(ctx, repairable{holder{d}}, r)
 }
 
 // holdTime is how long HoldTasks holds a task, in case its cancellation never comes.
@@ -274,11 +274,16 @@ func (r retained) Notes(ctx context.Context, q task.NoteQuery) (map[string][]tas
 }
 
 func (r retained) Look(ctx context.Context, ids []string) ([]waits.Sighting, error) {
-	seen, err := holder(r).Look(ctx, ids)
-	r.d.mu.Lock()
-	defer r.d.mu.Unlock()
+	return r.d.lookKept(ctx, ids, task.FinishedStates)
+}
+
+// lookKept is holder.Look, but does not see tasks in these states after their retention has passed.
+func (d *Dispatcher) lookKept(ctx context.Context, ids []string, states task.States) ([]waits.Sighting, error) {
+	seen, err := (holder{d}).Look(ctx, ids)
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	for i, s := range seen {
-		if s.Stored != nil && s.Stored.State.Terminal() && r.d.lapsedLocked(s.Stored) {
+		if s.Stored != nil && states.Has(s.Stored.State) && d.lapsedLocked(s.Stored) {
 			seen[i] = waits.Sighting{}
 		}
 	}

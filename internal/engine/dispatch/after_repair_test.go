@@ -146,3 +146,31 @@ func TestHoldTasks_OthersAreCancelled_HeldOnesStartOnlyAfterTheHold(t *testing.T
 		}
 	})
 }
+
+func TestAfter_SiblingSucceedsAfterTheFailure_OutlastsItsRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: memory.New()})
+		good := dependent("good")
+		good.Durable.Retention = time.Minute
+		enqueueGraph(t, d, good, dependent("bad"), dependent("book", "bad", "good"))
+		failNode(t, d, "bad", "")
+		runNode(t, d, "good")
+		r, _ := d.Task(t.Context(), "good")
+		if needs, err := d.Needs(t.Context(), []task.Record{*r}, nil); err != nil || needs["good"] == nil {
+			t.Errorf("needs: %v, %v", needs, err)
+		}
+		time.Sleep(5 * time.Minute)
+		r, _ = d.Task(t.Context(), "book")
+		if _, err := d.PlanRetry(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		retryNode(t, d, "bad")
+		retryNode(t, d, "book")
+		runNode(t, d, "bad")
+		wantInputs(t, runNode(t, d, "book"), "bad", "good")
+		time.Sleep(2 * needRecheck)
+		if r, _ := d.get(t.Context(), "good"); r != nil {
+			t.Error("the dependency is kept although no task needs it")
+		}
+	})
+}

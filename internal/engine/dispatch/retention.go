@@ -27,6 +27,7 @@ type retention struct {
 	// tried and logged only once. The set is cleared when it has more than maxUndeletable
 	// entries.
 	undeletable map[string]struct{}
+	needed      knownNeeds
 }
 
 // runRetention deletes tasks when their retention has passed.
@@ -65,6 +66,7 @@ func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	}
 	page, early := d.forgettable(ctx, page)
 	r.early = early > 0
+	page = d.unneeded(ctx, page, &r.needed)
 	g := d.forgetAll(page, r.undeletable)
 	if g != nil {
 		if g.await(ctx) != nil {

@@ -60,6 +60,10 @@ type StoredTasks interface {
 	// names. Those of one task are as of one moment.
 	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
 
+	// Dependents returns the selected edges in the order of Edge.Compare, which the store derives from
+	// the notes of new tasks; see also Edge.Of. The error may be task.ErrNoEdges.
+	Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error)
+
 	// List returns a page of records without payloads, metadata, results and attempts, in
 	// descending order of their IDs. next is the Query.Before of the following page, and
 	// empty after the last one. A page may be short or even empty although next is set:

@@ -26,7 +26,10 @@ import (
 // Format 6 has indexes by time, which an older balancer would not keep up. The indexer adds older data
 // to them. It may have cold tasks, which an older balancer would not find, and notes, which it would
 // never delete.
-const format = 6
+//
+// Format 7 has an index of dependents, which an older balancer would not keep up. The indexer adds older
+// data to it.
+const format = 7
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -39,6 +42,16 @@ var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 	3: func(*pebble.DB, *pebble.Batch) error { return nil },
 	4: func(*pebble.DB, *pebble.Batch) error { return nil },
 	5: func(*pebble.DB, *pebble.Batch) error { return nil },
+	6: func(db *pebble.DB, b *pebble.Batch) error {
+		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte(notePrefix), UpperBound: after(notePrefix)})
+		if err != nil {
+			return err
+		}
+		if noted := it.First(); it.Close() == nil && !noted { // damage is left to the indexer
+			return nil
+		}
+		return b.Set([]byte(unlinkedKey), []byte(notePrefix), nil)
+	},
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses

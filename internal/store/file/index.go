@@ -163,11 +163,19 @@ func (in *instance) indexSome(set func(key, value []byte) error) (done bool, err
 	return true, set([]byte(indexedKey), []byte(indexedAll))
 }
 
+// indexNext does a step for each kind of index, and reports which are complete.
+func (in *instance) indexNext(set func(key, value []byte) error) (indexed, linked bool, err error) {
+	if indexed, err = in.indexSome(set); err == nil {
+		linked, err = in.linkSome(set)
+	}
+	return indexed, linked, err
+}
+
 // indexAtOpen does the first step of the indexer, which is the only one in a new or small store.
 // The changes are on disk after the next flush.
 func (in *instance) indexAtOpen() error {
 	var b pebble.Batch
-	done, err := in.indexSome(func(key, value []byte) error { return b.Set(key, value, nil) })
+	done, linked, err := in.indexNext(func(key, value []byte) error { return b.Set(key, value, nil) })
 	if pebble.IsCorruptionError(err) { // it is reported, and the other tasks can be used
 		return nil
 	}
@@ -175,13 +183,14 @@ func (in *instance) indexAtOpen() error {
 		err = in.db.Apply(&b, pebble.NoSync)
 	}
 	in.indexed.Store(done && err == nil)
+	in.linked.Store(linked && err == nil)
 	return err
 }
 
 // startIndexer starts the indexer if it has work and the disk has room. It does not block. The caller
 // holds the token, or has exclusive access to the store.
 func (s *Store) startIndexer(in *instance) {
-	if in.indexed.Load() || in.readOnly || s.Full() != nil || s.indexer.running.Swap(true) {
+	if in.indexed.Load() && in.linked.Load() || in.readOnly || s.Full() != nil || s.indexer.running.Swap(true) {
 		return
 	}
 	s.collector.done.Go(func() {
@@ -197,17 +206,19 @@ func (s *Store) startIndexer(in *instance) {
 // indexAll returns nil also if it was interrupted; a later Write then starts it again.
 func (s *Store) indexAll(ctx context.Context, in *instance) (damage error) {
 	for done := false; !done; {
+		var indexed, linked bool
 		err := s.maintain(in, func(w *writer) (err error) {
-			if done, err = in.indexSome(w.b.set); pebble.IsCorruptionError(err) && !errors.Is(err, errGate) {
+			if indexed, linked, err = in.indexNext(w.b.set); pebble.IsCorruptionError(err) && !errors.Is(err, errGate) {
 				damage, err = err, nil // an error would end the instance
 			}
 			return err
 		})
-		if err != nil || damage != nil || ctx.Err() != nil || !done && s.Full() != nil {
+		if done = indexed && linked; err != nil || damage != nil || ctx.Err() != nil || !done && s.Full() != nil {
 			return damage
 		}
 	}
 	in.indexed.Store(true)
+	in.linked.Store(true)
 	s.o.Log.Info("all stored tasks are in the indexes", "directory", s.dir)
 	return nil
 }

@@ -30,6 +30,7 @@ type instance struct {
 	readOnly  bool        // set before open
 	interim   bool        // see startInterim
 	uncounted bool        // an old balancer has written the database without numbering its commits
+	linked    atomic.Bool // all dependencies are in the index of dependents
 	indexed   atomic.Bool // all tasks are in the indexes; see indexer
 	segments  segments
 	gap       gap

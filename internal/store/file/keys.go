@@ -21,6 +21,9 @@ import (
 //	m/<id>/<number>      the message of one of its attempts, if larger than
 //	                     record.MessageInline, or its stack; see record.Text.Key
 //	a/<id>/<name>        a note of any task; see task.Note
+//	g/<dependency>/<id>  a task that names a dependency; the value is task.Edge.Index
+//	j                    the key of the next note whose edge the indexer must add; absent or
+//	                     indexedAll if there is none
 //	p/<id>               payload and metadata of any task; written once, even if
 //	                     both are empty, because checkID relies on it
 //	r/<forget-at>/<id>   the retention index; the value is the task's state
@@ -57,6 +60,8 @@ const (
 	resultPrefix     = "o/"
 	messagePrefix    = "m/"
 	notePrefix       = "a/"
+	edgePrefix       = "g/"
+	unlinkedKey      = "j"
 	contentPrefix    = "p/"
 	pausedPrefix     = "f/"
 	settingPrefix    = "s/"

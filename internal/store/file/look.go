@@ -237,6 +237,9 @@ func (w *writer) deleteKeys(id string) error {
 	if !w.dropMessages {
 		return nil
 	}
+	if err := w.dropEdges(id); err != nil {
+		return err
+	}
 	if err := w.b.deleteRange(noteRange(id)); err != nil {
 		return err
 	}

@@ -68,7 +68,18 @@ func noteRange(id string) (from, to []byte) {
 
 // notes adds the changed notes of a task.
 func (w *writer) notes(c *task.Change) (err error) {
+	if c.New && len(c.Notes) > 0 && w.seen != nil {
+		if w.linked == nil {
+			w.linked = map[string][]task.Note{}
+		}
+		w.linked[c.Key()] = c.Notes
+	}
 	for _, n := range c.Notes {
+		if c.New {
+			if err := setEdge(c.Key(), n, w.b.set); err != nil {
+				return err
+			}
+		}
 		if w.s.key = appendNoteKey(w.s.key[:0], c.Key(), n.Name); len(n.Body) == 0 {
 			err = w.b.delete(w.s.key)
 		} else {
@@ -111,7 +122,12 @@ func (w *writer) dropNotes(r *task.Record) error {
 	}
 	var keys [][]byte
 	err := w.blocking(func() error {
-		return w.in.eachNote(r.ID, &task.NoteQuery{}, func(name, _ []byte) { keys = append(keys, appendNoteKey(nil, r.ID, string(name))) })
+		return w.in.eachNote(r.ID, &task.NoteQuery{}, func(name, body []byte) {
+			keys = append(keys, appendNoteKey(nil, r.ID, string(name)))
+			if e, is := (task.Note{Name: string(name), Body: body}).Edge(r.ID); is {
+				keys = append(keys, edgeKey(e))
+			}
+		})
 	})
 	if pebble.IsCorruptionError(err) && !errors.Is(err, errGate) {
 		return &refusal{error: fmt.Errorf("the notes of task %s can't be read: %w", r.ID, err)}

@@ -75,6 +75,8 @@ type writer struct {
 	seen map[string]keyPair
 	// forgotten holds the ids that this Write has deleted. It is nil if seen is.
 	forgotten map[string]struct{}
+	// linked holds, by id, the notes of the new tasks of this Write. It is nil if seen is.
+	linked map[string][]task.Note
 	// swapped holds, by key, the bodies that this Write has given to settings by swaps.
 	swapped map[string][]byte
 	// drop holds the keys that the current change must delete. dropMessages means that

@@ -33,7 +33,8 @@ type content struct {
 	tasks    map[string]*task.Record
 	ids      []string // ids of tasks, ascending
 	cold     map[string]task.Cold
-	notes    map[string]map[string][]byte // by task and name
+	notes    map[string]map[string][]byte    // by task and name
+	edges    map[string]map[string]task.Edge // by dependency and dependent
 	settings map[settingKey]task.Setting
 	journals map[uint32]*journal
 	stores   []*Store // all that share the content
@@ -47,7 +48,7 @@ type settingKey struct {
 
 // New returns an empty store. It need not be closed.
 func New() *Store {
-	c := &content{tasks: map[string]*task.Record{}, notes: map[string]map[string][]byte{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
+	c := &content{tasks: map[string]*task.Record{}, notes: map[string]map[string][]byte{}, edges: map[string]map[string]task.Edge{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
 	return c.open()
 }
 
@@ -97,7 +98,7 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) (verdicts []ta
 			}
 			delete(s.cold, c.Forget)
 			delete(s.tasks, c.Forget)
-			delete(s.notes, c.Forget)
+			s.dropNotes(c.Forget)
 			removed = true
 		case c.NotesOf != "":
 			if r := s.tasks[c.NotesOf]; r != nil && !r.State.Terminal() && s.holds(r) {

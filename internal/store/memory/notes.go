@@ -33,6 +33,7 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.
 func (s *Store) setNotes(c *task.Change) {
 	id := c.Key()
 	for _, n := range c.Notes {
+		s.link(id, n)
 		if s.notes[id] == nil {
 			s.notes[id] = map[string][]byte{}
 		}

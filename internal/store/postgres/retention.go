@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/store/postgres/pgcold"
+	"reparto/internal/store/postgres/pgedges"
 	"reparto/internal/store/postgres/pgnotes"
 )
 
@@ -35,6 +36,9 @@ func (s *Store) runMaintenance() {
 			}
 			if err == nil && s.HasNotes() {
 				err = pgnotes.Sweep(s.life, s.reads)
+			}
+			if err == nil && s.linked.Load() {
+				err = pgedges.Sweep(s.life, s.reads)
 			}
 		}
 		if err != nil && !failed && !broken(err) && s.life.Err() == nil { // the dispatcher logs broken connections
@@ -71,6 +75,13 @@ UPDATE reparto.outcome_rest SET drop_on = 'infinity' WHERE drop_on <> 'infinity'
 		if err != nil {
 			return err
 		}
+		linked, err := s.hasEdges(ctx, tx)
+		if linked {
+			_, err = tx.Exec(ctx, pgedges.Rescue, ahead)
+		}
+		if err != nil {
+			return err
+		}
 		rows, err := tx.Query(ctx, `WITH today AS (SELECT (now() AT TIME ZONE 'UTC')::date + $1::int AS today),
 	days AS (SELECT today + n AS day, 'outcome_' || to_char(today + n, 'YYYYMMDD') AS name FROM today, generate_series(0, $2::int - 1) n),
 	partitions AS (SELECT c.relname::text AS name FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid WHERE i.inhparent = 'reparto.outcome'::regclass)
@@ -96,9 +107,13 @@ UNION ALL SELECT format('DROP TABLE reparto.%I', name) FROM partitions WHERE nam
 // deleteOutcomes deletes the outcomes without a partition of their day whose time has
 // passed, some at a time.
 func (s *Store) deleteOutcomes(ctx context.Context) error {
+	due := "forget_at < now()"
+	if s.linked.Load() {
+		due += " AND NOT " + pgedges.Needed
+	}
 	for {
 		tag, err := s.reads.Exec(ctx, `DELETE FROM reparto.outcome_rest
-WHERE ctid = ANY(ARRAY(SELECT ctid FROM reparto.outcome_rest WHERE forget_at < now() ORDER BY forget_at LIMIT 5000))`)
+WHERE ctid = ANY(ARRAY(SELECT ctid FROM reparto.outcome_rest o WHERE `+due+` ORDER BY forget_at LIMIT 5000))`)
 		if err != nil || tag.RowsAffected() == 0 {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"reparto/internal/store/postgres/pgedges"
 	"reparto/internal/store/postgres/pgindex"
 	"reparto/internal/store/record"
 )
@@ -30,6 +31,7 @@ var steps = []step{
 	{file("1.sql"), 1},
 	{file("2.sql"), 1},
 	{file("3.sql"), 1},
+	{file("4.sql"), 1},
 }
 
 // oldestUsable is the oldest version of the tables that this balancer can work with.
@@ -91,7 +93,7 @@ func (s *Store) checkTables(ctx context.Context) error {
 		s.upgradeAside(ctx)
 		return nil
 	case from >= oldestUsable:
-		s.o.Log.Warn(`the tables have an older version or lack indexes: tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
+		s.o.Log.Warn(`the tables have an older version or lack indexes: a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
 		return nil
 	case !s.o.Migrate:
 		return fmt.Errorf("the tables have version %d (0: none), and this balancer needs %d: run \"client store migrate\", or let the balancer do it with --migrate auto", from, oldestUsable)
@@ -104,9 +106,10 @@ func (s *Store) checkTables(ctx context.Context) error {
 }
 
 // hasIndexes reports whether the tables are known to have all their indexes.
-func hasIndexes(ctx context.Context, db pgindex.Querier) bool {
+func hasIndexes(ctx context.Context, db pgedges.DB) bool {
 	_, indexed, err := pgindex.Ready(ctx, db)
-	return indexed && err == nil
+	linked, _ := pgedges.Ready(ctx, db)
+	return indexed && linked && err == nil
 }
 
 func tooNew(version int) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"reparto/internal/store/postgres/pgedges"
 	"reparto/internal/store/postgres/pgindex"
 )
 
@@ -40,6 +41,9 @@ func (v server) upgrade(ctx context.Context, cluster string) (from, to int, err 
 		}
 		if err == nil {
 			err = pgindex.Build(ctx, conn, checkSession)
+		}
+		if err == nil {
+			err = pgedges.Build(ctx, conn)
 		}
 		switch {
 		case isCode(err, duplicateKey) && !repeats:

@@ -24,6 +24,7 @@ type Store interface {
 	Get(ctx context.Context, id string) (*task.Record, error)
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
 	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
+	Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error)
 	List(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 	Forgettable(ctx context.Context, at time.Time, p task.Page) (page []task.Record, next string, err error)
 	Settings(ctx context.Context) ([]task.Setting, error)
@@ -93,6 +94,7 @@ var Cases = []Case{
 	{"a callback is stored with its outcome", callbacks},
 	{"a callback may be written again", callbacksAgain},
 	{"a callback and its outcome are refused together", callbacksRefused},
+	{"a dependency leads to its dependents", edgesLife},
 	{"notes stay with their task", notesLife},
 	{"a change without notes leaves them", notesUntouched},
 	{"notes are read by tasks and names", notesRanges},

@@ -1,0 +1,95 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
+)
+
+// A finished task stays in the store while a dependent needs it; see waits.Needs. Once its retention
+// has passed, only its dependents see it.
+
+const (
+	// copyPause times copyLooks is how long Needs waits for a waiting task to copy an outcome.
+	copyPause, copyLooks = 50 * time.Millisecond, 20
+	// needRecheck is how long the retention takes a need for granted, for up to maxKnownNeeds tasks.
+	needRecheck, maxKnownNeeds = time.Minute, 100_000
+)
+
+// Needs returns, by ID, a task that needs each of the finished tasks that must not be deleted. Finished
+// dependents that ignore accepts don't count. A store without the index knows of none.
+func (d *Dispatcher) Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error) {
+	for look := 1; ; look++ {
+		needs, err := waits.Needs(ctx, retained{d}, tasks, false, ignore)
+		if errors.Is(err, task.ErrNoEdges) {
+			return nil, nil
+		}
+		copying := false
+		for _, r := range needs {
+			copying = copying || r.Waiting()
+		}
+		if err != nil || !copying || look == copyLooks {
+			return needs, err
+		}
+		select {
+		case <-time.After(copyPause):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// knownNeeds holds the tasks past their retention that were found to be needed.
+type knownNeeds struct {
+	ids   map[string]struct{}
+	since time.Time
+}
+
+// unneeded returns the tasks of a page of the retention index that no dependent needs.
+func (d *Dispatcher) unneeded(ctx context.Context, page []task.Record, known *knownNeeds) []task.Record {
+	if time.Since(known.since) >= needRecheck || len(known.ids) > maxKnownNeeds {
+		known.ids, known.since = map[string]struct{}{}, time.Now()
+	}
+	page = slices.DeleteFunc(page, func(r task.Record) bool { _, needed := known.ids[r.ID]; return needed })
+	needs, err := waits.Needs(ctx, retained{d}, page, true, nil)
+	if err != nil && !errors.Is(err, task.ErrNoEdges) {
+		return slices.DeleteFunc(page, func(r task.Record) bool { return r.State == task.Succeeded }) // until the next walk
+	}
+	for id := range needs {
+		known.ids[id] = struct{}{}
+	}
+	return slices.DeleteFunc(page, func(r task.Record) bool { return needs[r.ID] != nil })
+}
+
+func (r retained) Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
+	defer cancel()
+	edges, err := r.d.opt.Store.Dependents(ctx, q)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	return edges, nil
+}
+
+func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
+	defer cancel()
+	found, err := r.d.opt.Store.GetMany(ctx, ids)
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	r.d.mu.Lock()
+	defer r.d.mu.Unlock()
+	return slices.DeleteFunc(found, func(t task.Record) bool { return t.State.Terminal() && r.d.lapsedLocked(&t) }), nil
+}
+
+// repairable is like retained, but also sees a task that has succeeded after its retention has passed.
+type repairable struct{ holder }
+
+func (r repairable) Look(ctx context.Context, ids []string) ([]waits.Sighting, error) {
+	return r.d.lookKept(ctx, ids, task.RetryableStates)
+}

@@ -137,7 +137,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		return c.with(cmd, func(ctx context.Context) error {
 			r, err := change(c.client, ctx, f.filter(), o)
 			if r.Ordered > 0 {
-				c.notef("left out: %s of functions with --key-order or --key-debounce; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
+				c.notef("left out: %s of functions with --key-order or --key-debounce, or with a newer task under keep-latest; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
 			}
 			switch {
 			case err != nil:

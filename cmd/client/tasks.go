@@ -57,12 +57,16 @@ func newCancel() *cobra.Command {
 
 func newRetry() *cobra.Command {
 	c, states := &caller{}, []client.State{client.Failed, client.Cancelled, client.Expired}
+	var left leftTasks
 	cmd := aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
 		t, err := c.client.RetryTask(ctx, id)
+		if err == nil {
+			defer left.note(ctx, c, id)
+		}
 		return c.printState(t, err)
 	})
 	cmd.Example = "  client retry order-7\n  client retry --all --reason WORKER_LOST"
-	return withAll(cmd, c, "queued again", (*client.Client).RetryTasks, states...)
+	return withAll(cmd, c, "queued again", c.retryAll, states...)
 }
 
 func newDelete() *cobra.Command {

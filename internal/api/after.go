@@ -22,6 +22,7 @@ type Graphs interface {
 	Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error)
 	PlanRetry(ctx context.Context, r *task.Record) (steps [][]*task.Record, err error)
 	Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error)
+	FunctionLimits(name string) (l task.FunctionLimits, inFile bool)
 	HoldTasks(ctx context.Context, tasks []task.Record) error
 }
 

@@ -43,7 +43,7 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 	}
 	all, ordered := slices.Concat(steps...), false
 	for _, dependency := range all {
-		strict, err := r.mayRetry(admission.From(ctx), dependency)
+		strict, err := r.mayRetry(ctx, dependency)
 		if ordered = ordered || strict; err != nil {
 			return err
 		}
@@ -64,14 +64,18 @@ func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
 
 // mayRetry returns an error unless a task may be retried as a dependency of another. strict reports
 // whether its function has a strict order.
-func (r *retrier) mayRetry(who *admission.Caller, t *task.Record) (strict bool, _ error) {
-	if who.MayChange("") != nil {
+func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ error) {
+	if who := admission.From(ctx); who.MayChange("") != nil {
 		if err := mayCause(who, &t.Task); err != nil {
 			return false, err
 		}
 	}
 	lined, strict := r.backend.Lined(t.Function)
-	if t.Reason() == task.CancelSuperseded || lined && (!strict || r.bulk) {
+	replaced, err := outdated(ctx, r.backend, t)
+	if err != nil {
+		return false, err
+	}
+	if replaced || lined && (!strict || r.bulk) {
 		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed,
 			"its dependency "+t.ID+" would run after newer tasks of its key; if it should, retry that task first")
 	}

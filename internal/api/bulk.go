@@ -60,17 +60,24 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	who := admission.From(ctx)
 	all := who.MayChange("") == nil
 	var ordered int64
+	var unread error
 	retryable := func(r *task.Record) bool {
-		if !all && mayCause(who, &r.Task) != nil || r.Reason() == task.CancelSuperseded {
+		if !all && mayCause(who, &r.Task) != nil {
 			return false
 		}
 		lined, _ := s.backend.Lined(r.Function)
-		if lined { // they would run in the order of the listing
+		if !lined && unread == nil {
+			lined, unread = outdated(ctx, s.backend, r)
+		}
+		if lined { // they would run in the order of the listing, or after newer ones
 			ordered++
 		}
-		return !lined
+		return !lined && unread == nil
 	}
-	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{graph: make(chan struct{}, 1), backend: s.backend, bulk: true}).listed)
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{backend: s.backend, bulk: true}).listed)
+	if err == nil && unread != nil {
+		err = failed(ctx, s.log.log, unread)
+	}
 	if err != nil {
 		return nil, err
 	}

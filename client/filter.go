@@ -30,6 +30,8 @@ type Filter struct {
 	IDPrefix string
 	// From and Before limit when the task was enqueued: at or after From, before Before.
 	From, Before time.Time
+	// After selects the dependents of the task with this ID.
+	After string
 	// Waiting selects the tasks that wait for dependencies.
 	Waiting bool
 	// Metadata are pairs that the task has among others. This is the slowest condition.
@@ -43,7 +45,7 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 	}
 	to := &pb.TaskFilter{
 		State: state, Function: f.Function, Owner: f.Owner, Key: f.Key, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
-		ErrorType: f.ErrorType,
+		ErrorType: f.ErrorType, After: f.After,
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)
@@ -58,6 +60,8 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 type BulkOptions struct {
 	// DryRun only counts the tasks.
 	DryRun bool
+	// Dependents makes RetryTasks include the dependents, as in RetryOptions.
+	Dependents bool
 }
 
 // BulkResult is the result of CancelTasks, RetryTasks and DeleteTasks.
@@ -68,7 +72,12 @@ type BulkResult struct {
 	Changed int64 `json:"changed"`
 	// Ordered is how many tasks RetryTasks has left out, because their functions have a key order or
 	// a debounce. Retry them with RetryTask, in the order in which they should run.
+	// It also counts those that newer tasks have replaced under keep-latest.
 	Ordered int64 `json:"ordered,omitzero"`
+	// Dependents counts the tasks that were cancelled because of the retried ones; nil if there are none.
+	Dependents *Dependents `json:"dependents,omitempty"`
+	// Needed is how many tasks DeleteTasks has left out, because dependents still need them.
+	Needed int64 `json:"needed,omitzero"`
 }
 
 // CancelTasks cancels all tasks without an outcome that the filter selects. The filter must
@@ -83,7 +92,7 @@ func (c *Client) CancelTasks(ctx context.Context, f Filter, o BulkOptions) (Bulk
 // RetryTasks is like CancelTasks, but retries the failed, cancelled and expired tasks.
 func (c *Client) RetryTasks(ctx context.Context, f Filter, o BulkOptions) (BulkResult, error) {
 	return bulk(f, func(f *pb.TaskFilter, token string) (bulkResponse, error) {
-		return callWithRetry(ctx, c, "", c.tasks.RetryTasks, &pb.RetryTasksRequest{Filter: f, DryRun: o.DryRun, PageToken: token})
+		return callWithRetry(ctx, c, "", c.tasks.RetryTasks, &pb.RetryTasksRequest{Filter: f, IncludeDependents: o.Dependents, DryRun: o.DryRun, PageToken: token})
 	})
 }
 
@@ -114,6 +123,10 @@ func bulk(f Filter, call func(f *pb.TaskFilter, token string) (bulkResponse, err
 		all.Matched, all.Changed = all.Matched+resp.GetMatched(), all.Changed+resp.GetChanged()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			all.Ordered += retried.GetOrdered()
+			all.Dependents = addDependents(all.Dependents, retried.GetDependents())
+		}
+		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {
+			all.Needed += deleted.GetNeeded()
 		}
 		if token = resp.GetNextPageToken(); token == "" {
 			return all, nil

@@ -25,6 +25,10 @@ func needs(request any) (s feature.Set) {
 		beside := &pb.TaskFilter{State: r.GetState(), Function: r.GetFunction()}
 		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside)) | filterNeeds(r.GetFilter()) |
 			feature.TaskOrder.If(r.GetOrder() == pb.TaskOrder_TASK_ORDER_ENQUEUED || r.GetOrder() == pb.TaskOrder_TASK_ORDER_FINISHED)
+	case *pb.RetryTaskRequest:
+		return feature.Dependents.If(r.GetIncludeDependents())
+	case *pb.RetryTasksRequest:
+		return feature.Dependents.If(r.GetIncludeDependents()) | filterNeeds(r.GetFilter())
 	case interface{ GetFilter() *pb.TaskFilter }:
 		return filterNeeds(r.GetFilter())
 	case *pb.SetFunctionLimitsRequest:
@@ -53,7 +57,7 @@ func durableNeeds(t *pb.EnqueueTask) feature.Set {
 }
 
 func filterNeeds(f *pb.TaskFilter) feature.Set {
-	return feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "") | feature.ErrorTypes.If(f.GetErrorType() != "")
+	return feature.Dependents.If(f.GetAfter() != "") | feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "") | feature.ErrorTypes.If(f.GetErrorType() != "")
 }
 
 func (t *Task) needs() feature.Set {

@@ -17,6 +17,7 @@ import (
 type filterFlags struct {
 	state                                        cli.Choice
 	function, key, owner, worker, reason, prefix string
+	after                                        string
 	errorType                                    string
 	newer, older                                 time.Duration
 	waiting                                      bool
@@ -24,7 +25,7 @@ type filterFlags struct {
 }
 
 // filterNames are the names of the flags.
-var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "metadata"}
+var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "after", "metadata"}
 
 // addTo adds the flags to a command, with state limited to some states.
 func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
@@ -45,6 +46,8 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
 	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks")
 	cli.NoVariable(s, "waiting")
+	s.StringVar(&f.after, "after", "", "only the dependents of the task with this id")
+	cli.NoVariable(s, "after")
 	s.Var(&f.metadata, "metadata", "only tasks with this metadata; may be given several times")
 	cli.NoVariable(s, "metadata")                                                     // REPARTO_METADATA is for new tasks
 	cli.NoVariable(s, "key")                                                          // and so is REPARTO_KEY
@@ -55,7 +58,7 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 func (f *filterFlags) filter() client.Filter {
 	to := client.Filter{
 		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
-		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType,
+		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
 	}
 	if f.newer > 0 {
 		to.From = time.Now().Add(-f.newer)
@@ -136,6 +139,10 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 		}
 		return c.with(cmd, func(ctx context.Context) error {
 			r, err := change(c.client, ctx, f.filter(), o)
+			defer c.noteDependents(r.Dependents, o.DryRun)
+			if r.Needed > 0 {
+				c.notef("left out: %s that dependents still need; client list --after ID shows these", count(int(r.Needed), "task", "tasks"))
+			}
 			if r.Ordered > 0 {
 				c.notef("left out: %s of functions with --key-order or --key-debounce, or with a newer task under keep-latest; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))
 			}

@@ -57,16 +57,18 @@ func newCancel() *cobra.Command {
 
 func newRetry() *cobra.Command {
 	c, states := &caller{}, []client.State{client.Failed, client.Cancelled, client.Expired}
-	var left leftTasks
+	var o client.RetryOptions
 	cmd := aboutTasksOf(c, "retry", "Queue failed, cancelled or expired tasks again", taskIDsIn(states...), func(c *caller, ctx context.Context, id string) error {
-		t, err := c.client.RetryTask(ctx, id)
-		if err == nil {
-			defer left.note(ctx, c, id)
-		}
+		t, dependents, err := c.client.RetryTaskWith(ctx, id, o)
+		defer c.noteDependents(dependents, false)
 		return c.printState(t, err)
 	})
 	cmd.Example = "  client retry order-7\n  client retry --all --reason WORKER_LOST"
-	return withAll(cmd, c, "queued again", c.retryAll, states...)
+	cmd.Flags().BoolVar(&o.Dependents, "dependents", false, "also retry the tasks that are cancelled because of these")
+	return withAll(cmd, c, "queued again", func(to *client.Client, ctx context.Context, f client.Filter, all client.BulkOptions) (client.BulkResult, error) {
+		all.Dependents = o.Dependents
+		return to.RetryTasks(ctx, f, all)
+	}, states...)
 }
 
 func newDelete() *cobra.Command {

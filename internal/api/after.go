@@ -23,6 +23,7 @@ type Graphs interface {
 	PlanRetry(ctx context.Context, r *task.Record) (steps [][]*task.Record, err error)
 	Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error)
 	FunctionLimits(name string) (l task.FunctionLimits, inFile bool)
+	Cancelled(ctx context.Context, roots []task.Record, most int) ([]waits.Dependent, error)
 	HoldTasks(ctx context.Context, tasks []task.Record) error
 }
 

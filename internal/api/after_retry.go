@@ -21,9 +21,15 @@ type retrier struct {
 	backend TaskBackend
 	// bulk leaves out tasks whose dependencies stand in lines, since it takes them in any order.
 	bulk bool
-	// graph is held while dependencies are retried, so that tasks of one graph don't all search it.
+	// include also retries the dependents; dry only counts them.
+	include, dry bool
+	// graph holds a value while dependencies are retried, so that tasks of one graph don't all search it.
 	graph chan struct{}
-	done  sync.Map // the IDs of the tasks that were retried
+	done  sync.Map // the owners of the tasks that were retried, by their IDs
+}
+
+func newRetrier(backend TaskBackend, include bool) *retrier {
+	return &retrier{backend: backend, include: include, graph: make(chan struct{}, 1)}
 }
 
 // dependencies retries the dependencies of a task that did not succeed, each before its dependents.
@@ -95,12 +101,14 @@ func (r *retrier) one(ctx context.Context, id string) error {
 	if r.did(id) {
 		return nil
 	}
-	_, err := r.backend.RetryTask(ctx, id)
+	t, err := r.backend.RetryTask(ctx, id)
 	if err == nil {
-		r.done.Store(id, nil)
+		r.note(t)
 	}
 	return err
 }
+
+func (r *retrier) note(t *task.Record) { r.done.Store(t.ID, t.Owner) }
 
 func (r *retrier) did(id string) bool {
 	_, done := r.done.Load(id)

@@ -61,6 +61,15 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	all := who.MayChange("") == nil
 	var ordered int64
 	var unread error
+	graph := newRetrier(s.backend, req.GetIncludeDependents())
+	graph.bulk, graph.dry = true, req.GetDryRun()
+	q, err := changeable(ctx, req.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	if err := graph.mayInclude(ctx, "-"); err != nil {
+		return nil, failed(ctx, s.log.log, err)
+	}
 	retryable := func(r *task.Record) bool {
 		if !all && mayCause(who, &r.Task) != nil {
 			return false
@@ -72,16 +81,23 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		if lined { // they would run in the order of the listing, or after newer ones
 			ordered++
 		}
+		if !lined && graph.dry {
+			graph.note(r)
+		}
 		return !lined && unread == nil
 	}
-	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, (&retrier{backend: s.backend, bulk: true}).listed)
-	if err == nil && unread != nil {
-		err = failed(ctx, s.log.log, unread)
-	}
+	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, graph.listed)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RetryTasksResponse{Ordered: ordered, Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	if unread != nil {
+		return nil, failed(ctx, s.log.log, unread)
+	}
+	dependents, err := graph.dependents(ctx, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
+	if err != nil {
+		return nil, failed(ctx, s.log.log, err)
+	}
+	return &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered, Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
 func everyTask(*task.Record) bool { return true }

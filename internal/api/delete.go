@@ -58,9 +58,10 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 		return nil, err
 	}
 	q.Among = task.FinishedStates
-	b := &bulk{}
+	b, needed := &bulk{}, 0
 	b.next, err = s.scan(ctx, q, req.GetPageToken(), everyTask, func(found []task.Record) error {
 		needs, err := s.backend.Needs(ctx, found, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
+		needed += len(needs)
 		found = slices.DeleteFunc(found, func(r task.Record) bool { return needs[r.ID] != nil })
 		if b.matched += int64(len(found)); err != nil || req.GetDryRun() {
 			return err
@@ -79,11 +80,14 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	return &pb.DeleteTasksResponse{Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	return &pb.DeleteTasksResponse{Needed: int64(needed), Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
-// selects reports whether a query is known to select a task of a listing.
+// selects reports whether a query is known to select a dependent.
 func (s *Tasks) selects(ctx context.Context, q *task.Query, r *task.Record) bool {
+	if q.After != "" && !slices.Contains(r.After().IDs, q.After) {
+		return false
+	}
 	if q.Worker == "" && len(q.Metadata) == 0 {
 		return q.Matches(r)
 	}

@@ -115,20 +115,34 @@ func (s *Tasks) cancel(ctx context.Context, id string) (*task.Record, error) {
 // at the time of the call, not only when the task was enqueued; an administrator may
 // retry any task.
 func (s *Tasks) RetryTask(ctx context.Context, req *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) {
-	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, s.retry)
-	if err != nil {
+	graph, resp := newRetrier(s.backend, req.GetIncludeDependents()), &pb.RetryTaskResponse{}
+	t, err := s.about(ctx, req.GetTaskId(), pb.TaskView_TASK_VIEW_UNSPECIFIED, func(ctx context.Context, id string) (*task.Record, error) {
+		r, err := s.retry(ctx, graph, id)
+		if err == nil {
+			graph.note(r)
+			resp.Dependents, err = graph.dependents(ctx, func(*task.Record) bool { return false })
+		}
+		return r, err
+	})
+	if resp.Task = t; err != nil {
 		return nil, err
 	}
-	return &pb.RetryTaskResponse{Task: t}, nil
+	return resp, nil
 }
 
-func (s *Tasks) retry(ctx context.Context, id string) (*task.Record, error) {
+func (s *Tasks) retry(ctx context.Context, graph *retrier, id string) (*task.Record, error) {
 	r, err := seen(ctx, s.backend, id)
 	if who := admission.From(ctx); err == nil && who.MayChange("") != nil {
 		err = cmp.Or(who.MayChange(r.Owner), mayCause(who, &r.Task))
 	}
 	if err == nil {
-		err = (&retrier{graph: make(chan struct{}, 1), backend: s.backend}).dependencies(ctx, r)
+		err = graph.mayInclude(ctx, id)
+	}
+	if err == nil && graph.include && !task.RetryableStates.Has(r.State) { // only its dependents are left
+		return r, nil
+	}
+	if err == nil {
+		err = graph.dependencies(ctx, r)
 	}
 	if err != nil {
 		return nil, err

@@ -154,6 +154,9 @@ func Refuse(err error) error {
 	if over, ok := errors.AsType[*dispatch.LimitError](err); ok {
 		return overLimit(over)
 	}
+	if errors.Is(err, task.ErrNoEdges) {
+		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrNoEdges.Error()+`: wait until it is built; in PostgreSQL, "client store migrate" builds it`)
+	}
 	if errors.Is(err, task.ErrUnindexed) {
 		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrUnindexed.Error()+
 			`: list by id, or wait until it is built; in PostgreSQL, "client store migrate" builds it`)

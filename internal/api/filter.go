@@ -62,7 +62,7 @@ const maxOwner = 1024
 func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	q = task.Query{
 		State: task.State(f.GetState()), Function: f.GetFunction(), Owner: f.GetOwner(), Key: f.GetKey(), Worker: f.GetWorkerId(),
-		Reason: f.GetReason(), ErrorType: f.GetErrorType(), Prefix: f.GetIdPrefix(), Metadata: f.GetMetadata(),
+		Reason: f.GetReason(), ErrorType: f.GetErrorType(), Prefix: f.GetIdPrefix(), After: f.GetAfter(), Metadata: f.GetMetadata(),
 	}
 	if n := f.GetState(); n < 0 || n > pb.TaskState(task.Expired) {
 		return q, Invalid("state", fmt.Sprintf("is %d, which is none; give 1 to %d, or 0 for all", n, task.Expired))
@@ -83,6 +83,9 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	}
 	if q.Prefix != "" {
 		err = task.CheckID(q.Prefix)
+	}
+	if q.After != "" && err == nil {
+		err = task.CheckID(q.After)
 	}
 	for _, err := range []error{
 		err, task.CheckText("owner", q.Owner, maxOwner), task.CheckText("reason", q.Reason, task.MaxFailureReason),

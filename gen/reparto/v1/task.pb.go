@@ -1678,8 +1678,8 @@ func (*EnqueueTask_Text) isEnqueueTask_OptionalText() {}
 // The task is SCHEDULED while it waits, with Task.waiting. Its time to live includes the
 // wait, and its delay runs at the same time. Its worker gets the outcomes of the dependencies
 // as AssignTask.inputs. They are copied, so a dependency may be deleted once it has finished;
-// but a result in the blob store lasts only as long as its own task. If payload, ids and
-// outcomes together exceed `max_payload_bytes`, the task fails with NOTES_TOO_LARGE.
+// the store keeps it while a copy is lacking. Without `omit_results`, the task fails with
+// NOTES_TOO_LARGE if payload, ids and results together exceed `max_payload_bytes`.
 //
 // When a dependency fails, is cancelled or expires, the task is CANCELLED at once with
 // DEPENDENCY_FAILED and Task.cause, and so are its own dependents. Cancelling a task does not
@@ -3060,7 +3060,10 @@ type TaskFilter struct {
 	Key string `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"`
 	// `failure.error_type` of the task; "-" selects the failures without one. Needs the feature
 	// `error-types`.
-	ErrorType     string `protobuf:"bytes,12,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	ErrorType string `protobuf:"bytes,12,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	// Only the dependents of the task with this id: those that name it in `after`. Needs the feature
+	// `dependents`. It fails with NOT_INDEXED while the store is being upgraded.
+	After         string `protobuf:"bytes,13,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3175,6 +3178,13 @@ func (x *TaskFilter) GetKey() string {
 func (x *TaskFilter) GetErrorType() string {
 	if x != nil {
 		return x.ErrorType
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetAfter() string {
+	if x != nil {
+		return x.After
 	}
 	return ""
 }
@@ -3325,9 +3335,13 @@ func (x *CancelTaskResponse) GetTask() *Task {
 type RetryTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in SubmitRequest.
-	TaskId        string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// Also retry the tasks that are cancelled because of this one, directly or through others, each as
+	// by a RetryTask of its own. The task itself may then have been retried before. Needs the feature
+	// `dependents`.
+	IncludeDependents bool `protobuf:"varint,2,opt,name=include_dependents,json=includeDependents,proto3" json:"include_dependents,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RetryTaskRequest) Reset() {
@@ -3367,9 +3381,18 @@ func (x *RetryTaskRequest) GetTaskId() string {
 	return ""
 }
 
+func (x *RetryTaskRequest) GetIncludeDependents() bool {
+	if x != nil {
+		return x.IncludeDependents
+	}
+	return false
+}
+
 type RetryTaskResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Task  *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// Not set if there are none.
+	Dependents    *RetriedDependents `protobuf:"bytes,2,opt,name=dependents,proto3" json:"dependents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3411,6 +3434,87 @@ func (x *RetryTaskResponse) GetTask() *Task {
 	return nil
 }
 
+func (x *RetryTaskResponse) GetDependents() *RetriedDependents {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
+// RetriedDependents counts the tasks that were cancelled with DEPENDENCY_FAILED because of those that
+// a call has retried.
+type RetriedDependents struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Retried int64                  `protobuf:"varint,1,opt,name=retried,proto3" json:"retried,omitempty"`
+	// Those that stay cancelled: without `include_dependents`, or because their retry was refused.
+	Left int64 `protobuf:"varint,2,opt,name=left,proto3" json:"left,omitempty"`
+	// Up to 100 tasks. RetryTask with `include_dependents` of each continues with those that are left,
+	// or says why it can't.
+	ContinueTaskIds []string `protobuf:"bytes,3,rep,name=continue_task_ids,json=continueTaskIds,proto3" json:"continue_task_ids,omitempty"`
+	// More may be left: the search has ended early, or the store has no index of dependents yet.
+	Incomplete    bool `protobuf:"varint,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetriedDependents) Reset() {
+	*x = RetriedDependents{}
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetriedDependents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetriedDependents) ProtoMessage() {}
+
+func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetriedDependents.ProtoReflect.Descriptor instead.
+func (*RetriedDependents) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *RetriedDependents) GetRetried() int64 {
+	if x != nil {
+		return x.Retried
+	}
+	return 0
+}
+
+func (x *RetriedDependents) GetLeft() int64 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
+func (x *RetriedDependents) GetContinueTaskIds() []string {
+	if x != nil {
+		return x.ContinueTaskIds
+	}
+	return nil
+}
+
+func (x *RetriedDependents) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 // DeleteTaskRequest names the task to delete.
 type DeleteTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3422,7 +3526,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3538,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3551,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -3466,7 +3570,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3582,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3595,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 type CancelTasksRequest struct {
@@ -3508,7 +3612,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3624,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3637,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -3571,7 +3675,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3583,7 +3687,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3596,7 +3700,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -3627,14 +3731,16 @@ type RetryTasksRequest struct {
 	// Only count the tasks.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// `next_page_token` of the previous response; empty for the first tasks.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// As in RetryTaskRequest.
+	IncludeDependents bool `protobuf:"varint,4,opt,name=include_dependents,json=includeDependents,proto3" json:"include_dependents,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3752,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3765,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -3683,6 +3789,13 @@ func (x *RetryTasksRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *RetryTasksRequest) GetIncludeDependents() bool {
+	if x != nil {
+		return x.IncludeDependents
+	}
+	return false
+}
+
 type RetryTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Tasks that the filter selected and that can be retried.
@@ -3693,15 +3806,18 @@ type RetryTasksResponse struct {
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// Tasks that were left out, and are not in `matched`, because their functions have `key_order`
-	// or `key_debounce`. Retry these one by one, in the order in which they should run.
-	Ordered       int64 `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// or `key_debounce`, or because newer tasks have replaced them under ON_LIMIT_KEEP_LATEST. Retry
+	// these one by one, in the order in which they should run.
+	Ordered int64 `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// Without those that the filter selects. Not set if there are none.
+	Dependents    *RetriedDependents `protobuf:"bytes,11,opt,name=dependents,proto3" json:"dependents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3829,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3842,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -3757,6 +3873,13 @@ func (x *RetryTasksResponse) GetOrdered() int64 {
 	return 0
 }
 
+func (x *RetryTasksResponse) GetDependents() *RetriedDependents {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
 // DeleteTasksRequest selects the tasks to delete.
 type DeleteTasksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3772,7 +3895,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +3907,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +3920,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -3830,13 +3953,16 @@ type DeleteTasksResponse struct {
 	Changed int64 `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Pass it as `page_token` to continue. Empty: there are no more tasks.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Tasks that were left out, and are not in `matched`, because a dependent still needs them.
+	// DeleteTask names that one.
+	Needed        int64 `protobuf:"varint,4,opt,name=needed,proto3" json:"needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +3974,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +3987,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -3885,6 +4011,13 @@ func (x *DeleteTasksResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *DeleteTasksResponse) GetNeeded() int64 {
+	if x != nil {
+		return x.Needed
+	}
+	return 0
+}
+
 type ListFailureReasonsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only tasks that match. Its state must be FAILED or not set.
@@ -3897,7 +4030,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4042,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4055,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -3952,7 +4085,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4097,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4110,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -4021,7 +4154,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4166,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4179,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -4108,7 +4241,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4120,7 +4253,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4133,7 +4266,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -4192,7 +4325,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4204,7 +4337,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4217,7 +4350,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -4381,7 +4514,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4526,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4539,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -4438,7 +4571,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4583,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4596,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -4502,7 +4635,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4514,7 +4647,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4527,7 +4660,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -4565,7 +4698,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4710,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4723,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -4620,7 +4753,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4765,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4778,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -4681,7 +4814,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4826,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4839,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -4798,7 +4931,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4943,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +4956,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -4874,7 +5007,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4886,7 +5019,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4899,7 +5032,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -5187,7 +5320,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
-	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\"\x8d\x04\n" +
+	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\"\xa3\x04\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -5203,7 +5336,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	" \x01(\bR\awaiting\x12\x10\n" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
-	"error_type\x18\f \x01(\tR\terrorType\x1a;\n" +
+	"error_type\x18\f \x01(\tR\terrorType\x12\x14\n" +
+	"\x05after\x18\r \x01(\tR\x05after\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -5213,11 +5347,22 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x11CancelTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\":\n" +
 	"\x12CancelTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"+\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"Z\n" +
 	"\x10RetryTaskRequest\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"9\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12-\n" +
+	"\x12include_dependents\x18\x02 \x01(\bR\x11includeDependents\"x\n" +
 	"\x11RetryTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\",\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12=\n" +
+	"\n" +
+	"dependents\x18\x02 \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
+	"dependents\"\x8d\x01\n" +
+	"\x11RetriedDependents\x12\x18\n" +
+	"\aretried\x18\x01 \x01(\x03R\aretried\x12\x12\n" +
+	"\x04left\x18\x02 \x01(\x03R\x04left\x12*\n" +
+	"\x11continue_task_ids\x18\x03 \x03(\tR\x0fcontinueTaskIds\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x04 \x01(\bR\n" +
+	"incomplete\",\n" +
 	"\x11DeleteTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x14\n" +
 	"\x12DeleteTaskResponse\"|\n" +
@@ -5229,27 +5374,32 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x13CancelTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"{\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xaa\x01\n" +
 	"\x11RetryTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\x8a\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12-\n" +
+	"\x12include_dependents\x18\x04 \x01(\bR\x11includeDependents\"\xc9\x01\n" +
 	"\x12RetryTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x18\n" +
 	"\aordered\x18\n" +
-	" \x01(\x03R\aordered\"|\n" +
+	" \x01(\x03R\aordered\x12=\n" +
+	"\n" +
+	"dependents\x18\v \x01(\v2\x1d.reparto.v1.RetriedDependentsR\n" +
+	"dependents\"|\n" +
 	"\x12DeleteTasksRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"q\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x89\x01\n" +
 	"\x13DeleteTasksResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x03R\amatched\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x03R\achanged\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"j\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
+	"\x06needed\x18\x04 \x01(\x03R\x06needed\"j\n" +
 	"\x19ListFailureReasonsRequest\x12.\n" +
 	"\x06filter\x18\x01 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12\x1d\n" +
 	"\n" +
@@ -5413,7 +5563,7 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
 	(NoRetry)(0),                       // 1: reparto.v1.NoRetry
@@ -5454,178 +5604,181 @@ var file_reparto_v1_task_proto_goTypes = []any{
 	(*CancelTaskResponse)(nil),         // 36: reparto.v1.CancelTaskResponse
 	(*RetryTaskRequest)(nil),           // 37: reparto.v1.RetryTaskRequest
 	(*RetryTaskResponse)(nil),          // 38: reparto.v1.RetryTaskResponse
-	(*DeleteTaskRequest)(nil),          // 39: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 40: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 41: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 42: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 43: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 44: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 45: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 46: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 47: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 48: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 49: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 50: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 51: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 52: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 53: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 54: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 55: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 56: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 57: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 58: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 59: reparto.v1.ReadOutputResponse
-	nil,                                // 60: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 61: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 62: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 63: reparto.v1.Error.MetadataEntry
-	nil,                                // 64: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 65: reparto.v1.Callback.MetadataEntry
-	nil,                                // 66: reparto.v1.Task.MetadataEntry
-	nil,                                // 67: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 68: google.protobuf.Duration
-	(*Download)(nil),                   // 69: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 70: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 71: reparto.v1.Blob
+	(*RetriedDependents)(nil),          // 39: reparto.v1.RetriedDependents
+	(*DeleteTaskRequest)(nil),          // 40: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 41: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 42: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 43: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 44: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 45: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 46: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 47: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 48: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 49: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 50: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 51: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 52: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 53: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 54: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 55: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 56: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 57: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 58: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 59: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 60: reparto.v1.ReadOutputResponse
+	nil,                                // 61: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 62: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 63: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 64: reparto.v1.Error.MetadataEntry
+	nil,                                // 65: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 66: reparto.v1.Callback.MetadataEntry
+	nil,                                // 67: reparto.v1.Task.MetadataEntry
+	nil,                                // 68: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 69: google.protobuf.Duration
+	(*Download)(nil),                   // 70: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 71: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 72: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	60,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	68,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	68,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	68,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	61,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	69,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	69,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	69,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
 	7,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	69,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	61,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	70,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	62,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
 	9,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	62,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	63,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
 	11,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
 	12,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
 	7,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
 	13,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	63,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	64,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
 	15,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	64,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	70,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	68,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	65,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	71,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	69,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
 	21,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	68,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	70,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	68,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	68,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	68,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	69,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	71,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	69,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	69,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	69,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
 	20,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
 	16,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
 	0,   // 26: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	69,  // 27: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	70,  // 27: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
 	7,   // 28: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 29: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
 	7,   // 30: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	65,  // 31: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	68,  // 32: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	68,  // 33: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	66,  // 31: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	69,  // 32: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	69,  // 33: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
 	25,  // 34: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
 	15,  // 35: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
 	25,  // 36: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
 	13,  // 37: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 38: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	70,  // 39: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	71,  // 39: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 40: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	70,  // 41: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	70,  // 42: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	70,  // 43: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	70,  // 44: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	70,  // 45: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	71,  // 41: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	71,  // 42: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	71,  // 43: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	71,  // 44: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	71,  // 45: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
 	27,  // 46: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	66,  // 47: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	67,  // 47: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
 	7,   // 48: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	71,  // 49: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	71,  // 50: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	72,  // 49: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	72,  // 50: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
 	20,  // 51: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
 	18,  // 52: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	56,  // 53: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	57,  // 53: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
 	16,  // 54: reparto.v1.Task.after:type_name -> reparto.v1.After
 	19,  // 55: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
 	1,   // 56: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	70,  // 57: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	70,  // 58: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	71,  // 57: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	71,  // 58: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
 	7,   // 59: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
 	2,   // 60: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
 	26,  // 61: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	68,  // 62: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	69,  // 62: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
 	2,   // 63: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
 	26,  // 64: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
 	0,   // 65: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
 	33,  // 66: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
 	3,   // 67: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
 	0,   // 68: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	70,  // 69: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	70,  // 70: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	67,  // 71: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	71,  // 69: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	71,  // 70: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	68,  // 71: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
 	26,  // 72: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
 	26,  // 73: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
 	26,  // 74: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	33,  // 75: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 76: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 77: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 78: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	49,  // 79: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	70,  // 80: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 81: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	70,  // 82: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	68,  // 83: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	68,  // 84: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	70,  // 85: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	18,  // 86: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	19,  // 87: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	15,  // 88: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	68,  // 89: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	26,  // 90: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	26,  // 91: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	56,  // 92: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	4,   // 93: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	57,  // 94: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	26,  // 95: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	5,   // 96: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	8,   // 97: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	14,  // 98: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	23,  // 99: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	28,  // 100: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	30,  // 101: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	32,  // 102: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	35,  // 103: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	37,  // 104: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	39,  // 105: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	41,  // 106: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	43,  // 107: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	45,  // 108: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	47,  // 109: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	50,  // 110: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	52,  // 111: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	54,  // 112: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	58,  // 113: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	6,   // 114: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	10,  // 115: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	22,  // 116: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	24,  // 117: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	29,  // 118: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	31,  // 119: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	34,  // 120: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	36,  // 121: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	38,  // 122: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	40,  // 123: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	42,  // 124: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	44,  // 125: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	46,  // 126: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	48,  // 127: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	51,  // 128: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	53,  // 129: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	55,  // 130: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	59,  // 131: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	114, // [114:132] is the sub-list for method output_type
-	96,  // [96:114] is the sub-list for method input_type
-	96,  // [96:96] is the sub-list for extension type_name
-	96,  // [96:96] is the sub-list for extension extendee
-	0,   // [0:96] is the sub-list for field type_name
+	39,  // 75: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	33,  // 76: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 77: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 78: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	33,  // 79: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 80: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	50,  // 81: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	71,  // 82: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 83: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	71,  // 84: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	69,  // 85: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	69,  // 86: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	71,  // 87: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	18,  // 88: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	19,  // 89: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	15,  // 90: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	69,  // 91: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	26,  // 92: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	26,  // 93: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	57,  // 94: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	4,   // 95: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	58,  // 96: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	26,  // 97: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	5,   // 98: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	8,   // 99: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	14,  // 100: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	23,  // 101: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	28,  // 102: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	30,  // 103: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	32,  // 104: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	35,  // 105: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	37,  // 106: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	40,  // 107: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	42,  // 108: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	44,  // 109: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	46,  // 110: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	48,  // 111: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	51,  // 112: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	53,  // 113: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	55,  // 114: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	59,  // 115: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	6,   // 116: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	10,  // 117: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	22,  // 118: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	24,  // 119: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	29,  // 120: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	31,  // 121: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	34,  // 122: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	36,  // 123: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	38,  // 124: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	41,  // 125: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	43,  // 126: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	45,  // 127: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	47,  // 128: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	49,  // 129: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	52,  // 130: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	54,  // 131: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	56,  // 132: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	60,  // 133: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	116, // [116:134] is the sub-list for method output_type
+	98,  // [98:116] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -5649,7 +5802,7 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[10].OneofWrappers = []any{
 		(*EnqueueTask_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[52].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[53].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -5660,7 +5813,7 @@ func file_reparto_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

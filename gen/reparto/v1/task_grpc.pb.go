@@ -156,7 +156,8 @@ type TaskServiceClient interface {
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(ctx context.Context, in *RetryTaskRequest, opts ...grpc.CallOption) (*RetryTaskResponse, error)
 	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
-	// with TASK_NOT_FINISHED. A repeated call gets TASK_NOT_FOUND.
+	// with TASK_NOT_FINISHED, and so one that a dependent still needs. A repeated call gets
+	// TASK_NOT_FOUND.
 	DeleteTask(ctx context.Context, in *DeleteTaskRequest, opts ...grpc.CallOption) (*DeleteTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some
@@ -549,7 +550,8 @@ type TaskServiceServer interface {
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
 	RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error)
 	// DeleteTask deletes a task that has its outcome, as DeleteTasks does. It refuses any other
-	// with TASK_NOT_FINISHED. A repeated call gets TASK_NOT_FOUND.
+	// with TASK_NOT_FINISHED, and so one that a dependent still needs. A repeated call gets
+	// TASK_NOT_FOUND.
 	DeleteTask(context.Context, *DeleteTaskRequest) (*DeleteTaskResponse, error)
 	// CancelTasks cancels all enqueued tasks that a filter selects and that have no outcome
 	// yet. A call handles at most 10,000 tasks, the highest ids first, and returns after some

@@ -49,9 +49,18 @@ func (p *page) dryRun() (any, error) {
 	if n.ordered > 0 {
 		d.LeftOut = fmt.Sprintf(p.T["LeftOutOrdered"], p.number(n.ordered))
 	}
+	if n.left > 0 {
+		d.LeftOut = strings.TrimSpace(d.LeftOut + " " + fmt.Sprintf(p.T["LeftOutDependents"], p.number(n.left)))
+	}
+	if n.needed > 0 {
+		d.LeftOut = fmt.Sprintf(p.T["LeftOutNeeded"], p.number(n.needed))
+	}
 	switch do {
 	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
+		if n.dependents > 0 {
+			d.Confirm = fmt.Sprintf(p.T["RetryThemAndDependents"], p.number(n.dependents))
+		}
 	case "delete":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldDelete"], count), p.T["DeleteThem"]
 	default:
@@ -88,7 +97,7 @@ const (
 )
 
 // bulkCounts are the sums of the responses to a change of many tasks.
-type bulkCounts struct{ matched, changed, ordered int64 }
+type bulkCounts struct{ matched, changed, ordered, dependents, left, needed int64 }
 
 // bulk changes or counts all tasks that match, from the request's page on. If time was up before
 // all were found, rest is the page token for the others.
@@ -109,7 +118,7 @@ func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, 
 		}
 		switch do {
 		case "retry":
-			resp, err = p.tasks.RetryTasks(p.r.Context(), &pb.RetryTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
+			resp, err = p.retryTasks(&pb.RetryTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		case "delete":
 			resp, err = p.tasks.DeleteTasks(p.r.Context(), &pb.DeleteTasksRequest{Filter: selected, DryRun: dry, PageToken: token})
 		case "cancel":
@@ -123,6 +132,10 @@ func (p *page) bulk(do string, f *filter, dry bool) (n bulkCounts, rest string, 
 		n.matched, n.changed, token = n.matched+resp.GetMatched(), n.changed+resp.GetChanged(), resp.GetNextPageToken()
 		if retried, ok := resp.(*pb.RetryTasksResponse); ok {
 			n.ordered += retried.GetOrdered()
+			n.dependents, n.left = n.dependents+retried.GetDependents().GetRetried(), n.left+retried.GetDependents().GetLeft()
+		}
+		if deleted, ok := resp.(*pb.DeleteTasksResponse); ok {
+			n.needed += deleted.GetNeeded()
 		}
 		if token == "" || time.Since(start) > limit {
 			return n, token, nil

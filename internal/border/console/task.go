@@ -23,16 +23,17 @@ type taskData struct {
 	Cause                  *causeData
 	Graph                  *graphData
 	// Version changes with the state, and when an attempt or a dependency of a small graph ends.
-	Version  string
-	NoRetry  string
-	Stack    *named // a title and the stack
-	Progress progressData
-	Output   outputData
-	Facts    []fact
-	Attempts []attemptRow
-	Withheld bool
-	Contents []content
-	Commands []string
+	Version    string
+	Dependents bool // a retry includes some
+	NoRetry    string
+	Stack      *named // a title and the stack
+	Progress   progressData
+	Output     outputData
+	Facts      []fact
+	Attempts   []attemptRow
+	Withheld   bool
+	Contents   []content
+	Commands   []string
 }
 
 type fact struct {
@@ -70,6 +71,7 @@ func (p *page) task() (any, error) {
 	}
 	p.Title = p.T["Task"] + " " + t.TaskId
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
+	d.Dependents = d.Retry && p.hasCancelledDependents(t.TaskId)
 	if t.Failure != nil {
 		d.Failure, d.NoRetry = &named{cause(t.Failure.Reason, t.Failure.ErrorType), clean(t.Failure.Message)}, p.noRetry(t)
 	}

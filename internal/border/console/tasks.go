@@ -103,7 +103,7 @@ func (p *page) changeSelected() (next string, err error) {
 func (p *page) changeOne(id, do string) (err error) {
 	switch do {
 	case "retry":
-		_, err = p.tasks.RetryTask(p.r.Context(), &pb.RetryTaskRequest{TaskId: id})
+		err = p.retryTask(id)
 	case "cancel":
 		_, err = p.tasks.CancelTask(p.r.Context(), &pb.CancelTaskRequest{TaskId: id})
 	default:

@@ -74,7 +74,7 @@ var commonWords = map[string]text{
 	"KeyDebounceMax":    {"Longest wait of the debounce (default: ten periods)", "Espera máxima (por defecto: diez periodos)"},
 	"KeyDebounce":       {"Debounce: wait for a newer task of the key, such as 10s", "Espera por una tarea más nueva de la clave, como 10s"},
 	"Behind":            {"Behind the first", "Tras la primera"},
-	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order or a debounce: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden o una espera: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},
+	"LeftOutOrdered":    {"Tasks that are left out because their functions have an order or a debounce, or newer tasks have replaced them: %s. Retry them one by one, in the order in which they should run.", "Tareas que se omiten porque sus funciones tienen un orden o una espera: %s. Reinténtalas una por una, en el orden en que deben ejecutarse."},
 	"LimitsPerBalancer": {"Each of the %d balancers applies these limits to its own tasks. With the scope cluster, they hold for all together.", "Cada uno de los %d balanceadores aplica estos límites a sus propias tareas. Con el ámbito cluster, valen para todos juntos."},
 
 	// Graphs.
@@ -193,7 +193,7 @@ var commonWords = map[string]text{
 	"Enqueued":        {"Enqueued", "Encolada"},
 	"Attempts":        {"Attempts", "Intentos"},
 	"Message":         {"Message", "Mensaje"},
-	"RetrySelected":   {"Retry selected", "Reintentar las elegidas"},
+	"RetrySelected":   {"Retry selected, with dependents", "Reintentar las elegidas, con dependientes"},
 	"CancelSelected":  {"Cancel selected", "Cancelar las elegidas"},
 	"RetryAll":        {"Retry all that match …", "Reintentar todas las que coinciden …"},
 	"CancelAll":       {"Cancel all that match …", "Cancelar todas las que coinciden …"},

@@ -60,6 +60,7 @@ paths:
         - {name: reason, in: query, schema: {type: string}, description: "The reason of the failure."}
         - {name: error_type, in: query, schema: {type: string}, description: "The type of the handler's error; - for failures without one."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
+        - {name: after, in: query, schema: {type: string}, description: "Only the dependents of the task with this ID."}
         - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks. false is refused."}
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
         - {name: enqueued_before, in: query, schema: {type: string, format: date-time}, description: "Enqueued before this time."}
@@ -138,6 +139,9 @@ paths:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:
       summary: Run a failed, cancelled or expired task again.
+      description: If tasks were cancelled because of it, the answer has `dependents`, with the counts `retried` and `left`.
+      parameters:
+        - {name: include_dependents, in: query, schema: {type: boolean}, description: "Also retry the tasks that are cancelled because of this one."}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}

@@ -101,6 +101,7 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"error_type", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorType = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
 	{"waiting", setWaiting},
+	{"after", func(l *pb.ListTasksRequest, v string) error { l.Filter.After = v; return nil }},
 	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.EnqueuedFrom, withPlus(v))
 	}},

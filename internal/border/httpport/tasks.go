@@ -37,7 +37,7 @@ func (b *Border) plain() map[string]route {
 		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
 		"GET /v1/tasks/{id}/output":        {b.sendOutput, names{query: outputParameters}},
 		"POST /v1/tasks/{id}/cancel":       {handle: b.cancelTask},
-		"POST /v1/tasks/{id}/retry":        {handle: b.retryTask},
+		"POST /v1/tasks/{id}/retry":        {b.retryTask, names{query: []string{dependentsParameter.name}}},
 		"POST /v1/tasks/{id}/delete":       {handle: b.deleteTask},
 		"GET /v1/openapi.yaml":             {handle: describe},
 	}
@@ -166,12 +166,28 @@ func (b *Border) cancelTask(w http.ResponseWriter, r *http.Request) error {
 	return writeTask(w, http.StatusOK, resp.GetTask())
 }
 
+var dependentsParameter = option[pb.RetryTaskRequest]{"include_dependents", func(req *pb.RetryTaskRequest, v string) (err error) {
+	req.IncludeDependents, err = parse.Bool(v)
+	return err
+}}
+
 func (b *Border) retryTask(w http.ResponseWriter, r *http.Request) error {
-	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, &pb.RetryTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))})
+	req := &pb.RetryTaskRequest{TaskId: parse.FromSegment(r.PathValue("id"))}
+	if _, err := dependentsParameter.apply(req, r.URL.Query()[dependentsParameter.name]); err != nil {
+		return api.Invalid("query", dependentsParameter.name+": "+err.Error())
+	}
+	resp, err := do[*pb.RetryTaskResponse](r.Context(), b, r, pb.TaskService_RetryTask_FullMethodName, req)
 	if err != nil {
 		return err
 	}
-	return writeTask(w, http.StatusOK, resp.GetTask())
+	s, err := stateOf(resp.GetTask())
+	if err == nil && resp.GetDependents() != nil {
+		s.Dependents, err = protoNames.Marshal(resp.GetDependents())
+	}
+	if err == nil {
+		writeJSON(w, http.StatusOK, s)
+	}
+	return err
 }
 
 func (b *Border) deleteTask(w http.ResponseWriter, r *http.Request) error {
@@ -212,6 +228,8 @@ type taskState struct {
 	Done bool            `json:"done"`
 	Text *string         `json:"text,omitempty"`
 	Task json.RawMessage `json:"task"`
+	// Dependents is set only by a retry.
+	Dependents json.RawMessage `json:"dependents,omitempty"`
 }
 
 func stateOf(t *pb.Task) (taskState, error) {

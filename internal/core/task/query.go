@@ -28,6 +28,8 @@ type Query struct {
 	// EnqueuedFrom and EnqueuedBefore select tasks that were enqueued at or after the
 	// first time, and before the second.
 	EnqueuedFrom, EnqueuedBefore time.Time
+	// After selects the dependents of a task. Stores and Matches ignore it; the dispatcher asks the index.
+	After string
 	// Waiting selects tasks that wait for dependencies.
 	Waiting bool
 	// Metadata are pairs that the task must have; it may have others.

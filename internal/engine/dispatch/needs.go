@@ -65,14 +65,33 @@ func (d *Dispatcher) unneeded(ctx context.Context, page []task.Record, known *kn
 	return slices.DeleteFunc(page, func(r task.Record) bool { return needs[r.ID] != nil })
 }
 
+// Cancelled returns the tasks that are cancelled because of the given ones; see waits.Cancelled.
+func (d *Dispatcher) Cancelled(ctx context.Context, roots []task.Record, most int) ([]waits.Dependent, error) {
+	return waits.Cancelled(ctx, retained{d}, roots, most)
+}
+
+// listDependents is ListTasks for a query with After.
+func (d *Dispatcher) listDependents(ctx context.Context, q *task.Query) (page []task.Record, next string, err error) {
+	return waits.List(ctx, retained{d}, q, func(r *task.Record) (bool, error) {
+		if q.Worker == "" && len(q.Metadata) == 0 {
+			return q.Matches(r), nil
+		}
+		whole, err := d.get(ctx, r.ID)
+		return whole != nil && q.Matches(whole) && q.MatchesMetadata(whole.Metadata), err
+	})
+}
+
 func (r retained) Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error) {
+	if r.d.opt.Store == nil {
+		return nil, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
 	defer cancel()
 	edges, err := r.d.opt.Store.Dependents(ctx, q)
-	if err != nil {
+	if err != nil && !errors.Is(err, task.ErrNoEdges) {
 		return nil, &StoreError{err}
 	}
-	return edges, nil
+	return edges, err
 }
 
 func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, error) {

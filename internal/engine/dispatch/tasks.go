@@ -79,6 +79,9 @@ func (d *Dispatcher) ListTasks(ctx context.Context, q task.Query) (page []task.R
 	if d.opt.Store == nil {
 		return nil, "", nil
 	}
+	if q.After != "" {
+		return d.listDependents(ctx, &q)
+	}
 	d.mu.Lock()
 	q.KeptAt = d.state.KeptAt(d.now())
 	d.mu.Unlock()

@@ -1,6 +1,7 @@
 package waits
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -91,4 +92,62 @@ func inputsOf(ctx context.Context, from Reader, r *task.Record) ([]task.Input, e
 	notes, err := from.Notes(ctx, task.DependencyNotes(r.ID))
 	inputs, _ := task.ParseInputs(notes[r.ID], r.After().Count)
 	return inputs, err
+}
+
+// Cancelled returns up to most tasks that are cancelled because of the given ones, directly or through
+// others, each after one of its dependencies. The search passes tasks that were retried already.
+func Cancelled(ctx context.Context, from Index, roots []task.Record, most int) (found []Dependent, err error) {
+	owners, root := map[string]string{}, map[string]string{}
+	var level []string
+	for i := range roots {
+		owners[roots[i].ID], level = roots[i].Owner, append(level, roots[i].ID)
+	}
+	for len(level) > 0 && len(found) < most && err == nil {
+		ids := level
+		level = nil
+		err = eachDependent(ctx, from, ids, func(r *task.Record, edges []task.Edge) error {
+			_, reached := owners[r.ID]
+			passes := r.Cause() != nil || !r.After().Always && !task.RetryableStates.Has(r.State)
+			if !reached && passes && len(found) < most && owners[edges[0].Dependency] == r.Owner {
+				root[r.ID] = cmp.Or(root[edges[0].Dependency], edges[0].Dependency)
+				if owners[r.ID], level = r.Owner, append(level, r.ID); r.Cause() != nil {
+					found = append(found, Dependent{r, root[r.ID]})
+				}
+			}
+			return nil
+		})
+	}
+	return found, err
+}
+
+// Dependent is a task that Cancelled has found.
+type Dependent struct {
+	*task.Record
+	Root string // the ID of the task from which the search has reached it
+}
+
+// List returns a page of the dependents of q.After, as a store's List does for other queries. It reads
+// all of them. accept checks the conditions of q.
+func List(ctx context.Context, from Index, q *task.Query, accept func(*task.Record) (bool, error)) (page []task.Record, next string, err error) {
+	limit := max(q.Limit, 1)
+	trim := func() {
+		slices.SortFunc(page, func(a, b task.Record) int { return cmp.Compare(q.Order.Position(&b), q.Order.Position(&a)) })
+		if len(page) > limit {
+			page, next = page[:limit], q.Order.Position(&page[limit-1])
+		}
+	}
+	err = eachDependent(ctx, from, []string{q.After}, func(r *task.Record, _ []task.Edge) error {
+		if q.Before != "" && q.Order.Position(r) >= q.Before {
+			return nil
+		}
+		selected, err := accept(r)
+		if selected {
+			if page = append(page, *r); len(page) > 2*limit {
+				trim()
+			}
+		}
+		return err
+	})
+	trim()
+	return page, next, err
 }

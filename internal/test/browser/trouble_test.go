@@ -88,7 +88,7 @@ func TestOverview_RealTrouble_LeadsToTheLineThatFailed(t *testing.T) {
 	w.press("region=north east")
 	w.wants("invoice-45")
 	must(w, chromedp.Click(chromedp.CSS(`input[value="invoice-45"]`)))
-	w.press("Retry selected")
+	w.press("Retry selected, with dependents")
 	w.wants("Tasks queued again: 1.")
 	for _, path := range []string{"workers", "functions", "schedules", "function?name=invoice.send"} {
 		w.open(path)

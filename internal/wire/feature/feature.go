@@ -28,6 +28,7 @@ const (
 	KeepPaused
 	FunctionDefaults
 	DebounceMax
+	Dependents
 	ErrorTypes
 
 	end
@@ -68,6 +69,7 @@ var features = []Feature{
 	{"keep-paused", "keeping the pause of a schedule"},
 	{"function-defaults", "a default for the tasks of a function"},
 	{"debounce-max", "the longest wait of a debounce"},
+	{"dependents", "the dependents of a task"},
 	{"error-types", "a filter by the type of an error"},
 }
 

@@ -11,6 +11,7 @@ _OPTIONS = {
     "after": "the option after, or the condition waiting",
     "blobs": "a payload in the blob store",
     "callbacks": "the option on_finish",
+    "dependents": "the condition after, or the option include_dependents",
     "error-types": "the condition error_type",
     "failed-retention": "the option failed_retention",
     "keep-paused": "the option keep_paused",
@@ -41,6 +42,9 @@ def needed_by_request(request: object) -> tuple[str, ...]:
     if conditions := getattr(request, "filter", None):
         used |= {"after": conditions.waiting, "key-filter": conditions.key}
         used["error-types"] = conditions.error_type
+        used["dependents"] = conditions.after
+    if getattr(request, "include_dependents", False):
+        used["dependents"] = True
     if isinstance(request, pb.ListTasksRequest):
         used |= {"task-filters": request.HasField("filter"), "task-order": request.order}
     return tuple(feature for feature, value in used.items() if value)

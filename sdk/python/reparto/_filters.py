@@ -42,6 +42,8 @@ class TaskFilter(TypedDict, total=False):
     enqueued_before: datetime | None
     metadata: Mapping[str, str] | None
     """Pairs that the task has. This is the slowest condition: combine it with others."""
+    after: str | None
+    """Only the dependents of the task with this ID."""
     waiting: Literal[True] | None
     """Only tasks that wait for dependencies."""
 

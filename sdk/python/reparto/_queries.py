@@ -48,14 +48,19 @@ class _Queries(_Base):
         return info_of((await call("TaskService/CancelTask", request, pb.CancelTaskResponse)).task)
 
     @_keywords.checked
-    async def retry(self, id: str) -> TaskInfo:
+    async def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
         """Queue a failed, cancelled or expired task again, and return its state as `get` does.
+
+        Args:
+            include_dependents: Also retry the tasks that are cancelled because of this one, which
+                may then have been retried before.
 
         Raises:
             NoVerdict: With reason TASK_NOT_FINISHED if the task is in another state. That may
                 also mean that the call succeeded, but its first answer was lost.
         """
-        call, request = self._transport().call, pb.RetryTaskRequest(task_id=id)
+        call = self._transport().call
+        request = pb.RetryTaskRequest(task_id=id, include_dependents=include_dependents)
         return info_of((await call("TaskService/RetryTask", request, pb.RetryTaskResponse)).task)
 
     @_keywords.checked
@@ -173,10 +178,14 @@ class _Queries(_Base):
         return await self._bulk("CancelTasks", request, pb.CancelTasksResponse)
 
     async def retry_tasks(
-        self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]
+        self, *, dry_run: bool = False, include_dependents: bool = False, **filter: Unpack[TaskFilter]
     ) -> BulkResult:
         """Queue all failed, cancelled and expired tasks that match again; see `cancel_tasks`."""
-        request = pb.RetryTasksRequest(filter=_filters.message(filter, "dry_run"), dry_run=dry_run)
+        request = pb.RetryTasksRequest(
+            filter=_filters.message(filter, "dry_run", "include_dependents"),
+            dry_run=dry_run,
+            include_dependents=include_dependents,
+        )
         return await self._bulk("RetryTasks", request, pb.RetryTasksResponse)
 
     async def delete_tasks(
@@ -194,8 +203,11 @@ class _Queries(_Base):
         return _reports.failure_reasons_of(found)
 
     async def _bulk(self, call: str, request: Any, response: type[Any]) -> BulkResult:
-        matched = changed = ordered = 0
+        matched = changed = ordered = needed = retried = left = 0
         async for page in pages(self._transport, f"TaskService/{call}", request, response):
             matched, changed = matched + page.matched, changed + page.changed
             ordered += getattr(page, "ordered", 0)
-        return BulkResult(matched, changed, ordered)
+            needed += getattr(page, "needed", 0)
+            if isinstance(page, pb.RetryTasksResponse):
+                retried, left = retried + page.dependents.retried, left + page.dependents.left
+        return BulkResult(matched, changed, ordered, needed, retried, left)

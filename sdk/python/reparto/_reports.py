@@ -31,11 +31,17 @@ class BulkResult:
         changed: Those of them that the call has changed.
         ordered: Tasks that `retry_tasks` has left out, because their function keeps the tasks of
             a key in order. Retry these one by one.
+        needed: Tasks that `delete_tasks` has left out, because dependents still need them.
+        dependents: Tasks that were cancelled because of the retried ones, and were retried too.
+        dependents_left: Those that stay cancelled.
     """
 
     matched: int = 0
     changed: int = 0
     ordered: int = 0
+    needed: int = 0
+    dependents: int = 0
+    dependents_left: int = 0
 
 
 @dataclass(frozen=True)

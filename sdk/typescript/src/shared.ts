@@ -10,6 +10,7 @@ export type { Attempt, Result, TaskChange, TaskDetails, TaskInfo, TaskState } fr
 export type {
   After,
   BulkOptions,
+  RetryTaskOptions,
   CallOptions,
   EnqueueOptions,
   Filter,

@@ -16,6 +16,10 @@ export interface BulkResult {
   changed: number;
   /** The tasks that `retryTasks` left out, because their functions keep an order by key. Retry them one by one. */
   ordered: number;
+  /** The tasks that `deleteTasks` left out, because dependents still need them. Absent if there are none. */
+  needed?: number;
+  /** The tasks that were cancelled because of those that `retryTasks` retried. Absent if there are none. */
+  dependents?: { retried: number; left: number };
 }
 
 /** The failed tasks of one function, reason and type of error. */
@@ -41,6 +45,7 @@ export async function changeAll(
   method: "cancelTasks" | "retryTasks" | "deleteTasks",
   given: Filter,
   options: BulkOptions,
+  includeDependents = false,
 ): Promise<BulkResult> {
   checkNames.filter(given ?? null);
   checkNames.bulk(options);
@@ -49,16 +54,23 @@ export async function changeAll(
     if (value === "" || value === null)
       throw new TypeError(`invalid ${name} ${quote(value)}: it would select all tasks: leave it out`);
   const filter = filterOf(given);
-  const request = { filter, dryRun: !!options.dryRun, pageToken: "" };
-  const total = { matched: 0, changed: 0, ordered: 0 };
+  const request = { filter, dryRun: !!options.dryRun, includeDependents, pageToken: "" };
+  const total: BulkResult = { matched: 0, changed: 0, ordered: 0 };
   do {
     const page = await caller.call({ signal: options.signal, single: true }, async (call) => {
       await requireFilterFeatures(filter, caller);
+      if (includeDependents) await caller.require("dependents", "the option includeDependents");
       return caller.tasks[method](request, call);
     });
     total.matched += Number(page.matched);
     total.changed += Number(page.changed);
     if ("ordered" in page) total.ordered += Number(page.ordered);
+    if ("needed" in page && page.needed) total.needed = (total.needed ?? 0) + Number(page.needed);
+    if ("dependents" in page && page.dependents) {
+      total.dependents ??= { retried: 0, left: 0 };
+      total.dependents.retried += Number(page.dependents.retried);
+      total.dependents.left += Number(page.dependents.left);
+    }
     request.pageToken = page.nextPageToken;
   } while (request.pageToken);
   return total;

@@ -18,6 +18,7 @@ import { listOf } from "./list.js";
 import { checkNames } from "./names.js";
 import type {
   BulkOptions,
+  RetryTaskOptions,
   CallOptions,
   EnqueueOptions,
   Filter,
@@ -279,8 +280,10 @@ export class Client {
   }
 
   /** Queues a failed, cancelled or expired task again. For any other it rejects with TASK_NOT_FINISHED. */
-  retry(id: string, options: CallOptions = {}): Promise<TaskInfo> {
-    return this.#change("retryTask", id, options);
+  async retry(id: string, options: RetryTaskOptions = {}): Promise<TaskInfo> {
+    if (options?.includeDependents === undefined) return this.#change("retryTask", id, options);
+    const { includeDependents, ...rest } = options;
+    return this.#change("retryTask", id, rest, includeDependents);
   }
 
   /**
@@ -304,8 +307,11 @@ export class Client {
   }
 
   /** Queues all failed, cancelled and expired tasks again that the filter selects. */
-  retryTasks(filter: Filter, options: BulkOptions = {}): Promise<BulkResult> {
-    return changeAll(this.#caller, "retryTasks", filter, options);
+  async retryTasks(filter: Filter, options: BulkOptions & RetryTaskOptions = {}): Promise<BulkResult> {
+    if (options?.includeDependents === undefined)
+      return changeAll(this.#caller, "retryTasks", filter, options);
+    const { includeDependents, ...rest } = options;
+    return changeAll(this.#caller, "retryTasks", filter, rest, includeDependents);
   }
 
   /** Deletes all finished tasks that the filter selects. */
@@ -361,12 +367,20 @@ export class Client {
     return tracedEnqueue(tracing, tasks, send);
   }
 
-  async #change(method: "cancelTask" | "retryTask", id: string, options: CallOptions) {
+  async #change(
+    method: "cancelTask" | "retryTask",
+    id: string,
+    options: CallOptions,
+    includeDependents = false,
+  ) {
     checkNames[method === "retryTask" ? "retry" : "call"](options, this.#logger);
-    const request = { taskId: string("id", id) };
+    const request = { taskId: string("id", id), includeDependents };
     const { task } = await this.#caller.call<{ task?: Task }>(
       { taskId: id, signal: options.signal, single: method === "retryTask" },
-      (call) => this.#caller.tasks[method](request, call),
+      async (call) => {
+        if (includeDependents) await this.#caller.require("dependents", "the option includeDependents");
+        return this.#caller.tasks[method](request, call);
+      },
     );
     return infoOf(task!);
   }

@@ -10,7 +10,8 @@ import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
   const { state, waiting, metadata } = filter;
-  const text = (name: "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix") =>
+  type Text = "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after";
+  const text = (name: Text) =>
     string(name, filter[name] === undefined ? "" : filter[name], 1024);
   if (waiting !== undefined && waiting !== true)
     throw new TypeError(`invalid waiting ${quote(waiting)}: pass true, or leave it out`);
@@ -27,6 +28,7 @@ export function filterOf(filter: Filter): TaskFilter {
     enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),
     metadata: strings("metadata", metadata),
     waiting,
+    after: text("after"),
   });
 }
 
@@ -35,6 +37,7 @@ export async function requireFilterFeatures(filter: TaskFilter, caller: Caller):
   const { key, waiting, owner, workerId, reason, idPrefix, enqueuedFrom, enqueuedBefore, metadata } = filter;
   if (key) await caller.require("key-filter", "the option key");
   if (filter.errorType) await caller.require("error-types", "the option errorType");
+  if (filter.after) await caller.require("dependents", "the option after");
   if (waiting) await caller.require("after", "the option waiting");
   const hasMetadata = Object.keys(metadata).length > 0;
   if (owner || workerId || reason || idPrefix || enqueuedFrom || enqueuedBefore || hasMetadata)

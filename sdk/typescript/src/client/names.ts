@@ -118,6 +118,7 @@ const FILTER: Names<Filter> = {
   enqueuedBefore: true,
   metadata: true,
   waiting: true,
+  after: true,
 };
 
 const SECOND = "pass it in the second argument";

@@ -167,6 +167,8 @@ export interface Filter {
   metadata?: Record<string, string>;
   /** Only tasks that wait for dependencies. */
   waiting?: true;
+  /** Only the dependents of the task with this ID. */
+  after?: string;
 }
 
 export interface ListOptions extends CallOptions, Filter {
@@ -179,6 +181,11 @@ export interface ListOptions extends CallOptions, Filter {
 export interface BulkOptions extends CallOptions {
   /** Only count the tasks. Default: false. */
   dryRun?: boolean;
+}
+
+export interface RetryTaskOptions extends CallOptions {
+  /** Also retry the tasks that are cancelled because of the retried ones. Default: false. */
+  includeDependents?: boolean;
 }
 
 export interface WatchAllOptions extends CallOptions {

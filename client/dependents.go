@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// RetryOptions are options of RetryTaskWith.
+type RetryOptions struct {
+	// Dependents also retries the tasks that are cancelled because of this one, directly or through
+	// others. The task itself may then have been retried before.
+	Dependents bool
+}
+
+// Dependents counts the tasks that were cancelled with DEPENDENCY_FAILED because of retried ones.
+type Dependents struct {
+	Retried int64 `json:"retried"`
+	// Left is how many stay cancelled. If Incomplete is set, there may be more.
+	Left       int64 `json:"left"`
+	Incomplete bool  `json:"incomplete,omitzero"`
+	// ContinueIDs names tasks whose retry with RetryOptions.Dependents continues with those that are
+	// left, or says why it can't. Each call to the balancer adds up to 100.
+	ContinueIDs []string `json:"continue_task_ids,omitempty"`
+}
+
+// RetryTaskWith is RetryTask with options. It also counts the task's dependents; nil if none was cancelled.
+func (c *Client) RetryTaskWith(ctx context.Context, id string, o RetryOptions) (TaskInfo, *Dependents, error) {
+	resp, err := callWithRetry(ctx, c, id, c.tasks.RetryTask, &pb.RetryTaskRequest{TaskId: id, IncludeDependents: o.Dependents})
+	return infoOf(resp.GetTask()), addDependents(nil, resp.GetDependents()), err
+}
+
+// addDependents adds the counts of a response to sum, which may be nil.
+func addDependents(sum *Dependents, more *pb.RetriedDependents) *Dependents {
+	if more == nil {
+		return sum
+	}
+	if sum == nil {
+		sum = &Dependents{}
+	}
+	sum.Retried, sum.Left = sum.Retried+more.GetRetried(), sum.Left+more.GetLeft()
+	sum.Incomplete, sum.ContinueIDs = sum.Incomplete || more.GetIncomplete(), append(sum.ContinueIDs, more.GetContinueTaskIds()...)
+	return sum
+}

@@ -1,0 +1,117 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
+)
+
+const (
+	maxDependents  = 50_000 // that one call retries or counts
+	maxContinueIDs = 100
+	// maxCountTime is how long a retry that does not include the dependents looks for them.
+	maxCountTime = 2 * time.Second
+)
+
+// mayInclude returns an error if the dependents must be retried, and the store can't find any. It asks
+// for those of the task with this ID.
+func (r *retrier) mayInclude(ctx context.Context, id string) error {
+	if !r.include {
+		return nil
+	}
+	_, err := r.backend.Cancelled(ctx, []task.Record{{Task: task.Task{ID: id}}}, 1)
+	return err
+}
+
+// dependents retries or counts the tasks that are cancelled because of the retried ones, except those
+// that the call has selected itself. It returns nil if there are none.
+func (r *retrier) dependents(ctx context.Context, selected func(*task.Record) bool) (*pb.RetriedDependents, error) {
+	found, whole, err := r.findDependents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.DeleteFunc(found, func(d waits.Dependent) bool { return r.did(d.ID) || selected(d.Record) })
+	if len(found) == 0 && whole {
+		return nil, nil
+	}
+	if r.include {
+		if err := r.retryDependents(ctx, found); err != nil {
+			return nil, err
+		}
+	}
+	to := &pb.RetriedDependents{Incomplete: !whole}
+	continueWith := func(id string) {
+		if len(to.ContinueTaskIds) < maxContinueIDs && !slices.Contains(to.ContinueTaskIds, id) {
+			to.ContinueTaskIds = append(to.ContinueTaskIds, id)
+		}
+	}
+	for _, d := range found {
+		switch {
+		case r.did(d.ID):
+			if to.Retried++; !whole {
+				continueWith(d.Root)
+			}
+		case r.include:
+			to.Left++
+			continueWith(d.ID)
+		default:
+			to.Left++
+			continueWith(d.Root)
+		}
+	}
+	return to, nil
+}
+
+// findDependents returns the cancelled dependents of the retried tasks, and whether these are all. A
+// search that only counts does not fail the retry, which has happened.
+func (r *retrier) findDependents(ctx context.Context) (found []waits.Dependent, whole bool, err error) {
+	var roots []task.Record
+	r.done.Range(func(id, owner any) bool {
+		roots = append(roots, task.Record{Task: task.Task{ID: id.(string), Owner: owner.(string)}})
+		return true
+	})
+	if !r.include {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxCountTime)
+		defer cancel()
+	}
+	found, err = r.backend.Cancelled(ctx, roots, maxDependents)
+	if whole = err == nil && len(found) < maxDependents; !r.include {
+		err = nil
+	}
+	return found, whole, err
+}
+
+// retryDependents retries those of the tasks that may be retried as a part of a graph. Tasks with a strict
+// order get their places as they were enqueued.
+func (r *retrier) retryDependents(ctx context.Context, found []waits.Dependent) error {
+	var tasks []task.Record
+	step := maxChanging
+	for _, d := range found {
+		strict, err := r.mayRetry(ctx, d.Record)
+		if err != nil {
+			continue // it is counted as left
+		}
+		if tasks = append(tasks, *d.Record); strict {
+			step = 1
+		}
+		if r.dry {
+			r.note(d.Record)
+		}
+	}
+	if r.dry {
+		return nil
+	}
+	slices.SortStableFunc(tasks, func(a, b task.Record) int { return cmp.Or(a.Enqueued.Compare(b.Enqueued), cmp.Compare(a.Seq, b.Seq)) })
+	for some := range slices.Chunk(tasks, step) {
+		if err := new(bulk).change(ctx, some, r.listed); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package console
+
+import (
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// A retry in the console includes the dependents. While the store has no index of them, that is refused
+// before anything has changed, and the console retries the tasks alone.
+
+func (p *page) retryTask(id string) error {
+	req := &pb.RetryTaskRequest{TaskId: id, IncludeDependents: p.hasCancelledDependents(id)}
+	_, err := p.tasks.RetryTask(p.r.Context(), req)
+	return err
+}
+
+func (p *page) retryTasks(req *pb.RetryTasksRequest) (*pb.RetryTasksResponse, error) {
+	req.IncludeDependents = true
+	resp, err := p.tasks.RetryTasks(p.r.Context(), req)
+	if status.Code(err) == codes.FailedPrecondition {
+		req.IncludeDependents = false
+		return p.tasks.RetryTasks(p.r.Context(), req)
+	}
+	return resp, err
+}
+
+// hasCancelledDependents reports whether a task is known to have a dependent that is cancelled.
+func (p *page) hasCancelledDependents(id string) bool {
+	filter := &pb.TaskFilter{After: id, State: pb.TaskState_TASK_STATE_CANCELLED}
+	resp, _ := p.tasks.ListTasks(p.r.Context(), &pb.ListTasksRequest{Filter: filter, PageSize: 1})
+	return len(resp.GetTasks()) > 0
+}

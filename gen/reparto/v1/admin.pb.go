@@ -142,8 +142,8 @@ const (
 	// If a limit would make the task wait, it is refused with RESOURCE_EXHAUSTED ·
 	// RATE_LIMITED. Delayed tasks and further attempts wait.
 	OnLimit_ON_LIMIT_REFUSE OnLimit = 1
-	// The task waits, and older queued tasks of its key are CANCELLED with the reason
-	// SUPERSEDED. A submitted task does not replace enqueued ones.
+	// The task waits, and older waiting tasks of its key are CANCELLED with the reason
+	// SUPERSEDED. A submitted task does not replace enqueued ones, but starts after their end.
 	OnLimit_ON_LIMIT_KEEP_LATEST OnLimit = 2
 	// The task waits. Responses have ON_LIMIT_UNSPECIFIED instead.
 	OnLimit_ON_LIMIT_WAIT OnLimit = 3
@@ -1534,8 +1534,8 @@ type FunctionLimits struct {
 	// ON_LIMIT_KEEP_LATEST. With either, one task of a key runs at a time.
 	KeyOrder KeyOrder `protobuf:"varint,9,opt,name=key_order,json=keyOrder,proto3,enum=reparto.v1.KeyOrder" json:"key_order,omitempty"`
 	// 1 ms to 24 h. A new task is due after this time. Once it is stored, the tasks of its key that
-	// have never started are CANCELLED with the reason SUPERSEDED. It is due at most ten such
-	// periods after the first of those that it replaces was enqueued.
+	// have never started are CANCELLED with the reason SUPERSEDED. It is due at most
+	// `key_debounce_max` after the first of those that it replaces was enqueued.
 	KeyDebounce *durationpb.Duration `protobuf:"bytes,10,opt,name=key_debounce,json=keyDebounce,proto3" json:"key_debounce,omitempty"`
 	// At most 100 each. They replace `key_max_running` and `key_rate` for some keys.
 	KeyMaxRunningFor []*KeyMaxRunning `protobuf:"bytes,11,rep,name=key_max_running_for,json=keyMaxRunningFor,proto3" json:"key_max_running_for,omitempty"`
@@ -1545,8 +1545,11 @@ type FunctionLimits struct {
 	DefaultMaxAttempts    int32                `protobuf:"varint,13,opt,name=default_max_attempts,json=defaultMaxAttempts,proto3" json:"default_max_attempts,omitempty"`
 	DefaultAttemptTimeout *durationpb.Duration `protobuf:"bytes,14,opt,name=default_attempt_timeout,json=defaultAttemptTimeout,proto3" json:"default_attempt_timeout,omitempty"`
 	DefaultRetention      *durationpb.Duration `protobuf:"bytes,15,opt,name=default_retention,json=defaultRetention,proto3" json:"default_retention,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// The longest wait of a key with `key_debounce`: from that period to 240 h. 0 or absent: ten
+	// periods. It needs the feature `debounce-max`.
+	KeyDebounceMax *durationpb.Duration `protobuf:"bytes,16,opt,name=key_debounce_max,json=keyDebounceMax,proto3" json:"key_debounce_max,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FunctionLimits) Reset() {
@@ -1680,6 +1683,13 @@ func (x *FunctionLimits) GetDefaultAttemptTimeout() *durationpb.Duration {
 func (x *FunctionLimits) GetDefaultRetention() *durationpb.Duration {
 	if x != nil {
 		return x.DefaultRetention
+	}
+	return nil
+}
+
+func (x *FunctionLimits) GetKeyDebounceMax() *durationpb.Duration {
+	if x != nil {
+		return x.KeyDebounceMax
 	}
 	return nil
 }
@@ -2962,6 +2972,7 @@ type GetServerInfoResponse struct {
 	//	cluster-limits  `scope`, `key_order` and `key_debounce` of FunctionLimits
 	//	cluster-views   `cluster` of ListWorkers, ListKeys and ListTextPeers; it depends only on
 	//	                the balancer that answers
+	//	debounce-max    FunctionLimits.key_debounce_max
 	//	dependents      TaskFilter.after, include_dependents
 	//	error-types     TaskFilter.error_type
 	//	extended-cron   L, #, ? and full names in Schedule.cron
@@ -4166,7 +4177,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\"7\n" +
 	"\x16ResumeFunctionResponse\x12\x1d\n" +
 	"\n" +
-	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xa5\x06\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xea\x06\n" +
 	"\x0eFunctionLimits\x12\x1f\n" +
 	"\vmax_running\x18\x01 \x01(\x05R\n" +
 	"maxRunning\x12$\n" +
@@ -4186,7 +4197,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"keyRateFor\x120\n" +
 	"\x14default_max_attempts\x18\r \x01(\x05R\x12defaultMaxAttempts\x12Q\n" +
 	"\x17default_attempt_timeout\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x15defaultAttemptTimeout\x12F\n" +
-	"\x11default_retention\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x10defaultRetention\"J\n" +
+	"\x11default_retention\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x10defaultRetention\x12C\n" +
+	"\x10key_debounce_max\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x0ekeyDebounceMax\"J\n" +
 	"\rKeyMaxRunning\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x1f\n" +
 	"\vmax_running\x18\x02 \x01(\x05R\n" +
@@ -4517,75 +4529,76 @@ var file_reparto_v1_admin_proto_depIdxs = []int32{
 	21, // 26: reparto.v1.FunctionLimits.key_rate_for:type_name -> reparto.v1.KeyRate
 	55, // 27: reparto.v1.FunctionLimits.default_attempt_timeout:type_name -> google.protobuf.Duration
 	55, // 28: reparto.v1.FunctionLimits.default_retention:type_name -> google.protobuf.Duration
-	22, // 29: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
-	55, // 30: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
-	19, // 31: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
-	19, // 32: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
-	30, // 33: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
-	5,  // 34: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
-	55, // 35: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
-	55, // 36: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
-	5,  // 37: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
-	37, // 38: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
-	5,  // 39: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
-	4,  // 40: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
-	55, // 41: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
-	55, // 42: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
-	37, // 43: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
-	55, // 44: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
-	43, // 45: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
-	56, // 46: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
-	47, // 47: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
-	5,  // 48: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
-	42, // 49: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
-	55, // 50: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
-	55, // 51: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
-	55, // 52: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
-	55, // 53: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
-	55, // 54: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
-	46, // 55: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
-	47, // 56: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
-	50, // 57: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
-	55, // 58: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
-	52, // 59: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
-	51, // 60: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
-	54, // 61: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
-	55, // 62: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
-	55, // 63: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
-	57, // 64: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
-	6,  // 65: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
-	11, // 66: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
-	40, // 67: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
-	15, // 68: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
-	17, // 69: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
-	24, // 70: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
-	26, // 71: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
-	28, // 72: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
-	31, // 73: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
-	33, // 74: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
-	48, // 75: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
-	44, // 76: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
-	35, // 77: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
-	38, // 78: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
-	7,  // 79: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
-	12, // 80: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
-	41, // 81: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
-	16, // 82: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
-	18, // 83: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
-	25, // 84: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
-	27, // 85: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
-	29, // 86: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
-	32, // 87: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
-	34, // 88: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
-	49, // 89: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
-	45, // 90: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
-	36, // 91: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
-	39, // 92: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
-	79, // [79:93] is the sub-list for method output_type
-	65, // [65:79] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	64, // [64:65] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	55, // 29: reparto.v1.FunctionLimits.key_debounce_max:type_name -> google.protobuf.Duration
+	22, // 30: reparto.v1.KeyRate.rate:type_name -> reparto.v1.Rate
+	55, // 31: reparto.v1.Rate.per:type_name -> google.protobuf.Duration
+	19, // 32: reparto.v1.SetFunctionLimitsRequest.limits:type_name -> reparto.v1.FunctionLimits
+	19, // 33: reparto.v1.GetFunctionLimitsResponse.limits:type_name -> reparto.v1.FunctionLimits
+	30, // 34: reparto.v1.ListKeysResponse.keys:type_name -> reparto.v1.Key
+	5,  // 35: reparto.v1.ListKeysResponse.coverage:type_name -> reparto.v1.Coverage
+	55, // 36: reparto.v1.Key.next_token_in:type_name -> google.protobuf.Duration
+	55, // 37: reparto.v1.Key.oldest_age:type_name -> google.protobuf.Duration
+	5,  // 38: reparto.v1.DrainWorkerResponse.coverage:type_name -> reparto.v1.Coverage
+	37, // 39: reparto.v1.ListTextPeersResponse.text_peers:type_name -> reparto.v1.TextPeer
+	5,  // 40: reparto.v1.ListTextPeersResponse.coverage:type_name -> reparto.v1.Coverage
+	4,  // 41: reparto.v1.TextPeer.kind:type_name -> reparto.v1.TextPeerKind
+	55, // 42: reparto.v1.TextPeer.first_seen_ago:type_name -> google.protobuf.Duration
+	55, // 43: reparto.v1.TextPeer.last_seen_ago:type_name -> google.protobuf.Duration
+	37, // 44: reparto.v1.ReportTextPeersRequest.text_peers:type_name -> reparto.v1.TextPeer
+	55, // 45: reparto.v1.GetServerInfoResponse.uptime:type_name -> google.protobuf.Duration
+	43, // 46: reparto.v1.GetServerInfoResponse.limits:type_name -> reparto.v1.ServerLimits
+	56, // 47: reparto.v1.GetServerInfoResponse.time:type_name -> google.protobuf.Timestamp
+	47, // 48: reparto.v1.GetServerInfoResponse.caller:type_name -> reparto.v1.Principal
+	5,  // 49: reparto.v1.GetServerInfoResponse.coverage:type_name -> reparto.v1.Coverage
+	42, // 50: reparto.v1.GetServerInfoResponse.stalls:type_name -> reparto.v1.Stall
+	55, // 51: reparto.v1.Stall.stalled_for:type_name -> google.protobuf.Duration
+	55, // 52: reparto.v1.ServerLimits.default_timeout:type_name -> google.protobuf.Duration
+	55, // 53: reparto.v1.ServerLimits.max_timeout:type_name -> google.protobuf.Duration
+	55, // 54: reparto.v1.ServerLimits.heartbeat_interval:type_name -> google.protobuf.Duration
+	55, // 55: reparto.v1.ServerLimits.reconnect_window:type_name -> google.protobuf.Duration
+	46, // 56: reparto.v1.GetSettingsResponse.settings:type_name -> reparto.v1.Setting
+	47, // 57: reparto.v1.GetSettingsResponse.principals:type_name -> reparto.v1.Principal
+	50, // 58: reparto.v1.ListNodesResponse.nodes:type_name -> reparto.v1.Node
+	55, // 59: reparto.v1.Node.last_beat_ago:type_name -> google.protobuf.Duration
+	52, // 60: reparto.v1.Node.journals:type_name -> reparto.v1.Journal
+	51, // 61: reparto.v1.Node.link:type_name -> reparto.v1.NodeLink
+	54, // 62: reparto.v1.NodeLink.free_slots:type_name -> reparto.v1.NodeLink.FreeSlotsEntry
+	55, // 63: reparto.v1.NodeLink.round_trip:type_name -> google.protobuf.Duration
+	55, // 64: reparto.v1.NodeLink.last_heard_ago:type_name -> google.protobuf.Duration
+	57, // 65: reparto.v1.admin_right:extendee -> google.protobuf.MethodOptions
+	6,  // 66: reparto.v1.AdminService.ListWorkers:input_type -> reparto.v1.ListWorkersRequest
+	11, // 67: reparto.v1.AdminService.ListFunctions:input_type -> reparto.v1.ListFunctionsRequest
+	40, // 68: reparto.v1.AdminService.GetServerInfo:input_type -> reparto.v1.GetServerInfoRequest
+	15, // 69: reparto.v1.AdminService.PauseFunction:input_type -> reparto.v1.PauseFunctionRequest
+	17, // 70: reparto.v1.AdminService.ResumeFunction:input_type -> reparto.v1.ResumeFunctionRequest
+	24, // 71: reparto.v1.AdminService.SetFunctionLimits:input_type -> reparto.v1.SetFunctionLimitsRequest
+	26, // 72: reparto.v1.AdminService.GetFunctionLimits:input_type -> reparto.v1.GetFunctionLimitsRequest
+	28, // 73: reparto.v1.AdminService.ListKeys:input_type -> reparto.v1.ListKeysRequest
+	31, // 74: reparto.v1.AdminService.DrainWorker:input_type -> reparto.v1.DrainWorkerRequest
+	33, // 75: reparto.v1.AdminService.CreateCheckpoint:input_type -> reparto.v1.CreateCheckpointRequest
+	48, // 76: reparto.v1.AdminService.ListNodes:input_type -> reparto.v1.ListNodesRequest
+	44, // 77: reparto.v1.AdminService.GetSettings:input_type -> reparto.v1.GetSettingsRequest
+	35, // 78: reparto.v1.AdminService.ListTextPeers:input_type -> reparto.v1.ListTextPeersRequest
+	38, // 79: reparto.v1.AdminService.ReportTextPeers:input_type -> reparto.v1.ReportTextPeersRequest
+	7,  // 80: reparto.v1.AdminService.ListWorkers:output_type -> reparto.v1.ListWorkersResponse
+	12, // 81: reparto.v1.AdminService.ListFunctions:output_type -> reparto.v1.ListFunctionsResponse
+	41, // 82: reparto.v1.AdminService.GetServerInfo:output_type -> reparto.v1.GetServerInfoResponse
+	16, // 83: reparto.v1.AdminService.PauseFunction:output_type -> reparto.v1.PauseFunctionResponse
+	18, // 84: reparto.v1.AdminService.ResumeFunction:output_type -> reparto.v1.ResumeFunctionResponse
+	25, // 85: reparto.v1.AdminService.SetFunctionLimits:output_type -> reparto.v1.SetFunctionLimitsResponse
+	27, // 86: reparto.v1.AdminService.GetFunctionLimits:output_type -> reparto.v1.GetFunctionLimitsResponse
+	29, // 87: reparto.v1.AdminService.ListKeys:output_type -> reparto.v1.ListKeysResponse
+	32, // 88: reparto.v1.AdminService.DrainWorker:output_type -> reparto.v1.DrainWorkerResponse
+	34, // 89: reparto.v1.AdminService.CreateCheckpoint:output_type -> reparto.v1.CreateCheckpointResponse
+	49, // 90: reparto.v1.AdminService.ListNodes:output_type -> reparto.v1.ListNodesResponse
+	45, // 91: reparto.v1.AdminService.GetSettings:output_type -> reparto.v1.GetSettingsResponse
+	36, // 92: reparto.v1.AdminService.ListTextPeers:output_type -> reparto.v1.ListTextPeersResponse
+	39, // 93: reparto.v1.AdminService.ReportTextPeers:output_type -> reparto.v1.ReportTextPeersResponse
+	80, // [80:94] is the sub-list for method output_type
+	66, // [66:80] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	65, // [65:66] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_admin_proto_init() }

@@ -148,6 +148,10 @@ func (s *sharedStore) Notes(ctx context.Context, q task.NoteQuery) (map[string][
 	return call(ctx, s, func() (map[string][]task.Note, error) { return s.Store.Notes(ctx, q) })
 }
 
+func (s *sharedStore) Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error) {
+	return call(ctx, s, func() ([]task.Edge, error) { return s.Store.Dependents(ctx, q) })
+}
+
 func (s *sharedStore) Contents(ctx context.Context, ids []string, maxBytes int) ([]task.Content, error) {
 	return call(ctx, s, func() ([]task.Content, error) { return s.Store.Contents(ctx, ids, maxBytes) })
 }

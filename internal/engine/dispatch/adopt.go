@@ -30,8 +30,10 @@ func (e *SharedIDError) Error() string {
 // It returns how many tasks were adopted. After a *StoreError or a *SharedIDError, Adopt must be
 // called again; it then adds only the missing ones.
 func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err error) {
-	d.rotation.adopting.Lock()
-	defer d.rotation.adopting.Unlock()
+	if err := d.rotation.adopting.Acquire(ctx, 1); err != nil {
+		return 0, &StoreError{err}
+	}
+	defer d.rotation.adopting.Release(1)
 	d.mu.Lock()
 	began := d.now()
 	adoption := d.state.Adopt(began.Add(d.opt.ClaimWindow))

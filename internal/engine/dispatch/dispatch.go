@@ -99,7 +99,7 @@ func Open(o Options) (*Dispatcher, error) {
 		committer: newCommitter(&o),
 		reader:    newReader(),
 		cold:      coldReader{wanted: make(chan struct{}, 1)},
-		rotation:  rotation{wanted: make(chan struct{}, 1)},
+		rotation:  newRotation(),
 		foreign:   foreignResults{ready: make(chan struct{}, 1)},
 		homes:     newHomes(),
 		trails:    newTrails(o.Tracer),

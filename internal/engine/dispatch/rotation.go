@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
@@ -15,9 +16,13 @@ import (
 // rotation runs the rounds for the tasks that an adoption has left in the store; see
 // balance.State.BeginRound.
 type rotation struct {
-	// adopting is held during an adoption or a round, of which the state has one at a time.
-	adopting sync.Mutex
+	// adopting is acquired for an adoption or a round, of which the state has one at a time.
+	adopting *semaphore.Weighted
 	wanted   chan struct{} // wakes runRotation
+}
+
+func newRotation() rotation {
+	return rotation{adopting: semaphore.NewWeighted(1), wanted: make(chan struct{}, 1)}
 }
 
 const (
@@ -77,8 +82,10 @@ func (d *Dispatcher) reportLeftOut(left int, err error) {
 
 // rotate runs one round, and returns how many tasks are still left out.
 func (d *Dispatcher) rotate(ctx context.Context) (left int, err error) {
-	d.rotation.adopting.Lock()
-	defer d.rotation.adopting.Unlock()
+	if err := d.rotation.adopting.Acquire(ctx, 1); err != nil {
+		return 0, err
+	}
+	defer d.rotation.adopting.Release(1)
 	d.mu.Lock()
 	round, journals := d.state.BeginRound(d.now()), slices.Sorted(maps.Keys(d.homes.loaded))
 	l, since := loading{}, d.writeFailures()

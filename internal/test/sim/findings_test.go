@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"reparto/internal/engine/link"
 )
 
 // A promise is a line of docs/start/promises.md, or another rule that a world checks.
@@ -135,9 +137,16 @@ func (f *findings) givenUp(a *attempt) moment {
 	return first
 }
 
-// stale reports whether an attempt may have been given up before it started, too recently for its
-// worker to know.
+// stale reports whether an attempt may have been given up before it started.
 func (f *findings) stale(a *attempt) bool { return f.givenUp(a) <= a.from }
+
+// unaware returns how long after an attempt was given up its worker may still not know that.
+func (f *findings) unaware() time.Duration {
+	if f.plan.Link { // a peer holds a task for this long after its owner has fallen silent
+		return f.plan.silence() + f.plan.tolerance() + link.DefaultGrace
+	}
+	return f.plan.silence() + f.plan.tolerance()
+}
 
 // lastOutcome returns the latest sight of the task with an outcome.
 func (s *story) lastOutcome() (sight, bool) {

@@ -47,7 +47,8 @@ type action struct {
 // reaches reports whether the action may have changed a task.
 func (a *action) reaches(s *story) bool {
 	if a.named == nil {
-		return a.batch == s.batch
+		succeeded := func(o *attempt) bool { return o.result != "" && o.to < a.to }
+		return a.batch == s.batch && (a.kind != deleteAll || slices.ContainsFunc(s.attempts, succeeded))
 	}
 	return a.named == s || a.kind == retryOne && a.named.needs(s)
 }
@@ -80,7 +81,7 @@ type limitChange struct {
 // operate acts until ctx ends, one action at a time.
 func (w *world) operate(ctx context.Context) {
 	d := diceOf(w.plan.Seed, "operator")
-	apart := pick(d, 2*time.Second, 6*time.Second)
+	apart := pick(d, time.Second, 2*time.Second, 6*time.Second)
 	for n := 0; len(w.plan.Actions) > 0 && sleep(ctx, d.between(0, apart)); n++ {
 		kind, own := pick(d, w.plan.Actions...), diceOf(w.plan.Seed, fmt.Sprint("action ", n))
 		call, cancel := context.WithTimeout(w.ctx, callLimit)
@@ -98,11 +99,12 @@ func (w *world) operate(ctx context.Context) {
 	}
 }
 
-// choose returns a task for which the action makes sense, by what was last seen of it; or nil.
+// choose returns a task for which the action makes sense, by what was last seen of it; or nil. Like a
+// person, it prefers what is new, the batch of its last action, and handlers that a fault has met.
 func (h *history) choose(kind actionKind, d dice) *story {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var fit, running []*story
+	var fit []*story
 	for _, s := range h.stories {
 		var last sight
 		if n := len(s.sights); n > 0 {
@@ -110,18 +112,21 @@ func (h *history) choose(kind actionKind, d dice) *story {
 		}
 		switch {
 		case !s.acked || s.batch == "" || last.missing && !slices.Contains(retries, kind):
-		case slices.Contains(cancels, kind) && !last.ended():
-			if fit = append(fit, s); slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.to == never }) {
-				running = append(running, s)
-			}
-		case slices.Contains(retries, kind) && last.ended() && last.State != client.Succeeded,
+		case slices.Contains(cancels, kind) && !last.ended(),
+			slices.Contains(retries, kind) && last.ended() && last.State != client.Succeeded,
 			slices.Contains(deletions, kind) && last.State == client.Succeeded:
 			fit = append(fit, s)
 		}
 	}
-	if len(running) > 0 && d.chance(50) {
-		fit = running
+	prefer := func(percent int, better func(*story) bool) {
+		if d.chance(percent) && slices.ContainsFunc(fit, better) {
+			fit = slices.DeleteFunc(fit, func(s *story) bool { return !better(s) })
+		}
 	}
+	runs := func(s *story) bool { return len(s.attempts) > 0 && s.attempts[len(s.attempts)-1].to == never }
+	prefer(80, func(s *story) bool { return runs(s) && !h.calm(s.attempts[len(s.attempts)-1].span, anyFault) })
+	prefer(30, runs)
+	prefer(50, func(s *story) bool { return len(h.actions) > 0 && h.actions[len(h.actions)-1].batch == s.batch })
 	if len(fit) == 0 {
 		return nil
 	}
@@ -135,7 +140,7 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 	if s == nil {
 		return
 	}
-	a := action{kind: kind, named: s}
+	a := action{kind: kind, named: s, batch: s.batch}
 	filter := client.Filter{IDPrefix: s.batch + "."}
 	bulk := map[actionKind]func(context.Context, client.Filter, client.BulkOptions) (client.BulkResult, error){
 		cancelAll: c.CancelTasks, retryAll: c.RetryTasks, deleteAll: c.DeleteTasks,
@@ -144,7 +149,7 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 		filter.State = client.Succeeded
 	}
 	if bulk != nil {
-		a.named, a.batch = nil, s.batch
+		a.named = nil
 		if a.dry, a.err = bulk(ctx, filter, client.BulkOptions{DryRun: true}); a.err != nil {
 			return
 		}

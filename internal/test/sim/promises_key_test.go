@@ -33,7 +33,11 @@ func (f *findings) lines(function string) map[line][]*story {
 // overtaken returns an attempt of older that starts after one of newer has, or nil.
 func (f *findings) overtaken(older, newer *story) *attempt {
 	for _, a := range older.attempts {
-		if len(newer.attempts) > 0 && a.from > newer.attempts[0].from && !f.stale(a) {
+		excused := time.Duration(0)
+		if f.stale(a) {
+			excused = f.unaware()
+		}
+		if len(newer.attempts) > 0 && a.from > newer.attempts[0].from+excused {
 			return a
 		}
 	}

@@ -132,13 +132,7 @@ func (f *findings) outageAt(deadline moment) bool {
 }
 
 // checkNoStaleStart: a worker starts no attempt once it must assume that its session was given up.
-// It must at the latest when the balancer has ended the attempt as long ago as it waits for a silent
-// worker.
 func (f *findings) checkNoStaleStart(s *story) {
-	limit := f.plan.silence() + f.plan.tolerance()
-	if f.plan.Link { // a peer holds a task for this long after its owner has fallen silent
-		limit += 30 * time.Second
-	}
 	if !f.unique(s) {
 		return
 	}
@@ -149,7 +143,7 @@ func (f *findings) checkNoStaleStart(s *story) {
 				lost := reasonOf(known.Err) == string(reason.WorkerLost)
 				// A balancer that is cut off from the store goes on with the attempts that it has stored.
 				replaced := !f.history.calm(span{ended - recovery, ended}, func(o *fault) bool { return o.hitsStore() })
-				if a.number == known.Number && lost && !replaced && a.from > ended+limit && f.once(s) {
+				if a.number == known.Number && lost && !replaced && a.from > ended+f.unaware() && f.once(s) {
 					f.report(noStaleStart, []*story{s}, "attempt %d starts %v after it was given up", a.number, a.from-ended)
 				}
 			}

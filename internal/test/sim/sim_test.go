@@ -17,6 +17,7 @@ import (
 var (
 	firstSeed  = flag.Uint64("sim.seed", 0, "the seed of TestRepeat, and the first of TestExplore (default: a random one)")
 	exploreFor = flag.Duration("sim.for", 0, "how long TestExplore and TestRepeat go on")
+	onlyTheme  = flag.String("sim.theme", "", "the theme whose seeds TestExplore tries (default: all seeds)")
 	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
 )
 
@@ -43,11 +44,19 @@ func TestExplore(t *testing.T) {
 	if seed == 0 {
 		seed = rand.Uint64N(1e12)
 	}
+	if *onlyTheme != "" && !slices.ContainsFunc(themes, func(o theme) bool { return o.name == *onlyTheme }) {
+		t.Fatalf("-sim.theme %q: name one of themes_test.go", *onlyTheme)
+	}
+	next := seed
 	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	defer stop()
 	for ; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seeds++ {
-		f := run(t, seed+uint64(seeds))
+		for *onlyTheme != "" && planOf(next).Theme != *onlyTheme {
+			next++
+		}
+		f := run(t, next)
+		next++
 		simulated += f.length
 		for path, n := range f.history.counts {
 			counts[path] += n

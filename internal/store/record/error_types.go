@@ -34,7 +34,7 @@ func anyErrorType(r *task.Record) bool {
 const errorTypesSize = 4
 
 // appendErrorTypes appends the type of each failure, and then the size of them all. They must end
-// the value: a listing finds them from there, without decoding the attempts.
+// the value of a finished task: a listing finds them from there, without decoding the attempts.
 //
 // They are no tagged field, because 0.2.0 could then not read a task that merely failed, and 0.3.0
 // would keep the types of failures that it has replaced. Both ignore this part, and drop it when
@@ -48,14 +48,20 @@ func appendErrorTypes(b []byte, r *task.Record) []byte {
 }
 
 // errorTypes sets the types of the failures that r has.
-func (d *Decoder) errorTypes(r *task.Record) {
-	end := len(d.b) - errorTypesSize
-	if end < 0 || uint64(binary.LittleEndian.Uint32(d.b[end:])) > uint64(end) {
-		d.fail()
-		return
+func (d *Decoder) errorTypes(r *task.Record, want Parts) {
+	if want != All {
+		if !r.State.Terminal() {
+			return // a listing shows no type, and a store may have put more behind the value
+		}
+		end := len(d.b) - errorTypesSize
+		if end < 0 || uint64(binary.LittleEndian.Uint32(d.b[end:])) > uint64(end) {
+			d.fail()
+			return
+		}
+		d.b = d.b[end-int(binary.LittleEndian.Uint32(d.b[end:])):]
 	}
-	d.b = d.b[end-int(binary.LittleEndian.Uint32(d.b[end:])) : end]
 	for f := range failures(r) {
 		f.ErrorType = d.name()
 	}
+	d.take(errorTypesSize)
 }

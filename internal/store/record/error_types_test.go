@@ -28,3 +28,18 @@ func TestRecord_ErrorTypes_AreKeptInAnOldEncoding(t *testing.T) {
 		}
 	}
 }
+
+// The file store appends its index entry to the record of a cold task.
+func TestRecord_BytesAfterAnUnfinishedTask_AreIgnored(t *testing.T) {
+	r := &task.Record{State: task.Scheduled}
+	r.Attempts = []task.Attempt{{Number: 1, Failure: &task.Failure{ErrorType: "OSError"}}}
+	value := append(Append(nil, r, false), "\xff\xff\xff\xff\xff"...)
+	var d Decoder
+	var all task.Record
+	if _, err := d.Record(value, &all, All); err != nil || !reflect.DeepEqual(&all, r) {
+		t.Errorf("got %+v, %v", all, err)
+	}
+	if _, err := d.Record(value, &task.Record{}, Listed); err != nil {
+		t.Errorf("a listing fails: %v", err)
+	}
+}

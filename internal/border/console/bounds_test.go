@@ -63,6 +63,7 @@ func TestForms_TypedValues_AreReadOrRefusedByName(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"tasks?state=queued&from=2020-01-01+00:00&to=2200-01-01+00:00%2B01:00": at,
+		"tasks?t=123&nocache=1&source=mail&mode=dark":                          at,
 		"tasks?reson=X": "is reason meant?", "bulk?do=cancel&function=f&onwer=a": "is owner meant?",
 	} {
 		if code, _, text := s.get(query); !strings.Contains(text, want) {

@@ -46,15 +46,16 @@ func (p *page) filter() *filter {
 }
 
 // checkQuery refuses a misspelt field of a filter, which would select more tasks than it should.
+// It ignores other parameters, such as those that bypass a cache.
 func (p *page) checkQuery() error {
-	known := []string{"page", "notice", "n", "more", "do"}
+	var options []string
 	for _, field := range new(filter).parameters() {
-		known = append(known, field.name)
+		options = append(options, field.name)
 	}
-	known = append(known, "order")
+	options = append(options, "order")
 	for name := range p.r.URL.Query() {
-		if !slices.Contains(known, name) {
-			return status.Errorf(codes.InvalidArgument, "this page has no parameter %q%s", short(name, 50), parse.Suggestion(name, known))
+		if !slices.Contains(options, name) && parse.Resembles(name, options) {
+			return status.Errorf(codes.InvalidArgument, "this page has no parameter %q%s", short(name, 50), parse.Suggestion(name, options))
 		}
 	}
 	return nil

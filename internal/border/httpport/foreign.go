@@ -2,43 +2,16 @@ package httpport
 
 import (
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 
-	"github.com/agnivade/levenshtein"
-
 	"reparto/internal/api"
+	"reparto/internal/core/parse"
 )
 
-var separators = strings.NewReplacer("-", "", "_", "")
-
-// resembles reports whether an unknown query parameter was probably meant as one of ours. It is
-// stricter than parse.Nearest, which takes "t" or "time" for "TTL" or "Timeout": a false match
-// here refuses a correct request.
+// resembles reports whether an unknown query parameter was probably meant as one of ours.
 func resembles(name string, ours []string) bool {
-	name = separators.Replace(strings.ToLower(name))
-	return strings.HasPrefix(name, "reparto") || slices.ContainsFunc(ours, func(option string) bool {
-		option = separators.Replace(strings.ToLower(option))
-		const leastForTypo, leastForTwoTypos = 4, 8
-		switch shorter := min(len(name), len(option)); {
-		case shorter < leastForTypo || len(name) > len(option)+2 || name[0] != option[0]: // "date" is no "state"
-			return name == option
-		case shorter < leastForTwoTypos:
-			return levenshtein.ComputeDistance(name, option) <= 1 || swapped(name, option)
-		}
-		return levenshtein.ComputeDistance(name, option) <= 2
-	})
-}
-
-// swapped reports whether a becomes b if two neighbouring letters change places.
-func swapped(a, b string) bool {
-	for i := 0; len(a) == len(b) && i+1 < len(a); i++ {
-		if a[i] != b[i] {
-			return a[i] == b[i+1] && a[i+1] == b[i] && a[i+2:] == b[i+2:]
-		}
-	}
-	return false
+	return strings.HasPrefix(strings.ToLower(strings.TrimLeft(name, "-_")), "reparto") || parse.Resembles(name, ours)
 }
 
 // warnOnce returns a function that logs the first query parameter that a route ignores.

@@ -117,7 +117,7 @@ func (f *filler) run(task *pb.EnqueueTask, state pb.TaskState, answers ...*pb.Ta
 }
 
 func failure(message string, retry bool) *pb.TaskResult {
-	return &pb.TaskResult{Failure: &pb.Failure{Reason: "OUT_OF_PAPER", Message: message, Retry: retry, Stack: "print.go:7 größe\n\tmain.go:12"}}
+	return &pb.TaskResult{Failure: &pb.Failure{Reason: "OUT_OF_PAPER", Message: message, Retry: retry, ErrorType: "printer.Größe", Stack: "print.go:7 größe\n\tmain.go:12"}}
 }
 
 func (f *filler) addTasks(blobs bool) {
@@ -285,7 +285,7 @@ func (f *filler) addSettings() {
 			KeyMaxRunningFor: []*pb.KeyMaxRunning{{Pattern: "gold-*", MaxRunning: 4}},
 			KeyRateFor:       []*pb.KeyRate{{Pattern: "acme", Rate: &pb.Rate{Count: 7, Per: minute, Burst: 2}}},
 		},
-		"debounced-and-idle": {KeyDebounce: minute},
+		"debounced-and-idle": {KeyDebounce: minute, KeyDebounceMax: durationpb.New(time.Hour)},
 		"with-defaults":      {MaxRunning: 1, DefaultMaxAttempts: 5, DefaultAttemptTimeout: minute, DefaultRetention: durationpb.New(time.Hour)},
 	} {
 		f.knows(f.admin().SetFunctionLimits(f.as(operator), &pb.SetFunctionLimitsRequest{Function: function, Limits: limits}))

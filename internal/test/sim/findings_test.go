@@ -58,8 +58,9 @@ type finding struct {
 func (f *findings) report(p promise, stories []*story, format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !slices.ContainsFunc(f.broken, func(o finding) bool { return o.promise == p }) {
-		f.broken = append(f.broken, finding{p, fmt.Sprintf(format, args...), stories})
+	next := finding{p, fmt.Sprintf(format, args...), stories}
+	if !slices.ContainsFunc(f.broken, func(o finding) bool { return o.promise == p && f.known(o) == f.known(next) }) {
+		f.broken = append(f.broken, next)
 	}
 }
 
@@ -169,5 +170,5 @@ func (f *findings) unique(s *story) bool {
 
 // once reports whether the task has had one life: it was stored once, and never retried by hand.
 func (f *findings) once(s *story) bool {
-	return f.unique(s) && !f.history.may(retries, s, span{0, never})
+	return f.unique(s) && !f.history.may(retries, s, always)
 }

@@ -23,6 +23,8 @@ const never = moment(math.MaxInt64 / 2)
 
 type span struct{ from, to moment }
 
+var always = span{0, never}
+
 func (s span) overlaps(o span) bool { return s.from <= o.to && o.from <= s.to }
 
 // history is what the users of a world have done and seen, and the faults. Its mutex guards all that

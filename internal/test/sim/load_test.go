@@ -121,6 +121,7 @@ func (b *batch) newStory(function string) *story {
 	}
 	if p.has(failures) {
 		s.script.Retries, s.script.Broken, s.script.Message = pick(d, 0, 0, 0, 1, 2), d.chance(b.brokenShare), pick(d, 10, 2000)
+		s.script.Snoozes = d.chance(10)
 	}
 	b.stories = append(b.stories, s)
 	return s

@@ -17,6 +17,7 @@ const (
 	cancelAll    actionKind = "cancel all"
 	retryOne     actionKind = "retry"
 	retryAll     actionKind = "retry all"
+	repair       actionKind = "retry with dependents"
 	deleteOne    actionKind = "delete"
 	deleteAll    actionKind = "delete all that succeeded"
 	pause        actionKind = "pause"
@@ -25,10 +26,11 @@ const (
 )
 
 var (
-	allActions = []actionKind{cancelOne, cancelAll, retryOne, retryAll, deleteOne, deleteAll, pause, drain, changeLimits}
-	cancels    = []actionKind{cancelOne, cancelAll}
-	retries    = []actionKind{retryOne, retryAll}
-	deletions  = []actionKind{deleteOne, deleteAll}
+	allActions  = []actionKind{cancelOne, cancelAll, retryOne, retryAll, repair, deleteOne, deleteAll, pause, drain, changeLimits}
+	cancels     = []actionKind{cancelOne, cancelAll}
+	retries     = []actionKind{retryOne, retryAll, repair}
+	retriesByID = []actionKind{retryOne, repair}
+	deletions   = []actionKind{deleteOne, deleteAll}
 )
 
 // An action is a call of the operator about tasks. If it has failed without a clear answer, it may
@@ -42,6 +44,7 @@ type action struct {
 	state client.State      // of the named task afterwards
 	dry   client.BulkResult // of the dry run just before
 	did   client.BulkResult
+	left  *client.Dependents // of a retry of the named task
 }
 
 // reaches reports whether the action may have changed a task.
@@ -50,14 +53,15 @@ func (a *action) reaches(s *story) bool {
 		succeeded := func(o *attempt) bool { return o.result != "" && o.to < a.to }
 		return a.batch == s.batch && (a.kind != deleteAll || slices.ContainsFunc(s.attempts, succeeded))
 	}
-	return a.named == s || a.kind == retryOne && a.named.needs(s)
+	// A dependent is retried with all that it needs, which may be any task of its graph.
+	return a.named == s || a.kind == retryOne && a.named.needs(s) || a.kind == repair && a.batch == s.batch
 }
 
 func (a *action) String() string {
 	if a.named == nil {
 		return fmt.Sprintf("%v %s of %s: dry run %+v, then %+v, %v", a.span, a.kind, a.batch, a.dry, a.did, a.err)
 	}
-	return fmt.Sprintf("%v %s %s: %s %v", a.span, a.kind, a.named.id, a.state, a.err)
+	return fmt.Sprintf("%v %s %s: %s %+v %v", a.span, a.kind, a.named.id, a.state, a.left, a.err)
 }
 
 // needs reports whether s waits for o, directly or through other tasks.
@@ -163,8 +167,8 @@ func (w *world) act(ctx context.Context, kind actionKind, d dice) {
 	switch kind {
 	case cancelOne:
 		info, a.err = c.CancelTask(ctx, s.id)
-	case retryOne:
-		info, a.err = c.RetryTask(ctx, s.id)
+	case retryOne, repair:
+		info, a.left, a.err = c.RetryTaskWith(ctx, s.id, client.RetryOptions{Dependents: kind == repair})
 	case deleteOne:
 		a.err = c.DeleteTask(ctx, s.id)
 	default:
@@ -214,7 +218,7 @@ func (w *world) changeLimit(ctx context.Context, d dice) {
 	var err error
 	call := h.during(func() { err = admin.New(w.operator).SetFunctionLimits(ctx, limited, limits) })
 	h.locked(func() {
-		if err != nil || !h.calm(span{0, never}, anyFault) {
+		if err != nil || !h.calm(always, anyFault) {
 			return // a balancer may not have learned of it, or may get an earlier call later
 		}
 		for _, earlier := range h.limits[:len(h.limits)-1] {

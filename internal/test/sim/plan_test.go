@@ -173,7 +173,7 @@ func (p *plan) chooseFunctionLimits(d dice) {
 		limited:   l,
 		strict:    {KeyOrder: admin.StrictOrder},
 		latest:    {KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster},
-		debounced: {KeyDebounce: pick(d, 500*time.Millisecond, 5*time.Second)},
+		debounced: {KeyDebounce: pick(d, 500*time.Millisecond, 5*time.Second), KeyDebounceMax: pick(d, 0, 8*time.Second)},
 	}
 	p.Limits = map[string]admin.FunctionLimits{}
 	for name, limits := range all {

@@ -101,7 +101,14 @@ func (f *findings) failuresKept(s *story, by moment, kept func(*story) bool) boo
 func (f *findings) checkRepairable(s *story) {
 	h := f.history
 	v, seen := s.lastOutcome()
-	if !seen || v.Cause == nil || !f.once(s) || h.may(deletions, s, span{0, never}) {
+	for _, a := range h.actions {
+		retried := slices.Contains(retriesByID, a.kind) && a.err == nil && a.to != never && (a.left == nil || a.left.Left == 0 && !a.left.Incomplete)
+		stays := seen && v.Cause != nil && a.named != nil && v.Cause.ID == a.named.id && h.at(v.Finished) < a.from-f.plan.tolerance() && v.from > a.to
+		if retried && stays && h.quiet(a.span) && f.unique(s) && f.plan.Retention > time.Hour {
+			f.report(repairable, []*story{s, a.named}, "%s stays cancelled, and the retry at %v has counted nothing as left", s.id, a.span)
+		}
+	}
+	if !seen || v.Cause == nil || !f.once(s) || h.may(deletions, s, always) {
 		return
 	}
 	cause := h.byID[v.Cause.ID]
@@ -162,7 +169,7 @@ func (f *findings) checkCancelStartsNothing(b *action, s *story) {
 		}
 		for i, in := range a.inputs {
 			d := s.after[i]
-			only := !h.may([]actionKind{cancelOne}, d, span{0, never}) && !h.may(cancels, d, span{0, b.from - 1})
+			only := !h.may([]actionKind{cancelOne}, d, always) && !h.may(cancels, d, span{0, b.from - 1})
 			if in.Failure != nil && in.Failure.Reason == string(reason.TaskCancelled) && only && a.from > b.from {
 				f.report(bulkIsAtOnce, []*story{s, d}, "%s starts because the same bulk action has cancelled %s", s.id, d.id)
 			}
@@ -172,7 +179,7 @@ func (f *findings) checkCancelStartsNothing(b *action, s *story) {
 
 func (f *findings) checkRetryRevivesNothingReplaced(b *action, s *story) {
 	for _, v := range s.sights {
-		if reasonOf(v.Err) != string(reason.Superseded) || v.to > b.from || !f.unique(s) || f.history.may([]actionKind{retryOne}, s, span{0, never}) {
+		if reasonOf(v.Err) != string(reason.Superseded) || v.to > b.from || !f.unique(s) || f.history.may(retriesByID, s, always) {
 			continue
 		}
 		if slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.from > b.from && !f.stale(a) }) {

@@ -69,7 +69,7 @@ func (f *findings) checkLatestWins() {
 					if !f.precedes(older, newer) || older.task.Delay > 0 {
 						continue
 					}
-					if a := f.overtaken(older, newer); a != nil && f.unique(older) && !f.history.may([]actionKind{retryOne}, older, span{0, a.from}) {
+					if a := f.overtaken(older, newer); a != nil && f.unique(older) && !f.history.may(retriesByID, older, span{0, a.from}) {
 						f.report(latestWins, []*story{older, newer}, "%s starts after %s", older.id, newer.id)
 					}
 				}

@@ -77,7 +77,7 @@ func (f *findings) checkCallback(s *story) {
 		}
 	}
 	// The ID of a callback begins with that of its task, so a bulk action selects it too.
-	if callbacks > 1 || callbacks == 0 && !f.history.may([]actionKind{cancelAll}, s, span{0, never}) {
+	if callbacks > 1 || callbacks == 0 && !f.history.may([]actionKind{cancelAll}, s, always) {
 		f.report(oneOutcome, []*story{s}, "the outcome %s has %d callbacks", v.State, callbacks)
 	}
 }
@@ -156,7 +156,9 @@ func (f *findings) checkNoStaleStart(s *story) {
 func (f *findings) checkCancelArrives(s *story) {
 	const within = 5 * time.Second
 	for _, c := range f.history.actions {
-		if c.kind != cancelOne || c.named != s || c.state != client.Cancelled || c.to == never {
+		single := c.kind == cancelOne && c.named == s && c.state == client.Cancelled
+		bulk := c.kind == cancelAll && c.batch == s.batch && c.err == nil && s.acked && s.sent.to < c.from
+		if !single && !bulk || c.to == never {
 			continue
 		}
 		for _, a := range s.attempts {
@@ -174,17 +176,20 @@ func (f *findings) checkCancelArrives(s *story) {
 // reachable reports whether the worker of an attempt had a connection to each running balancer
 // during a span.
 func (f *findings) reachable(a *attempt, during span) bool {
-	if f.history.quiet(span{a.from, during.to}) {
+	const reconnect = 15 * time.Second
+	concerns := func(o *fault) bool { return !o.hitsWorker() || o.target == a.worker }
+	if f.history.calm(span{a.from - reconnect, during.to}, concerns) {
 		return true
 	}
-	const reconnect = 15 * time.Second
-	for _, o := range f.history.faults {
-		stillDown := o.kind == down && !o.hitsWorker() && o.from < during.from && o.to > during.to
-		if !stillDown && o.overlaps(span{during.from - reconnect, during.to}) {
-			return false
-		}
+	// A worker that serves every balancer stays connected to the others while one is down.
+	cuts := func(o *fault) bool {
+		return concerns(o) && (o.kind != down || o.hitsWorker() || f.plan.Balancers == 1 || o.from > during.from)
 	}
-	return f.plan.Workers[workerNumber(a.worker)].Serves == everyBalancer
+	others := func(o *fault) bool {
+		return concerns(o) && !cuts(o) && o.overlaps(span{during.from - reconnect, during.to})
+	}
+	return f.plan.Workers[workerNumber(a.worker)].Serves == everyBalancer && f.history.calm(span{during.from - reconnect, during.to}, cuts) &&
+		len(slices.DeleteFunc(slices.Clone(f.history.faults), func(o *fault) bool { return !others(o) })) <= 1
 }
 
 // checkWholeOutput: the output of a finished task is that of the attempt whose outcome counts, whole,

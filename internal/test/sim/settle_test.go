@@ -162,7 +162,7 @@ func (w *world) waitForOneAnother(open []client.TaskInfo) (found bool) {
 			for _, b := range open {
 				first, last := h.byID[a.ID], h.byID[b.ID]
 				found = found || first != nil && last != nil && a.Function == strict && first.line() == last.line() &&
-					last.needs(first) && h.may(retries, first, span{0, never})
+					last.needs(first) && h.may(retries, first, always)
 			}
 		}
 	})

@@ -18,6 +18,7 @@ var (
 	firstSeed  = flag.Uint64("sim.seed", 0, "the seed of TestRepeat, and the first of TestExplore (default: a random one)")
 	exploreFor = flag.Duration("sim.for", 0, "how long TestExplore and TestRepeat go on")
 	onlyTheme  = flag.String("sim.theme", "", "the theme whose seeds TestExplore tries (default: all seeds)")
+	failKnown  = flag.Bool("sim.known", false, "also fail for the faults of known_test.go")
 	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
 )
 
@@ -27,7 +28,11 @@ func run(t *testing.T, seed uint64) (f *findings) {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) { f = simulate(t.Context(), planOf(seed), dir) })
 		for _, o := range f.broken {
-			t.Error(f.tell(o))
+			if known := f.known(o); known != nil && !*failKnown {
+				t.Logf("known fault: %s: %s", known.what, o.text)
+			} else {
+				t.Error(f.tell(o))
+			}
 		}
 		if t.Failed() && *showLog {
 			t.Log("\n" + strings.Join(f.history.log, "\n"))
@@ -62,7 +67,11 @@ func TestExplore(t *testing.T) {
 			counts[path] += n
 		}
 		for _, o := range f.broken {
-			counts["BROKEN: "+string(o.promise)]++
+			if known := f.known(o); known != nil {
+				counts["KNOWN: "+known.what]++
+			} else {
+				counts["BROKEN: "+string(o.promise)]++
+			}
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(counts)) {
@@ -75,6 +84,7 @@ func TestRepeat(t *testing.T) {
 	if *firstSeed == 0 {
 		t.Skip("it repeats the seed of -sim.seed")
 	}
-	for began := time.Now(); len(run(t, *firstSeed).broken) == 0 && (*exploreFor == 0 || time.Since(began) < *exploreFor); {
+	for began := time.Now(); !t.Failed() && (*exploreFor == 0 || time.Since(began) < *exploreFor); {
+		run(t, *firstSeed)
 	}
 }

@@ -18,11 +18,11 @@ type theme struct {
 
 var themes = []theme{
 	{
-		"repairs", []feature{graphs, failures}, []string{plain}, []actionKind{retryOne, retryAll, deleteOne, deleteAll, cancelAll}, nil,
+		"repairs", []feature{graphs, failures}, []string{plain}, []actionKind{retryOne, retryAll, repair, deleteOne, deleteAll, cancelAll}, nil,
 		func(p *plan, d dice) { p.MaxPayload = pick(d, 0, 4<<10, 4<<10) },
 	},
 	{
-		"ordered graphs", []feature{graphs, failures}, []string{strict}, []actionKind{retryOne}, []faultKind{killBalancer, restartBalancer},
+		"ordered graphs", []feature{graphs, failures}, []string{strict}, []actionKind{retryOne, repair}, []faultKind{killBalancer, restartBalancer},
 		func(p *plan, d dice) { p.several(d); p.Keys = pick(d, 1, 30) },
 	},
 	{

@@ -22,6 +22,7 @@ type script struct {
 	Takes    time.Duration
 	Outlasts time.Duration // how long a handler goes on after its context has ended
 	Retries  int           // how many attempts ask for another one
+	Snoozes  bool          // the first attempt does
 	Broken   bool          // it fails until the operator has retried it
 	Message  int           // bytes of a failure's message
 	Items    int           // of output
@@ -117,6 +118,8 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		return nil, errors.Join(ctx.Err(), alive.Err())
 	}
 	switch failure := errors.New(strings.Repeat("x", s.Message+1)); {
+	case s.Snoozes && t.Attempt == 1:
+		return nil, worker.Snooze(3 * time.Second)
 	case broken:
 		return nil, worker.Fail("BROKEN", failure)
 	case t.Attempt <= s.Retries:

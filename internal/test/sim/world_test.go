@@ -91,7 +91,7 @@ func (w *world) configure() error {
 			return err
 		}
 	}
-	w.history.limits = []*limitChange{{span{0, never}, w.plan.Limits[limited].MaxRunning}}
+	w.history.limits = []*limitChange{{always, w.plan.Limits[limited].MaxRunning}}
 	sleep(w.ctx, time.Second)
 	if !w.plan.has(ticks) {
 		return nil

@@ -198,6 +198,9 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 func (c *Cluster) toLoad() (ids []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.own == 0 { // a Reload must wait for the first beat, which names the journals
+		return nil
+	}
 	again := c.loader.again.Swap(false)
 	for id, loaded := range c.held {
 		if again {

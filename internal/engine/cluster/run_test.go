@@ -106,6 +106,25 @@ func TestRun_AnswerToAnAdoptionIsLost_TasksAreLoaded(t *testing.T) {
 	})
 }
 
+// A write took effect although it failed, and no beat has succeeded yet.
+func TestReload_BeforeTheFirstBeat_LoadsTheTasksAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memory.New()
+		b := startBalancer(t, s, Options{}, func(c *Cluster) { c.store.(*sharedStore).mute.Store(true) })
+		r := task.Record{Task: durable("t"), State: task.Queued}
+		if verdicts, err := s.Write(t.Context(), []task.Change{{Record: &r, New: true}}); verdicts != nil || err != nil {
+			t.Fatal(verdicts, err)
+		}
+		b.c.Reload()
+		time.Sleep(time.Second)
+		b.store.mute.Store(false)
+		time.Sleep(3 * time.Second)
+		if !b.Holds("t") {
+			t.Error("the task is not loaded")
+		}
+	})
+}
+
 func TestNodes_SeveralBalancers_AreListed(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *balancer) {
 		a.enqueue(t, "t1", "t2")

@@ -24,7 +24,7 @@ var knownFaults = []knownFault{
 		[]promise{afterDependencies},
 		func(f *findings, about []*story) bool {
 			join, dependency := about[0], about[1]
-			return join.task.After.Always && f.history.may(retries, dependency, always) && f.mayBeGone(dependency, join.attempts[len(join.attempts)-1].from)
+			return join.task.After.Always && f.history.may(retries, dependency, always) && len(join.attempts) > 0 && f.mayBeGone(dependency, join.attempts[len(join.attempts)-1].from)
 		},
 	},
 	{

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"reparto/internal/test/testkit"
 )
 
 var (
@@ -39,6 +41,24 @@ func run(t *testing.T, seed uint64) (f *findings) {
 		}
 	})
 	return f
+}
+
+// The usual seeds have each theme and each shape. List only seeds that have passed many times.
+var (
+	usualSeeds = []uint64{6, 14, 1, 4, 9, 15, 19, 39}
+	moreSeeds  = []uint64{5, 8, 11, 13, 17, 18, 21, 23, 24, 26, 27, 29, 31, 34, 36, 37, 38, 40, 41, 42}
+)
+
+func TestFixedSeeds(t *testing.T) {
+	seeds := testkit.Scale(usualSeeds, moreSeeds)
+	if testing.Short() {
+		seeds = seeds[:2]
+	}
+	for _, seed := range seeds {
+		if f := run(t, seed); f != nil && !f.settled {
+			t.Errorf("seed %d has not come to its end", seed)
+		}
+	}
 }
 
 func TestExplore(t *testing.T) {

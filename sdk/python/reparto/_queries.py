@@ -178,7 +178,11 @@ class _Queries(_Base):
         return await self._bulk("CancelTasks", request, pb.CancelTasksResponse)
 
     async def retry_tasks(
-        self, *, dry_run: bool = False, include_dependents: bool = False, **filter: Unpack[TaskFilter]
+        self,
+        *,
+        dry_run: bool = False,
+        include_dependents: bool = False,
+        **filter: Unpack[TaskFilter],
     ) -> BulkResult:
         """Queue all failed, cancelled and expired tasks that match again; see `cancel_tasks`."""
         request = pb.RetryTasksRequest(

@@ -19,6 +19,7 @@ The SDK logs to the logger "reparto".
 """
 
 from ._after import After
+from ._backoff import Backoff
 from ._client import Client
 from ._codecs import Codec
 from ._context import Context, current_context
@@ -42,7 +43,7 @@ from ._graphs import Step
 from ._hooks import Next, PlainNext
 from ._info import Attempt, NoRetry, Progress, State, TaskInfo
 from ._inputs import Input
-from ._options import Backoff, Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
+from ._options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._outbox import OUTBOX_SQL, OutboxRow, outbox_row
 from ._outgoing import OutgoingTask
 from ._output_items import OutputItem

@@ -6,15 +6,13 @@ import contextlib
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar, Union, cast, get_args
+from typing import Any, Generic, Protocol, TypeAlias, TypeVar, Union, cast, get_args
 
 from . import _codecs, _keywords
+from ._backoff import Backoff
 from ._codecs import Codec
 from ._text import quote
 from ._time import Duration, seconds
-
-if TYPE_CHECKING:
-    from ._options import Backoff
 
 P = TypeVar("P")
 R = TypeVar("R")

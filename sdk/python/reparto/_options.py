@@ -14,6 +14,7 @@ from google.protobuf import duration_pb2, timestamp_pb2
 
 from . import _after, _keywords
 from ._after import After
+from ._backoff import Backoff
 from ._endpoint import TLS
 from ._function import AnyFunction, target_of
 from ._outgoing import ClientMiddleware
@@ -123,24 +124,6 @@ class Callback:
 
     function: AnyFunction
     metadata: Mapping[str, str] | None = None
-
-
-@_keywords.checked
-@dataclass(frozen=True)
-class Backoff:
-    """The waits between the attempts at a task. A field that is 0 has the balancer's default.
-
-    Attributes:
-        initial: The first wait (100 ms).
-        multiplier: The factor for each further wait, 1 to 100 (2).
-        maximum: The longest wait (10 s).
-        jitter: How much each wait varies, 0 to 1.
-    """
-
-    initial: Duration = 0
-    multiplier: float = 0
-    maximum: Duration = 0
-    jitter: float = 0
 
 
 def new_id() -> str:

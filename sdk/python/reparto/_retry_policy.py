@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable, Iterable
 from typing import Any, Union
 
-from ._options import Backoff
+from ._backoff import Backoff
 from ._text import quote
 from ._time import seconds
 

@@ -11,6 +11,7 @@ import re
 from typing import Any, Callable, Mapping, Sequence, TypeVar, overload
 
 from . import _environment, _green, _keywords, _lookup, _outgoing, _reload, _signals, _source
+from ._backoff import Backoff
 from ._codecs import Codec
 from ._endpoint import TLS, refuse_fork
 from ._environment import DEFAULT_ADDRESS
@@ -20,7 +21,7 @@ from ._handler import Handler
 from ._hooks import ErrorHook, Hooks, LifeHook, Middleware
 from ._implements import Implements
 from ._method import Method
-from ._options import Backoff, ClientOptions
+from ._options import ClientOptions
 from ._processes import limits
 from ._retry_policy import RetryOn, RetryPolicy
 from ._runner import Runner

@@ -1,10 +1,10 @@
 import { isWellFormed } from "./check.js";
-import type { EnqueueOptions } from "./client/options.js";
 import { warnOnce } from "./doubts.js";
 import { parseJson } from "./json.js";
 import type { Logger } from "./log.js";
 import { onlyNames } from "./names.js";
 import { parserFor, schemaOf, valueOf, type StandardSchema } from "./schema.js";
+import type { Duration } from "./time.js";
 
 /**
  * A payload or a result. Strings are sent as UTF-8. Don't change bytes after passing them. A Blob,
@@ -18,10 +18,12 @@ export function text(value: string | number | bigint | boolean): string {
 }
 
 /** Options for the tasks of a function, where a call does not set them. `submit` has no `backoff`. */
-export type FunctionDefaults = Pick<
-  EnqueueOptions,
-  "maxAttempts" | "attemptTimeout" | "priority" | "backoff"
->;
+export interface FunctionDefaults {
+  maxAttempts?: number;
+  attemptTimeout?: Duration;
+  priority?: number;
+  backoff?: { initial?: Duration; multiplier?: number; maximum?: Duration; jitter?: number };
+}
 
 /** A function whose payloads and results are JSON; see {@link defineFunction}. */
 export interface TypedFunction<In, Out> {

@@ -56,7 +56,7 @@ func TestEnqueue_ValidTasks_AreConverted(t *testing.T) {
 	if d := plain.Deadline.Sub(before); d < 7*24*time.Hour || plain.Deadline.After(after.Add(7*24*time.Hour)) {
 		t.Errorf("plain: the deadline is %v ahead", d)
 	}
-	want := task.Durable{RunAt: runAt.AsTime(), TTL: end.AsTime().Sub(runAt.AsTime()), Retention: time.Second,
+	want := task.Durable{RunAt: runAt.AsTime(), FixedDeadline: true, TTL: end.AsTime().Sub(runAt.AsTime()), Retention: time.Second,
 		Backoff: task.Backoff{Initial: time.Second, Multiplier: 1.5, Maximum: time.Hour, Jitter: 1}}
 	if full.ID != "mine" || !full.OwnID || !full.FreshID || full.Fingerprint != full.Content() || full.Priority != 5 || full.MaxAttempts != 7 ||
 		full.AttemptTimeout != time.Minute || !full.Deadline.Equal(end.AsTime()) || *full.Durable != want || !maps.Equal(full.Metadata, map[string]string{"k": "v"}) {

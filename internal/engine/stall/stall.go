@@ -40,7 +40,11 @@ type Stall struct {
 	Balancer string `json:",omitempty"`
 	// Patience is how long the wait is normal. List leaves the Stall out until then.
 	Patience time.Duration `json:"-"`
+}
 
+// entry is a Stall on a Board.
+type entry struct {
+	Stall
 	since time.Time
 }
 
@@ -48,7 +52,7 @@ type Stall struct {
 // don't block.
 type Board struct {
 	mu     sync.Mutex
-	byKind map[Kind][]Stall
+	byKind map[Kind][]entry
 }
 
 // maxOfAKind bounds a Board, and the messages that carry it.
@@ -63,17 +67,18 @@ func (b *Board) Set(kind Kind, all ...Stall) {
 		return
 	}
 	if b.byKind == nil {
-		b.byKind = map[Kind][]Stall{}
+		b.byKind = map[Kind][]entry{}
 	}
-	was, all := b.byKind[kind], slices.Clone(all[:min(len(all), maxOfAKind)])
-	for i := range all {
-		s := &all[i]
-		s.Kind, s.since = kind, time.Now()
-		if j := slices.IndexFunc(was, func(w Stall) bool { return w.Function == s.Function }); j >= 0 {
-			s.since = was[j].since
+	was, entries := b.byKind[kind], make([]entry, min(len(all), maxOfAKind))
+	for i := range entries {
+		e := &entries[i]
+		e.Stall, e.since = all[i], time.Now()
+		e.Kind = kind
+		if j := slices.IndexFunc(was, func(w entry) bool { return w.Function == e.Function }); j >= 0 {
+			e.since = was[j].since
 		}
 	}
-	b.byKind[kind] = all
+	b.byKind[kind] = entries
 }
 
 // List returns the stalls in the order of Kinds.
@@ -83,7 +88,7 @@ func (b *Board) List() (all []Stall) {
 	for _, kind := range Kinds {
 		for _, s := range b.byKind[kind] {
 			if s.For = time.Since(s.since); s.For >= s.Patience {
-				all = append(all, s)
+				all = append(all, s.Stall)
 			}
 		}
 	}

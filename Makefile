@@ -39,7 +39,7 @@ test: ## the tests
 FOR ?= 1000h
 
 sim: ## simulate whole clusters with new seeds (FOR=10m SEED=1)
-	cd internal/test/sim && go test -run Explore -timeout 0 -sim.for $(FOR) $(SEED:%=-sim.seed %)
+	cd internal/test/sim && go test -timeout 0 -sim.for $(FOR) $(SEED:%=-sim.from %)
 
 loaded: ## the tests beside busy loops (LOOPS=8 COUNT=1 PACKAGES=...)
 	.ci/loaded $(PACKAGES)

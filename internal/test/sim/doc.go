@@ -7,9 +7,9 @@
 // history. Then the faults stop, every task must end, and one function for each promise reads the
 // history.
 //
-//	go test ./internal/test/sim                                  # the fixed seeds
-//	make sim FOR=10m                                             # new seeds
-//	go test ./internal/test/sim -run Repeat -sim.seed 7 -sim.log # one seed, until it fails
+//	go test ./internal/test/sim                         # the fixed seeds
+//	make sim FOR=10m                                    # new seeds
+//	go test ./internal/test/sim -sim.repeat 7 -sim.log  # one seed, until it fails
 //
 // A seed fixes the choices of each actor, but not the order of goroutines. So a failure may need
 // several runs to show again. Turn it into a direct test of the package at fault.

@@ -103,8 +103,8 @@ func (w *world) operate(ctx context.Context) {
 	}
 }
 
-// choose returns a task for which the action makes sense, by what was last seen of it; or nil. Like a
-// person, it prefers what is new, the batch of its last action, and handlers that a fault has met.
+// choose returns a task for which the action makes sense, by its last sight; or nil. It prefers
+// new tasks, the batch of its last action, and handlers that a fault has met.
 func (h *history) choose(kind actionKind, d dice) *story {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -193,7 +193,7 @@ func (f *findings) reachable(a *attempt, during span) bool {
 }
 
 // checkWholeOutput: the output of a finished task is that of the attempt whose outcome counts, whole,
-// or says what is missing.
+// or counts its missing items.
 func (f *findings) checkWholeOutput(s *story) {
 	for _, r := range s.readings {
 		winner := slices.IndexFunc(s.attempts, func(a *attempt) bool { return a.result != "" && a.result == string(r.task.Result) })

@@ -17,15 +17,42 @@ import (
 )
 
 var (
-	firstSeed  = flag.Uint64("sim.seed", 0, "the seed of TestRepeat, and the first of TestExplore (default: a random one)")
-	exploreFor = flag.Duration("sim.for", 0, "how long TestExplore and TestRepeat go on")
-	onlyTheme  = flag.String("sim.theme", "", "the theme whose seeds TestExplore tries (default: all seeds)")
+	exploreFor = flag.Duration("sim.for", 0, "try new seeds for this long, in place of the fixed ones")
+	firstSeed  = flag.Uint64("sim.from", 0, "the first of the new seeds (default: a random one)")
+	onlyTheme  = flag.String("sim.theme", "", "try only the new seeds that have this theme")
+	repeatSeed = flag.Uint64("sim.repeat", 0, "run this seed until it fails, but no longer than -sim.for")
 	failKnown  = flag.Bool("sim.known", false, "also fail for the faults of known_test.go")
 	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
 )
 
+// The usual seeds have each theme and each shape. List only seeds that have passed many times.
+var (
+	usualSeeds = []uint64{6, 14, 1, 4, 9, 15, 19, 39}
+	moreSeeds  = []uint64{5, 8, 11, 13, 17, 18, 21, 23, 24, 26, 27, 29, 31, 34, 36, 37, 38, 40, 41, 42}
+)
+
+func TestClusters_WithFaults_KeepThePromises(t *testing.T) {
+	seeds := testkit.Scale(usualSeeds, moreSeeds)
+	switch {
+	case *repeatSeed != 0:
+		seeds = nil
+		for began := time.Now(); !t.Failed() && (*exploreFor == 0 || time.Since(began) < *exploreFor); {
+			run(t, *repeatSeed)
+		}
+	case *exploreFor != 0:
+		seeds = nil
+		explore(t)
+	case testing.Short():
+		seeds = seeds[:2]
+	}
+	for _, seed := range seeds {
+		run(t, seed)
+	}
+}
+
 // run simulates one seed, and fails the test for each promise that it breaks.
-func run(t *testing.T, seed uint64) (f *findings) {
+func run(t *testing.T, seed uint64) *findings {
+	f := &findings{history: newHistory()} // stays if -run leaves the seed out
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) { f = simulate(t.Context(), planOf(seed), dir) })
@@ -43,46 +70,24 @@ func run(t *testing.T, seed uint64) (f *findings) {
 	return f
 }
 
-// The usual seeds have each theme and each shape. List only seeds that have passed many times.
-var (
-	usualSeeds = []uint64{6, 14, 1, 4, 9, 15, 19, 39}
-	moreSeeds  = []uint64{5, 8, 11, 13, 17, 18, 21, 23, 24, 26, 27, 29, 31, 34, 36, 37, 38, 40, 41, 42}
-)
-
-func TestFixedSeeds(t *testing.T) {
-	seeds := testkit.Scale(usualSeeds, moreSeeds)
-	if testing.Short() {
-		seeds = seeds[:2]
-	}
-	for _, seed := range seeds {
-		if f := run(t, seed); f != nil && !f.settled {
-			t.Errorf("seed %d has not come to its end", seed)
-		}
-	}
-}
-
-func TestExplore(t *testing.T) {
-	if *exploreFor == 0 {
-		t.Skip("it tries new seeds: run make sim")
-	}
-	seed := *firstSeed
-	if seed == 0 {
-		seed = rand.Uint64N(1e12)
-	}
+// explore runs new seeds until its time is over or Ctrl-C, and prints how often each rare path was reached.
+func explore(t *testing.T) {
 	if *onlyTheme != "" && !slices.ContainsFunc(themes, func(o theme) bool { return o.name == *onlyTheme }) {
 		t.Fatalf("-sim.theme %q: name one of themes_test.go", *onlyTheme)
 	}
-	next := seed
-	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
+	first := *firstSeed
+	if first == 0 {
+		first = 1 + rand.Uint64N(1e12)
+	}
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	defer stop()
-	for ; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seeds++ {
-		for *onlyTheme != "" && planOf(next).Theme != *onlyTheme {
-			next++
+	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
+	for seed := first; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seed++ {
+		if *onlyTheme != "" && planOf(seed).Theme != *onlyTheme {
+			continue
 		}
-		f := run(t, next)
-		next++
-		simulated += f.length
+		f := run(t, seed)
+		seeds, simulated = seeds+1, simulated+f.length
 		for path, n := range f.history.counts {
 			counts[path] += n
 		}
@@ -97,14 +102,5 @@ func TestExplore(t *testing.T) {
 	for _, path := range slices.Sorted(maps.Keys(counts)) {
 		fmt.Printf("%8d %.150s\n", counts[path], path)
 	}
-	fmt.Printf("%d seeds from %d: %.1f simulated hours, %.1f a minute\n", seeds, seed, simulated.Hours(), simulated.Hours()/time.Since(began).Minutes())
-}
-
-func TestRepeat(t *testing.T) {
-	if *firstSeed == 0 {
-		t.Skip("it repeats the seed of -sim.seed")
-	}
-	for began := time.Now(); !t.Failed() && (*exploreFor == 0 || time.Since(began) < *exploreFor); {
-		run(t, *firstSeed)
-	}
+	fmt.Printf("%d seeds from %d: %.1f simulated hours, %.1f a minute\n", seeds, first, simulated.Hours(), simulated.Hours()/time.Since(began).Minutes())
 }

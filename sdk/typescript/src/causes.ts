@@ -66,3 +66,8 @@ export function ownMessage(error: unknown): string {
   const text = String(error);
   return text === "[object Object]" ? `an object with the fields ${Object.keys(error).join(", ")}` : text;
 }
+
+/** Also knows an error of another realm, as Node's own are in Jest. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+}

@@ -1,6 +1,6 @@
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { messageOf } from "./causes.js";
+import { isError, messageOf } from "./causes.js";
 import { shorten } from "./check.js";
 import { ErrorInfoSchema, RetryInfoSchema } from "./gen/error_details_pb.js";
 import type { Reason as KnownReason } from "./gen/reparto/v1/reason_pb.js";
@@ -98,7 +98,7 @@ export function fromFrame(error: FrameError, taskId: string): NoVerdict {
 
 /** Converts the error of a call or a stream. The reason is NO_CONNECTION only if nothing was sent. */
 export function fromCall(thrown: unknown, taskId = ""): NoVerdict {
-  for (let e = thrown; e instanceof Error; e = e.cause) {
+  for (let e = thrown; isError(e); e = e.cause) {
     if (e instanceof NoVerdict)
       return new NoVerdict(e.code, e.reason, e.message, { ...e, taskId, cause: e.cause });
     if ("code" in e && e.code === "ECONNREFUSED") return noConnection(messageOf(e), { taskId });

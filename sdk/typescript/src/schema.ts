@@ -26,7 +26,7 @@ export function parserFor<T>(given: Parser<T> | StandardSchema<T>): Parser<T> {
     const verdict = schema["~standard"].validate(value);
     if (!("then" in verdict)) return valueOf(verdict);
     verdict.catch(() => {});
-    throw new TypeError("the schema is async: read json() without it, and await its validation");
+    throw new TypeError("the schema is async: use resultsAsync or jsonAsync");
   };
   return Object.assign(parse, { [SCHEMA]: schema });
 }

@@ -6,13 +6,17 @@ import { existsSync, writeSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { ProcessDied, Worker } from "@reparto/sdk/node";
 
-const { processes, broken, traced, ...options } = JSON.parse(process.argv[2]);
+const { processes, broken, hangs, traced, ...options } = JSON.parse(process.argv[2]);
 if (process.send && broken && existsSync(broken)) throw new Error("the module is broken");
 
 const say = (text) => writeSync(1, `${text}\n`);
 const leaked = [];
 const events = new EventEmitter();
 let tracer;
+
+const messages = [];
+process.on("message", (message) => messages.push(message));
+if (process.send && hangs) blockUntil("");
 
 /** Prints spans. Those of a child wait in a batch until it is replaced. */
 async function tracing() {
@@ -61,9 +65,17 @@ await new Worker({
   processes: { module: import.meta.url, ...processes },
   onError: (error, task) => say(`onError ${task.function} ${error.reason}`),
 })
-  .onStart(() => () => say(`${process.pid} has cleaned up`))
+  .onProcessStart(() => () => say(`${process.pid} has cleaned up`))
+  .onStart(() => (say(`worker ${process.pid} starts`), () => say(`worker ${process.pid} stops`)))
   .use(async (task, _, next) => (task.metadata.wrap ? `[${await next()}]` : next()))
   .task("pid", () => `${process.pid}`)
+  .task("messages", () => JSON.stringify(messages))
+  .task("send", async () => {
+    await new Promise((resolve) => process.send({ kind: "outcome" }, resolve));
+    process.emit("message", { kind: "exit" });
+    process.removeAllListeners("message").disconnect();
+    return `${process.pid}`;
+  })
   .task("obey", (task, { signal }) => (say(`${task.id} runs in ${process.pid}.`), once(signal, "abort")))
   .task("echo", (task) => new Blob([task.bytes(), ...task.inputs.map((input) => input.bytes())]))
   .task("span", () => tracer.startSpan("inner").end())

@@ -74,6 +74,33 @@ test("a process whose handler stops in time is kept", async () => {
   expect((await c.submit("pid", "")).json()).toBe(pid);
 });
 
+test("a child's messages are its own", async () => {
+  const { c } = await start();
+  expect((await c.submit("messages", "")).json()).toEqual([]);
+  const pid = (await c.submit("send", "")).text();
+  expect((await c.submit("pid", "")).text()).toBe(pid);
+});
+
+test("the hooks of a worker run in the parent alone, around those of its processes", async () => {
+  const { c, w } = await start();
+  const child = (await c.submit("pid", "")).text();
+  w.child.kill("SIGTERM");
+  expect(await w.ended).toBe(0);
+  expect(w.output().match(/^(worker \d+ st\w+|\d+ has cleaned up)$/gm)).toEqual([
+    `worker ${w.child.pid} starts`,
+    `${child} has cleaned up`,
+    `worker ${w.child.pid} stops`,
+  ]);
+});
+
+test("a process that is not ready after startTimeout is killed, and the worker says so", async () => {
+  const processes = { startTimeout: 200 };
+  const w = node(PROGRAM, json({ balancer: (await balancer()).grpc, slots: 1, hangs: true, processes }));
+  expect(await w.ended).toBe(1);
+  expect(w.output()).toContain("not ready after 200 ms (startTimeout)");
+  expect(w.output()).toContain(`worker ${w.child.pid} stops`);
+});
+
 test("the module is the main one in a child, and a bundle named main.js starts no child", async () => {
   const b = await balancer();
   const path = directory();

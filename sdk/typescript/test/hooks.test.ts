@@ -10,6 +10,7 @@ import {
 } from "@reparto/sdk/node";
 import { FakeClient } from "@reparto/sdk/testing";
 import { expect, test, vi } from "vitest";
+import { z } from "zod";
 import { scripted } from "./scripted.js";
 import { balancer, client, echo, logger } from "./setup.js";
 
@@ -17,17 +18,19 @@ test("hooks start before the worker is ready, and stop in reverse order", async 
   const seen: string[] = [];
   const hook = (name: string) => async () => (seen.push(name), () => seen.push(`/${name}`));
   const w = new Worker({ balancer: (await balancer()).grpc, logger }).task("echo", echo);
-  void w.onStart(hook("a")).onStart(hook("b")).run();
+  void w.onProcessStart(hook("a")).onProcessStart(hook("b")).onStart(hook("w")).run();
   await w.ready;
-  expect(seen).toEqual(["a", "b"]);
+  expect(seen).toEqual(["w", "a", "b"]);
   await w.stop();
-  expect(seen).toEqual(["a", "b", "/b", "/a"]);
+  expect(seen).toEqual(["w", "a", "b", "/b", "/a", "/w"]);
 });
 
 test("a hook that throws ends run and ready, and the earlier hooks stop", async () => {
   const stop = vi.fn();
-  const w = new Worker({ balancer: "127.0.0.1:2", logger }).task("echo", echo).onStart(() => stop);
-  await expect(w.onStart(() => Promise.reject(new Error("no model"))).run()).rejects.toThrow("no model");
+  const w = new Worker({ balancer: "127.0.0.1:2", logger }).task("echo", echo).onProcessStart(() => stop);
+  await expect(w.onProcessStart(() => Promise.reject(new Error("no model"))).run()).rejects.toThrow(
+    "no model",
+  );
   await expect(w.ready).rejects.toThrow("no model");
   expect(stop).toHaveBeenCalledOnce();
 });
@@ -94,6 +97,25 @@ test.each(["sync", "async"])("a %s Standard Schema checks payloads and results",
     reason: "INVALID_PAYLOAD",
     message: "a.0: no number",
   });
+});
+
+test("Zod's schemas check payloads, results and inputs, also async ones", async () => {
+  const output = z.object({ n: z.number().refine(async (n) => n > 0, "too small") });
+  const part = defineFunction("part", { input: z.object({ n: z.number() }), output });
+  const c = new FakeClient()
+    .task(part, (task) => task.json())
+    .task("async", async (task) => `${(await task.resultsAsync(part)).map(({ n }) => n.toFixed(1))}`)
+    .task("sync", (task) => `${task.results(part)}`);
+  const invalid = (text: string) => ({ reason: "INVALID_PAYLOAD", message: expect.stringContaining(text) });
+  await expect(c.submit("part", '{"n":"1"}')).rejects.toMatchObject(invalid("n: Invalid input"));
+  const [good, bad] = [await c.enqueue(part, { n: 1 }), await c.enqueue(part, { n: 0 })];
+  expect((await c.run("async", "", { after: good })).text()).toBe("1.0");
+  await expect(c.run("async", "", { after: [good, bad] })).rejects.toMatchObject(
+    invalid(`${bad}: n: too small`),
+  );
+  await expect(c.run("sync", "", { after: good })).rejects.toMatchObject(invalid("use resultsAsync"));
+  const result = await c.run(part, { n: 0 });
+  expect(() => result.json()).toThrow("n: too small");
 });
 
 test("beforeSend changes the tasks of every call, and those of handlers", async () => {

@@ -27,9 +27,13 @@ test("npm pack holds the built code and nothing else, and that works with its de
   ]);
   const built = readdirSync("src", { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".ts"))
-    .flatMap((file) => [".js", ".d.ts"].map((suffix) => `dist/${file.slice(0, -3)}${suffix}`));
+    .flatMap((file) =>
+      ["dist/%.js", "dist/%.d.ts", "dist/cjs/%.js"].map((form) => form.replace("%", file.slice(0, -3))),
+    );
   const packed = stdout.replaceAll("package/", "").trim().split("\n");
-  expect(packed.sort()).toEqual(["CHANGELOG.md", "README.md", "package.json", ...built].sort());
+  expect(packed.sort()).toEqual(
+    ["CHANGELOG.md", "README.md", "package.json", "dist/cjs/package.json", ...built].sort(),
+  );
 
   function link(name: string) {
     mkdirSync(dirname(`${cwd}/node_modules/${name}`), { recursive: true });

@@ -57,6 +57,11 @@ export class Task<T = unknown> extends Content<T> {
     return this.inputs.map((input) => input.json(fn));
   }
 
+  /** Like `results`, for a function whose `output` may be an async schema. */
+  resultsAsync<Out>(fn: TypedFunction<unknown, Out>): Promise<Out[]> {
+    return Promise.all(this.inputs.map((input) => input.jsonAsync(fn)));
+  }
+
   /**
    * Returns an ID for a task that the handler enqueues; `name` has up to 48 characters. It is the same in every
    * attempt, so a second attempt joins the tasks of the first. It is `id`, with : in place of @, then : and

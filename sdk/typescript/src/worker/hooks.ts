@@ -1,10 +1,10 @@
 import { messageOf } from "../causes.js";
 import type { Logger } from "../log.js";
 
-/** Prepares a process for its handlers. If it returns a function, that is called after the last of them. */
+/** Prepares a worker or a process. If it returns a function, that is called after the last task. */
 export type StartHook = () => unknown;
 
-/** The start and the stop of the process that runs a worker's handlers. */
+/** The start and the stop of a worker, or of a process that runs its handlers. */
 export class Hooks {
   readonly #starts: StartHook[] = [];
   readonly #stops: (() => unknown)[] = [];

@@ -3,6 +3,7 @@ import { messageOf } from "../causes.js";
 import { Content, type Source, type TypedFunction } from "../content.js";
 import type { Reason } from "../errors.js";
 import { TaskState as State } from "../gen/reparto/v1/task_pb.js";
+import { schemaOf, valueOf } from "../schema.js";
 import { Fail } from "./fail.js";
 
 /**
@@ -47,13 +48,28 @@ export class Input<T = unknown> extends Content<T> {
     return this.#decode(() => (fn?.output ? fn.output(super.json()) : (super.json() as unknown as Out)));
   }
 
+  /** Like `json`, for a function whose `output` may be an async schema. */
+  async jsonAsync<Out>(fn: TypedFunction<unknown, Out>): Promise<Out> {
+    const schema = schemaOf(fn.output);
+    if (!schema) return this.json(fn);
+    try {
+      return valueOf(await schema["~standard"].validate(this.json()));
+    } catch (cause) {
+      throw this.#unfit(cause);
+    }
+  }
+
   #decode<V>(decode: () => V): V {
     try {
       return decode();
     } catch (cause) {
-      if (cause instanceof Fail) throw cause;
-      throw new Fail("INVALID_PAYLOAD", `the input ${this.id}: ${messageOf(cause)}`, { cause });
+      throw this.#unfit(cause);
     }
+  }
+
+  #unfit(cause: unknown): Fail {
+    if (cause instanceof Fail) return cause;
+    return new Fail("INVALID_PAYLOAD", `the input ${this.id}: ${messageOf(cause)}`, { cause });
   }
 
   #requireResult(): void {

@@ -1,5 +1,6 @@
 // Who learns of a handler's error: the balancer, the worker's log and the option onError.
 
+import { isError } from "../causes.js";
 import { shorten } from "../check.js";
 import type { Failure } from "../gen/reparto/v1/task_pb.js";
 import { failureOf, isSnooze, isUnexpected } from "./failure.js";
@@ -41,7 +42,7 @@ export async function callOnError({ onError, logger }: Settings, error: unknown,
 /** Returns the stack without the message, which may quote the payload. */
 export function framesOf(error: unknown): string {
   try {
-    if (!(error instanceof Error)) return "";
+    if (!isError(error)) return "";
     const frames =
       String(error.stack)
         .replace(error.message, "")

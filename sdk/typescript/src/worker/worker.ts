@@ -57,7 +57,8 @@ export class Worker {
   readonly #uploads: Channel;
   readonly #blobs: Blobs;
   readonly #lendClient: () => Client;
-  readonly #hooks: Hooks;
+  readonly #workerHooks: Hooks;
+  readonly #processHooks: Hooks;
   #onRegistered = () => {};
   #onEnded: (error: unknown) => void = () => {};
   /**
@@ -75,7 +76,8 @@ export class Worker {
   /** Throws if an option is invalid. It does not connect before `run`. */
   constructor(options: WorkerOptions = {}) {
     this.#settings = settingsOf(options);
-    this.#hooks = new Hooks(this.#settings.logger);
+    this.#workerHooks = new Hooks(this.#settings.logger);
+    this.#processHooks = new Hooks(this.#settings.logger);
     this.ready.catch(() => {}); // run reports the error
     this.#uploads = new Channel(this.#settings.endpoint);
     this.#blobs = new Blobs(this.#uploads, () => createHash("sha256"), options);
@@ -139,12 +141,23 @@ export class Worker {
    * runs when that process stops. If a hook throws, `run` rejects.
    *
    * ```ts
-   * worker.onStart(async () => ((pool = await connect()), () => pool.end()));
+   * worker.onProcessStart(async () => ((pool = await connect()), () => pool.end()));
    * ```
+   */
+  onProcessStart(hook: StartHook): this {
+    if (this.#running) throw new Error("can't add a hook now: call onProcessStart() before run()");
+    this.#processHooks.add(hook);
+    return this;
+  }
+
+  /**
+   * Adds a hook that runs once for the worker and never in a child process, as for a metrics port. It runs before
+   * the processes and the hooks of `onProcessStart`, and the function that it returns after they have stopped. If a hook
+   * throws, `run` rejects.
    */
   onStart(hook: StartHook): this {
     if (this.#running) throw new Error("can't add a hook now: call onStart() before run()");
-    this.#hooks.add(hook);
+    this.#workerHooks.add(hook);
     return this;
   }
 
@@ -195,7 +208,7 @@ export class Worker {
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
     const equipment = { offers: this.offers(), blobs: this.#blobs, client: this.#lendClient };
     const role = childRole();
-    if (role) return serveParent(role, this.#settings, equipment, this.#hooks);
+    if (role) return serveParent(role, this.#settings, equipment, this.#processHooks);
     const processes = this.#settings.processes && new Processes(this.#settings, equipment.offers);
     const runnerFor = (settings: Settings, proven = false) =>
       Object.assign(new Runner(settings, assemble(settings, equipment, processes), proven), {
@@ -218,12 +231,14 @@ export class Worker {
     if (signals) cleanups.push(onSignals(drainAloud));
     if (this.#settings.captureConsole) cleanups.push(captureConsole());
     try {
+      if (!this.#workerHooks.empty) await this.#workerHooks.start();
       if (processes) await processes.start(draining.signal);
-      else if (!this.#hooks.empty) await this.#hooks.start();
+      else if (!this.#processHooks.empty) await this.#processHooks.start();
       await runner.run();
     } finally {
       if (processes) await processes.close();
-      await this.#hooks.stop();
+      await this.#processHooks.stop();
+      await this.#workerHooks.stop();
       for (const cleanup of cleanups) cleanup();
       this.#closeClient?.();
     }

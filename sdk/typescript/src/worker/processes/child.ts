@@ -1,11 +1,13 @@
 import { fork, type ChildProcess } from "node:child_process";
-import type { Readable } from "node:stream";
+import type { Duplex } from "node:stream";
 import { messageOf } from "../../causes.js";
 import { after } from "../../time.js";
 import {
   EVENTS_FD,
-  eventReader,
+  frameOf,
+  frameReader,
   GUARD_FD,
+  ORDERS_FD,
   ROLE_VARIABLE,
   type Event,
   type Order,
@@ -41,6 +43,7 @@ export class Child {
   readonly ready: Promise<boolean>;
   onEvent: (event: Event) => void = () => {};
   readonly #process: ChildProcess;
+  readonly #orders?: Duplex;
   #stderr = "";
   #exceeded = "";
   #trouble = "";
@@ -58,8 +61,10 @@ export class Child {
       execArgv: [...heap, `--import=${new URL("./main.js", import.meta.url)}`, ...inheritedFlags()],
       env: { ...process.env, [ROLE_VARIABLE]: JSON.stringify(role) },
       serialization: "advanced",
-      stdio: ["ignore", "inherit", "pipe", "ipc", "pipe", "pipe"],
+      stdio: ["ignore", "inherit", "pipe", "ipc", "pipe", "pipe", "pipe"],
     });
+    this.#process.on("message", () => {}); // without a listener, Node would keep all that the program sends
+    this.#orders = this.#pipe(ORDERS_FD)?.resume();
     this.ended = this.#end();
     this.ready = new Promise((resolve) => {
       this.onEvent = () => resolve(true);
@@ -72,7 +77,7 @@ export class Child {
 
   send(order: Order): void {
     if (order.kind === "run") this.#stderr = "";
-    if (this.#process.connected) this.#process.send(order, () => {}); // `ended` reports a broken channel
+    this.#orders?.write(frameOf(order));
   }
 
   /** Asks the process to exit, and kills it if it does not. */
@@ -107,19 +112,25 @@ export class Child {
     }
   }
 
+  /** There are no pipes if the system had no descriptors for them. `ended` reports a broken one. */
+  #pipe(fd: number): Duplex | undefined {
+    return (this.#process.stdio?.at(fd) as Duplex | undefined)?.on("error", () => {});
+  }
+
   #read({ maxMemory }: Role): void {
-    // There are no pipes if the system had no descriptors for them.
-    const pipe = (fd: number) => (this.#process.stdio?.at(fd) as Readable | undefined)?.on("error", () => {});
-    const read = eventReader((event) => this.onEvent(event));
-    pipe(EVENTS_FD)?.on("data", (chunk: Buffer) => {
+    const read = frameReader<Event>((event) => this.onEvent(event));
+    this.#pipe(EVENTS_FD)?.on("data", (chunk: Buffer) => {
       try {
         read(chunk);
       } catch (error) {
         this.#killFor(`its messages can't be read: ${messageOf(error)}`);
       }
     });
-    pipe(GUARD_FD)?.on("data", () => (this.#exceeded = `maxMemory (${Math.round(maxMemory / 2 ** 20)} MiB)`));
-    pipe(2)
+    this.#pipe(GUARD_FD)?.on(
+      "data",
+      () => (this.#exceeded = `maxMemory (${Math.round(maxMemory / 2 ** 20)} MiB)`),
+    );
+    this.#pipe(2)
       ?.setEncoding("utf8")
       .on("data", (text: string) => {
         process.stderr.write(text);

@@ -1,6 +1,5 @@
-// What a worker and its child processes say to each other. Orders travel on Node's IPC channel. Events travel
-// on a pipe of their own, because a handler that blocks can write to that, while `process.send` may need
-// the event loop.
+// What a worker and its child processes say to each other. Orders and events have a pipe each. Node's IPC
+// channel is left to the program, and a handler that blocks could not write to it.
 
 import { writeSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
@@ -10,6 +9,7 @@ import type { Host, Outcome } from "../job.js";
 export const EVENTS_FD = 4;
 /** Closes when the parent dies. The child writes to it before it kills itself for its memory. */
 export const GUARD_FD = 5;
+export const ORDERS_FD = 6;
 
 /** The key on `globalThis` of a child's {@link Role}. The program may use another copy of the SDK. */
 export const ROLE = Symbol.for("reparto.child");
@@ -45,16 +45,23 @@ export type Event =
   /** With `spent`, the process must not run another task. */
   | { kind: "outcome"; outcome: Outcome; spent: boolean };
 
-/** Blocks until the pipe has taken the event. */
-export function writeEvent(event: Event): void {
-  const body = serialize(event);
+export function frameOf(message: Order | Event): Buffer {
+  const body = serialize(message);
   const frame = Buffer.concat([Buffer.alloc(4), body]);
   frame.writeUInt32BE(body.length);
+  return frame;
+}
+
+/** Blocks until the pipe has taken the event. */
+export function writeEvent(event: Event): void {
+  const frame = frameOf(event);
   for (let offset = 0; offset < frame.length;) offset += writeSync(EVENTS_FD, frame, offset);
 }
 
-/** Returns a function that takes the chunks of the pipe. It throws for bytes that are no event. */
-export function eventReader(onEvent: (event: Event) => void): (chunk: Buffer) => void {
+/** Returns a function that takes the chunks of a pipe. It throws for bytes that are no message. */
+export function frameReader<M extends Order | Event>(
+  onMessage: (message: M) => void,
+): (chunk: Buffer) => void {
   let chunks: Buffer[] = [];
   let size = 0;
   let needed = 4;
@@ -63,7 +70,7 @@ export function eventReader(onEvent: (event: Event) => void): (chunk: Buffer) =>
     if ((size += chunk.length) < needed) return;
     let rest = Buffer.concat(chunks);
     while (rest.length >= (needed = 4 + (rest.length < 4 ? 0 : rest.readUInt32BE()))) {
-      onEvent(deserialize(rest.subarray(4, needed)));
+      onMessage(deserialize(rest.subarray(4, needed)));
       rest = rest.subarray(needed);
     }
     [chunks, size] = [[rest], rest.length];

@@ -1,3 +1,4 @@
+import { Socket } from "node:net";
 import { onAbort } from "../../abort.js";
 import { Queue } from "../../queue.js";
 import { captureConsole } from "../console.js";
@@ -10,7 +11,7 @@ import type { Sink } from "../output.js";
 import { Stragglers } from "../stragglers.js";
 import { catchStrays } from "../strays.js";
 import { Watchdog } from "../watchdog.js";
-import { ROLE, writeEvent, type Order, type Role } from "./messages.js";
+import { frameReader, ORDERS_FD, ROLE, writeEvent, type Order, type Role } from "./messages.js";
 
 /** Returns the role of this process, if it is the child of a worker. */
 export function childRole(): Role | undefined {
@@ -63,7 +64,9 @@ class Parent implements Host, Sink {
       catchStrays((owner) => owner === this.#job?.owner && !this.#job.answer);
     if (this.settings.captureConsole) captureConsole();
     for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => this.#signalled.abort());
-    process.on("message", (order: Order) => this.#obey(order));
+    const read = frameReader<Order>((order) => this.#obey(order));
+    // The pipe breaks only with the parent, and then the guard ends this process.
+    new Socket({ fd: ORDERS_FD }).on("data", read).on("error", () => {});
     writeEvent({ kind: "ready" });
   }
 

@@ -1,0 +1,21 @@
+// Copies the built modules to dist/cjs as CommonJS, for loaders whose `require` can't load an ES module, such as Jest's.
+
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { transform } from "esbuild";
+
+const OWN_URL = 'const importMetaUrl = require("node:url").pathToFileURL(__filename).href;';
+
+rmSync("dist/cjs", { recursive: true, force: true });
+for (const file of readdirSync("dist", { recursive: true }).filter((name) => name.endsWith(".js"))) {
+  const source = readFileSync(`dist/${file}`, "utf8");
+  const { code } = await transform(source, {
+    format: "cjs",
+    platform: "node",
+    define: { "import.meta.url": "importMetaUrl" },
+    banner: `"use strict";${source.includes("import.meta.url") ? OWN_URL : ""}`,
+  });
+  mkdirSync(dirname(`dist/cjs/${file}`), { recursive: true });
+  writeFileSync(`dist/cjs/${file}`, code);
+}
+writeFileSync("dist/cjs/package.json", '{ "type": "commonjs", "sideEffects": false }\n');

@@ -1,0 +1,87 @@
+// Programs that load the package by `require`.
+
+import { mkdirSync, symlinkSync, writeFileSync, cpSync } from "node:fs";
+import { resolve } from "node:path";
+import { expect, test } from "vitest";
+import { balancer, client, directory, node } from "./setup.js";
+
+/** Returns a project without any configuration that has the package and this file. */
+function project(name: string, code: string): string {
+  const root = directory();
+  const installed = `${root}/node_modules/@reparto/sdk`;
+  mkdirSync(installed, { recursive: true });
+  for (const file of ["package.json", "dist"]) cpSync(file, `${installed}/${file}`, { recursive: true });
+  symlinkSync(resolve("node_modules"), `${installed}/node_modules`);
+  writeFileSync(`${root}/package.json`, "{}");
+  writeFileSync(`${root}/${name}`, code);
+  return root;
+}
+
+test("each entry point works in Jest without any configuration", async () => {
+  const root = project(
+    "sdk.test.js",
+    `const http = require("@reparto/sdk");
+    const { createClient, defineFunction, Fail, TaskFailed, Worker } = require("@reparto/sdk/node");
+    const { openTelemetry } = require("@reparto/sdk/otel");
+    const { call, FakeClient, startBalancer } = require("@reparto/sdk/testing");
+    jest.setTimeout(100_000);
+    const sum = defineFunction("sum");
+    const add = (task) => ({ total: task.json().reduce((a, b) => a + b) });
+    const refuse = () => Promise.reject(new Fail("NO_STOCK", "sold out"));
+
+    async function check(client) {
+      expect((await client.submit(sum, [1, 2])).json()).toEqual({ total: 3 });
+      expect((await client.run("echo", Buffer.from("hi"))).text()).toBe("hi");
+      const error = await client.run("refuse", "").catch((error) => error);
+      expect(error).toBeInstanceOf(TaskFailed);
+      expect(error.reason).toBe("NO_STOCK");
+      client.close();
+    }
+    const equip = (target) => target.task(sum, add).task("echo", (task) => task.bytes()).task("refuse", refuse);
+
+    test("call", async () => expect(await call(add, "[1, 2]")).toEqual({ total: 3 }));
+    test("fake", () => check(equip(new FakeClient())));
+    test("balancer", async () => {
+      const balancer = await startBalancer();
+      const worker = equip(new Worker({ balancer: balancer.grpc, tracing: openTelemetry(), stallTimeout: "1m" }));
+      try {
+        worker.run();
+        await check(createClient({ balancer: balancer.grpc }));
+        await check(http.createClient({ baseUrl: balancer.http }));
+      } finally {
+        await worker.stop();
+        await balancer.stop();
+      }
+      // Node's own errors are no instances of Jest's Error.
+      for (const late of [
+        createClient({ balancer: balancer.grpc, connectTimeout: 200 }),
+        http.createClient({ baseUrl: balancer.http, connectTimeout: 200 }),
+      ]) {
+        await expect(late.submit("echo", "")).rejects.toMatchObject({ reason: "NO_CONNECTION" });
+        late.close();
+      }
+    });`,
+  );
+  const jest = node(
+    "node_modules/jest/bin/jest.js",
+    `--config=${root}/package.json`,
+    `--cacheDirectory=${root}/.cache`,
+    "--no-colors",
+  );
+  expect(await jest.ended, jest.output()).toBe(0);
+  expect(jest.output()).toContain("3 passed");
+});
+
+test("a CommonJS worker runs in processes, and shares its classes with import where Node can", async () => {
+  const { grpc } = await balancer();
+  const root = project(
+    "worker.js",
+    `const { Worker } = require("@reparto/sdk/node");
+    new Worker({ balancer: "${grpc}", slots: 1, processes: { module: __filename } })
+      .task("shared", async () => String(Worker === (await import("@reparto/sdk/node")).Worker))
+      .run();`,
+  );
+  node(`${root}/worker.js`);
+  const { require_module = false } = process.features as { require_module?: boolean };
+  expect((await client(grpc).submit("shared", "")).json()).toBe(require_module);
+});

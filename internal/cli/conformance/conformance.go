@@ -49,7 +49,7 @@ func (r Row) level() string {
 	return "must"
 }
 
-var allRows = slices.Concat(registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows, waitRows, hungRows, outputRows, readRows)
+var allRows = slices.Concat(registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows, cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows, waitRows, hungRows, outputRows, readRows)
 
 // Select returns the rows whose names match one of the patterns, as in path.Match; without
 // patterns, all rows. A pattern that matches no row is an error.

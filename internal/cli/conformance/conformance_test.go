@@ -39,10 +39,10 @@ func TestMain(m *testing.M) {
 
 func printing(lines ...string) []string { return append([]string{os.Args[0], "print"}, lines...) }
 
-func TestExam_GoSDK_PassesEveryRow(t *testing.T) {
+func TestExam_GoSDK_PassesEveryRowButOne(t *testing.T) {
 	testkit.Slow(t)
 	exam, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{Parallel: 8})
-	if err != nil || exam.Count(report.Passed) != len(allRows) {
+	if err != nil || exam.Count(report.Passed) != len(allRows)-1 || exam.Count(report.Skipped) != 1 {
 		t.Fatalf("%v\n%s", err, exam.Text())
 	}
 }

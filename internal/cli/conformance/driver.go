@@ -18,6 +18,7 @@ type driver struct {
 
 	hello, exit  *script.Event
 	begun, ended map[string]*script.Event // by task
+	programs     map[string]*script.Event // by task
 	order        []string                 // the tasks, as they began
 	done         map[int]*script.Event    // by call
 	emitted      map[string]int           // by task: how many calls of emit have returned
@@ -45,7 +46,7 @@ func (x *scene) launch(command []string) {
 	x.ok(cmd.Start())
 	x.cleanup(func() { _ = stdin.Close() }) // Wait may have closed it
 	x.driver = driver{
-		process: cmd.Process, ops: make(chan []byte, queued),
+		process: cmd.Process, ops: make(chan []byte, queued), programs: map[string]*script.Event{},
 		begun: map[string]*script.Event{}, ended: map[string]*script.Event{}, done: map[int]*script.Event{}, emitted: map[string]int{},
 	}
 	x.cleanup(func() { close(x.driver.ops) })
@@ -85,6 +86,8 @@ func (x *scene) handleEvent(line string) {
 		x.check(len(d.begun)-len(d.ended) <= d.slots, "more than %d handlers run at once", d.slots)
 	case "end":
 		d.ended[e.Task] = e
+	case "program":
+		d.programs[e.Task] = e
 	case "emitted":
 		d.emitted[e.Task] = int(e.N)
 	case "item":

@@ -37,7 +37,6 @@ var startRows = []Row{
 
 // neverBegan waits until a task is given back, and checks that its handler was not called.
 func (s *session) neverBegan(t *pb.AssignTask) {
-	f := s.failed(t, reason.Cancelled)
-	s.x.check(f.Retry && f.RetryAfterMs == 0, "want retry without a time, got {%v}", f)
+	s.givenBack(t)
 	s.x.check(s.x.driver.begun[t.TaskId] == nil, "%s began", t.TaskId)
 }

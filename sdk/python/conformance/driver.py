@@ -5,6 +5,7 @@ import contextlib
 import json
 import logging
 import os
+import subprocess
 import sys
 import threading
 import time
@@ -99,6 +100,14 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
             while not released.is_set():
                 with contextlib.suppress(asyncio.CancelledError):
                     await released.wait()
+        case "until_cancelled":
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+        case "program":
+            child = await asyncio.create_subprocess_exec("cat", stdin=subprocess.PIPE)
+            emit("program", task=ctx.task_id, n=child.pid)
+            if status := await child.wait():
+                raise subprocess.CalledProcessError(status, "cat")
         case "block":
             while not os.path.exists(order["file"]):
                 time.sleep(0.01)

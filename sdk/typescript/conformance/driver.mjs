@@ -1,6 +1,7 @@
 // The driver for the SDK exam; docs/internals/sdk-drivers.md describes its protocol.
 // With --thread, every worker holds its stream on a thread.
 
+import { execFile } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import {
@@ -58,6 +59,12 @@ const actions = {
   },
   bad_text: () => Promise.reject(new Error("bad \ud800 text")),
   hang: ({ value }, task, { signal }) => released(task, value, signal),
+  until_cancelled: ({ value }, task, { signal }) => released(task, value, signal).catch(() => value),
+  program: (_, task) =>
+    new Promise((resolve, reject) => {
+      const { pid } = execFile("cat", (error) => (error ? reject(error) : resolve()));
+      emit("program", { task: task.id, n: pid });
+    }),
   ignore_cancel: ({ value }, task) => released(task, value),
   progress({ n, message, value }, task, { signal, progress }) {
     progress(n, message);

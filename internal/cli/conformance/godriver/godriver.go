@@ -42,7 +42,9 @@ func Run(ctx context.Context, stdin io.Reader, stdout io.Writer, log *slog.Logge
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	d := &driver{log: log, stop: stop, events: json.NewEncoder(stdout), cancels: map[int]context.CancelFunc{}}
-	d.emit(script.Event{Ev: "hello", SDK: "Go"})
+	d.emit(script.Event{Ev: "hello", SDK: "Go", Skips: map[string]string{
+		"drain/cut-short-is-no-result": "a result without an error is a success, so a handler returns the error of its context",
+	}})
 	for ops := json.NewDecoder(stdin); ; {
 		var op script.Op
 		if err := ops.Decode(&op); err == io.EOF {

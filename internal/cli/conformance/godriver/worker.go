@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"time"
 
@@ -95,6 +96,8 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 		return hang(ctx, a, released)
 	case "hang":
 		return hang(ctx, a, released)
+	case "program":
+		return nil, d.runProgram(ctx, t.ID)
 	case "ignore_cancel":
 		<-released
 	case "block":
@@ -105,6 +108,19 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 		return nil, fmt.Errorf("unknown action %q", a.Do)
 	}
 	return []byte(a.Value), nil
+}
+
+// runProgram runs cat, which ends at the latest with the driver, since its input ends then.
+func (d *driver) runProgram(ctx context.Context, task string) error {
+	cmd := exec.CommandContext(ctx, "cat")
+	if _, err := cmd.StdinPipe(); err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	d.emit(script.Event{Ev: "program", Task: task, N: float64(cmd.Process.Pid)})
+	return cmd.Wait()
 }
 
 // ExamError is the error of the action typed.

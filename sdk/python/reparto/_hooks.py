@@ -34,6 +34,9 @@ class Life:
 
     def add(self, hook: LifeHook, *, stop: bool = False) -> None:
         _check("hook", hook)
+        body = inspect.unwrap(hook)
+        if inspect.isgeneratorfunction(body) or inspect.isasyncgenfunction(body):
+            raise TypeError(f"the hook {quote(hook)} is a generator: add a start and a stop hook")
         (self.on_stop if stop else self.on_start).append(hook)
 
     async def start(self, call: Callable[[LifeHook], Awaitable[object]] = _call_here) -> None:

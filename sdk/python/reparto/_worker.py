@@ -151,6 +151,7 @@ class Worker:
         self._runner: Runner | Runners | None = None
         self._stop_early = False
         self._lives: contextlib.AsyncExitStack | None = None  # set from the first hook to the last
+        self._start_over: asyncio.Event | None = None  # the start hooks have returned or raised
 
     @overload
     def task(
@@ -365,6 +366,7 @@ class Worker:
         self._warn_of_unwrapped()
         hooks = settings.hooks
         self._runner, self._lives = None, contextlib.AsyncExitStack()
+        self._start_over = start_over = asyncio.Event()
         try:
             for life in [hooks.worker] if settings.limits else [hooks.worker, hooks.process]:
                 await life.start()
@@ -376,6 +378,8 @@ class Worker:
         except BaseException:
             await self._end_lives()
             raise
+        finally:
+            start_over.set()
         if self._stop_early:
             self._stop_early = False
             self._started().stop()
@@ -396,6 +400,10 @@ class Worker:
         Raises:
             WorkerError: The worker has ended first.
         """
+        if self._start_over:
+            await self._start_over.wait()
+            if not self._runner:
+                raise WorkerError("the worker has not started: a start hook has failed")
         runner = self._started()
         await asyncio.wait([runner.registered, runner.task], return_when=asyncio.FIRST_COMPLETED)
         if not runner.registered.done():

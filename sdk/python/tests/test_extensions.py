@@ -8,7 +8,18 @@ import pytest
 from conftest import identity
 from pydantic import Field
 
-from reparto import Client, Context, Fail, Function, Snooze, Step, TaskFailed, Worker, testing
+from reparto import (
+    Client,
+    Context,
+    Fail,
+    Function,
+    Snooze,
+    State,
+    Step,
+    TaskFailed,
+    Worker,
+    testing,
+)
 
 Cents = Annotated[int, Field(gt=0)]
 
@@ -80,6 +91,25 @@ async def test_snooze_uses_no_attempt_and_is_no_error(either, worker, caplog):
         assert await either.run(poll, id="t", max_attempts=1) == 3
     assert [each.reason for each in (await either.get("t")).attempts] == ["SNOOZED", "SNOOZED", ""]
     assert not errors and "failed" not in caplog.text
+
+
+async def test_drain_of_a_fake_leaves_a_snoozed_task():
+    attempts, worker = [], Worker()
+
+    @worker.task("f")
+    def poll(ctx: Context) -> None:
+        attempts.append(ctx.attempt)
+        if ctx.attempt < 4:
+            raise Snooze("1m")
+
+    fake = testing.FakeClient(worker)
+    task = await fake.enqueue(poll)
+    await fake.drain()
+    assert (attempts, (await fake.get(task)).state) == ([1], State.SCHEDULED)
+    await fake.drain(delayed=True)
+    assert attempts == [1, 2]
+    await fake.wait(task)
+    assert attempts == [1, 2, 3, 4]
 
 
 async def test_definition_has_defaults():

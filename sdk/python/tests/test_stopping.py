@@ -8,7 +8,7 @@ import threading
 import pytest
 from conftest import PATIENCE, until
 
-from reparto import Context, TaskFailed, Worker, _standing
+from reparto import Context, TaskFailed, Worker, WorkerError, _standing
 from reparto._pool import Pool
 from reparto.v1 import worker_pb2 as pb
 
@@ -119,3 +119,32 @@ async def test_hooks_surround_each_run_of_a_worker(worker):
     with pytest.raises(ZeroDivisionError):
         await worker.serve()
     assert calls[5:] == ["start", "process_start", "stop"]
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_ready_waits_for_the_start_hooks(worker, fails):
+    loading, loaded = asyncio.Event(), asyncio.Event()
+
+    @worker.on_start
+    async def load():
+        loading.set()
+        await loaded.wait()
+        assert not fails
+
+    serving = asyncio.create_task(worker.serve())
+    await loading.wait()
+    asyncio.get_running_loop().call_soon(loaded.set)
+    with pytest.raises(WorkerError, match="hook") if fails else contextlib.nullcontext():
+        await worker.ready()
+    assert worker.connected != fails
+    worker.stop()
+    await asyncio.gather(serving, return_exceptions=True)
+
+
+@pytest.mark.parametrize("decorator", [lambda hook: hook, contextlib.contextmanager])
+def test_hook_that_would_never_run_is_refused(decorator):
+    def lifespan():
+        yield
+
+    with pytest.raises(TypeError, match="generator"):
+        Worker().on_start(decorator(lifespan))

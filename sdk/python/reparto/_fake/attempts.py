@@ -155,6 +155,7 @@ class Attempt:
         elif record.skipped >= record.time_to_live:
             task.no_retry = pb.NO_RETRY_TIME_TO_LIVE
         else:
+            record.delayed = failure.reason == "SNOOZED"
             self._tasks.queue(record)
             return
         self._tasks.finish(record, pb.TASK_STATE_FAILED, failure)

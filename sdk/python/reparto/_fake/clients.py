@@ -122,7 +122,8 @@ class FakeClient(Client, _Recorder):
         """Run all tasks that can run, and those that they enqueue. A failure raises nothing.
 
         Args:
-            delayed: Also run the tasks that wait for their time at this moment.
+            delayed: Also run the tasks that wait for their time at this moment, after a delay or
+                a `Snooze`.
         """
         await self._fake.drain(delayed)
 

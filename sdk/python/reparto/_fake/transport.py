@@ -124,7 +124,7 @@ class FakeTransport:
             if not due:
                 return
             if not (record := heapq.heappop(due)[2]).open:
-                await self._complete(record)
+                await self._complete(record, unless_delayed=True)
 
     def _add(self, task: pb.EnqueueTask, payload: Content, submitted: bool = False) -> Record:
         task.payload = payload if isinstance(payload, bytes) else payload.read()
@@ -145,10 +145,13 @@ class FakeTransport:
         waiters.append(asyncio.get_running_loop().create_future())
         return waiters[-1]
 
-    async def _complete(self, last: Record) -> None:
-        """Return when a task has its outcome. Run it and its dependencies, without their delays."""
+    async def _complete(self, last: Record, *, unless_delayed: bool = False) -> None:
+        """Return when a task has its outcome. Run it and its dependencies, without their delays.
+
+        With `unless_delayed`, also return when the task waits for its time, as after a snooze.
+        """
         stack = [last]
-        while stack and not last.done:
+        while stack and not last.done and not (unless_delayed and last.delayed):
             with self.tasks.lock:
                 if (record := stack[-1]).done:
                     stack.pop()

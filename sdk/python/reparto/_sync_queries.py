@@ -35,9 +35,9 @@ class _SyncQueries:
         return self._block(lambda: self._client.cancel(id))
 
     @_keywords.checked
-    def retry(self, id: str) -> TaskInfo:
+    def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
         """Queue a failed, cancelled or expired task again; see `Client.retry`."""
-        return self._block(lambda: self._client.retry(id))
+        return self._block(lambda: self._client.retry(id, include_dependents=include_dependents))
 
     @_keywords.checked
     def delete(self, id: str) -> None:
@@ -79,9 +79,18 @@ class _SyncQueries:
         """Cancel all tasks that match; see `Client.cancel_tasks`."""
         return self._block(lambda: self._client.cancel_tasks(dry_run=dry_run, **filter))
 
-    def retry_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:
+    def retry_tasks(
+        self,
+        *,
+        dry_run: bool = False,
+        include_dependents: bool = False,
+        **filter: Unpack[TaskFilter],
+    ) -> BulkResult:
         """Retry all tasks that match; see `Client.retry_tasks`."""
-        return self._block(lambda: self._client.retry_tasks(dry_run=dry_run, **filter))
+        retry = self._client.retry_tasks
+        return self._block(
+            lambda: retry(dry_run=dry_run, include_dependents=include_dependents, **filter)
+        )
 
     def delete_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:
         """Delete all tasks that match; see `Client.delete_tasks`."""

@@ -299,6 +299,32 @@ async def test_list_selects_and_orders(client):
     assert (why.state, why.waiting_for) == (State.SCHEDULED, ("c",)) and why.text
 
 
+async def test_dependents_are_selected_and_retried(client):
+    async def states():
+        return [(await client.get(id)).state for id in "abc"]
+
+    await client.enqueue("absent", id="a", key="first")
+    await client.enqueue("absent", id="b", after="a")
+    await client.enqueue("absent", id="c", after="b")
+    assert await ids_of(client.list(after="a")) == ["b"]
+    repaired = [State.QUEUED, State.SCHEDULED, State.SCHEDULED]
+
+    async def cancel():
+        await client.cancel("a")
+        with pytest.raises(NoVerdict, match="DEPENDENCY_FAILED"):
+            await client.wait("c")
+
+    await cancel()
+    counted = await client.retry_tasks(key="first", include_dependents=True, dry_run=True)
+    assert (counted, await states()) == (BulkResult(1, 0, dependents=2), [State.CANCELLED] * 3)
+    assert await client.retry_tasks(key="first") == BulkResult(1, 1, dependents_left=2)
+    await client.retry("a", include_dependents=True)
+    assert await states() == repaired
+    await cancel()
+    changed = await client.retry_tasks(key="first", include_dependents=True)
+    assert (changed, await states()) == (BulkResult(1, 1, dependents=2), repaired)
+
+
 async def test_bulk_calls_change_what_matches(client):
     await client.enqueue_many(Step("absent", key=key) for key in "aab")
     assert await client.cancel_tasks(key="a", dry_run=True) == BulkResult(2, 0)

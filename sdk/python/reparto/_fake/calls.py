@@ -23,9 +23,12 @@ class TaskService:
         return pb.CancelTaskResponse(task=record.task)
 
     def RetryTask(self, request: pb.RetryTaskRequest) -> pb.RetryTaskResponse:
-        if (record := self._tasks.find(request.task_id)).task.state not in RETRYABLE:
+        record = self._tasks.find(request.task_id)
+        if not _is_retryable(record) and not request.include_dependents:
             raise _wrong_state(record)
-        self._tasks.retry(record)
+        retried = self._tasks.retry(record) if _is_retryable(record) else [record]
+        if request.include_dependents:
+            self._retry_each(self._tasks.cancelled_by(retried))
         return pb.RetryTaskResponse(task=record.task)
 
     def DeleteTask(self, request: pb.DeleteTaskRequest) -> pb.DeleteTaskResponse:
@@ -54,8 +57,16 @@ class TaskService:
         return pb.CancelTasksResponse(**counts)
 
     def RetryTasks(self, request: pb.RetryTasksRequest) -> pb.RetryTasksResponse:
-        counts = self._bulk(request, lambda r: r.task.state in RETRYABLE, self._tasks.retry)
-        return pb.RetryTasksResponse(**counts)
+        retried = list(filter(_is_retryable, self._select(request.filter)))
+        counts = self._bulk(request, _is_retryable, lambda r: retried.extend(self._tasks.retry(r)))
+        response, dependents = pb.RetryTasksResponse(**counts), self._tasks.cancelled_by(retried)
+        if not request.include_dependents:
+            response.dependents.left = len(dependents)
+        else:
+            response.dependents.retried = len(dependents)
+            if not request.dry_run:
+                self._retry_each(dependents)
+        return response
 
     def DeleteTasks(self, request: pb.DeleteTasksRequest) -> pb.DeleteTasksResponse:
         return pb.DeleteTasksResponse(**self._bulk(request, lambda r: r.done, self._delete))
@@ -93,6 +104,10 @@ class TaskService:
             cause=task.cause,
         )
 
+    def _retry_each(self, records: list[Record]) -> None:
+        for record in filter(_is_retryable, records):  # the retry of another may have reached it
+            self._tasks.retry(record)
+
     def _delete(self, record: Record) -> None:
         del self._tasks.stored[record.task.task_id]
 
@@ -113,6 +128,10 @@ class TaskService:
         return {"matched": len(matched), "changed": changed}
 
 
+def _is_retryable(record: Record) -> bool:
+    return record.task.state in RETRYABLE
+
+
 def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
     enqueued = task.enqueue_time.ToNanoseconds()
     return (
@@ -127,6 +146,7 @@ def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
         and enqueued >= wanted.enqueued_from.ToNanoseconds()
         and enqueued < (wanted.enqueued_before.ToNanoseconds() or enqueued + 1)
         and dict(wanted.metadata).items() <= dict(task.metadata).items()
+        and (not wanted.after or wanted.after in task.after.task_ids)
         and (task.waiting.open > 0 or not wanted.waiting)
     )
 

@@ -140,8 +140,8 @@ class Tasks:
             failure = pb.Failure(reason="TASK_CANCELLED", message="the task was cancelled")
             self.finish(record, pb.TASK_STATE_CANCELLED, failure)
 
-    def retry(self, last: Record) -> None:
-        """Queue a task again, and the dependencies because of which it was cancelled."""
+    def retry(self, last: Record) -> list[Record]:
+        """Queue and return a task, and the dependencies because of which it was cancelled."""
         reopened = [last]
         for record in reopened:
             if record.task.failure.reason == "DEPENDENCY_FAILED":
@@ -153,6 +153,18 @@ class Tasks:
             record.task.state, record.delayed, record.skipped = pb.TASK_STATE_QUEUED, False, 0
         for record in reopened:
             self._enter(record)
+        return reopened
+
+    def cancelled_by(self, roots: list[Record]) -> list[Record]:
+        """Return the other tasks that are cancelled because of these, also indirectly."""
+        found, seen = [*roots], set(roots)
+        for record in found:
+            for each in record.dependents:
+                stored = self.stored.get(each.task.task_id) is each
+                if stored and each not in seen and each.task.failure.reason == "DEPENDENCY_FAILED":
+                    seen.add(each)
+                    found.append(each)
+        return found[len(roots) :]
 
     def _enter(self, record: Record) -> None:
         record.open = {each for each in record.dependencies if not each.done}

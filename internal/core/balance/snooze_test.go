@@ -12,7 +12,9 @@ func TestResult_Snooze_WaitsAndUsesNoAttempt(t *testing.T) {
 	ses := s.Join(now, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 	k := newTask("t", 0)
 	k.MaxAttempts, k.Deadline = 1, start.Add(200*time.Second)
-	submitError(s, k)
+	if err := submitError(s, k); err != nil {
+		t.Fatal(err)
+	}
 	for attempt := 1; attempt <= 4; attempt++ {
 		effects := s.Take()
 		if len(effects) != 1 || effects[0].Kind != Assign {

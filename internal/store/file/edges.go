@@ -38,11 +38,12 @@ func (in *instance) edges(q *task.EdgeQuery) (edges []task.Edge, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
+	var prefix []byte // the retention asks about every task, so none gets its own
 	for _, id := range q.Dependencies {
 		if id < q.After.Dependency {
 			continue
 		}
-		prefix := edgeKey(task.Edge{Dependency: id})
+		prefix = append(appendKey(prefix[:0], edgePrefix, id), '/')
 		from := prefix
 		if id == q.After.Dependency {
 			from = append(edgeKey(q.After), 0)

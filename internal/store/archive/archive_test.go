@@ -259,5 +259,5 @@ func TestImport_VersionOne_IsRead(t *testing.T) {
 func versionOne() []*task.Record {
 	small := storetest.Small("small", task.Succeeded)
 	small.PayloadBytes = len(small.Payload)
-	return []*task.Record{storetest.Full("queued", task.Queued), storetest.Full("failed", task.Failed), small}
+	return []*task.Record{storetest.Untyped(storetest.Full("queued", task.Queued)), storetest.Untyped(storetest.Full("failed", task.Failed)), small}
 }

@@ -25,19 +25,10 @@ func formatOne() []*task.Record {
 	apart := storetest.Full("apart", task.Succeeded)
 	apart.Outcome.Result = []byte(strings.Repeat("r", 2*resultInline))
 	return []*task.Record{
-		untyped(long), untyped(ended), untyped(apart),
+		storetest.Untyped(long), storetest.Untyped(ended), storetest.Untyped(apart),
 		storetest.Small("small", task.Scheduled), storetest.Small("small-failed", task.Failed),
-		untyped(storetest.Full("running", task.Running)),
+		storetest.Untyped(storetest.Full("running", task.Running)),
 	}
-}
-
-// untyped removes the types of r's errors, which the fixtures lack.
-func untyped(r *task.Record) *task.Record {
-	r.Attempts[0].Failure.ErrorType = ""
-	if f := r.Outcome.Failure; f != nil {
-		f.ErrorType = ""
-	}
-	return r
 }
 
 // TestOpen_OldFormat_IsRead: tasks stored by a balancer of format 1 can be read, continued and
@@ -119,10 +110,10 @@ func TestOpen_FormatFour_ReplaysPebblesLogOnce(t *testing.T) {
 	if err := os.CopyFS(dir, os.DirFS("testdata/format-4")); err != nil {
 		t.Fatal(err)
 	}
-	logged := untyped(sized("logged", 600))
+	logged := storetest.Untyped(sized("logged", 600))
 	for start, readOnly := range []bool{true, false, true, false, false} {
 		s := openWith(t, dir, Options{ReadOnly: readOnly, OnDamage: func() { t.Error("damage is reported") }})
-		storetest.Want(t, s, "flushed", untyped(sized("flushed", 600)))
+		storetest.Want(t, s, "flushed", storetest.Untyped(sized("flushed", 600)))
 		storetest.Want(t, s, "logged", logged)
 		storetest.Want(t, s, "deleted", nil)
 		if start == 1 {

@@ -185,6 +185,15 @@ func Small(id string, state task.State) *task.Record {
 	return r
 }
 
+// Untyped removes the types of r's errors, which old fixtures lack.
+func Untyped(r *task.Record) *task.Record {
+	r.Attempts[0].Failure.ErrorType = ""
+	if f := r.Outcome.Failure; f != nil {
+		f.ErrorType = ""
+	}
+	return r
+}
+
 // New returns the change that stores a new task.
 func New(r *task.Record) task.Change { return task.Change{Record: r, New: true} }
 

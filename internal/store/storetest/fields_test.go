@@ -25,6 +25,7 @@ var notStored = []string{
 	"Outcome.Metadata", "Outcome.Failure.Status", "Attempts.Failure.Status", // only for a caller that waits
 	"Outcome.Failure.Stack", // its attempt has it
 	"Journal",               // a shared store sets it
+	"Durable.FixedDeadline", // only until the task is accepted
 }
 
 // filled returns a task in which every stored field is set.

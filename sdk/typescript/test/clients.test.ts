@@ -206,7 +206,12 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
     expect(await c.deleteTasks({ key: "k" }, { dryRun: true })).toMatchObject({ matched: 1, changed: 0 });
     expect(await c.deleteTasks({ key: "k" })).toMatchObject({ matched: 1, changed: 1 });
     expect(await c.cancelTasks({ function: "none" })).toMatchObject({ matched: 1, changed: 1 });
-    expect(await c.retryTasks({ key: "k" })).toEqual({ matched: 1, changed: 1, ordered: 0 });
+    expect(await c.retryTasks({ key: "k" })).toEqual({
+      matched: 1,
+      changed: 1,
+      ordered: 0,
+      dependents: { retried: 0, left: 1 },
+    });
     expect([await selected({ key: "k" }), await selected({ state: "queued" })]).toEqual(["a1", "a1"]);
   });
 

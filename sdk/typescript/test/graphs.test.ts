@@ -142,3 +142,18 @@ test("child IDs are valid for any parent", async () => {
   const digest = createHash("sha256").update("p".repeat(128)).digest("hex").slice(0, 32);
   expect(await child("p".repeat(128))).toBe(`${"p".repeat(31)}-${digest}:x`);
 });
+
+test("a bulk retry counts the dependents that it leaves, and those that it includes", async () => {
+  const c = client((await balancer()).grpc);
+  await c.enqueue("first", "", { id: "first" });
+  await c.enqueue("second", "", { id: "second", after: "first" });
+  for (const [includeDependents, dependents] of [
+    [true, { retried: 1, left: 0 }],
+    [false, { retried: 0, left: 1 }],
+  ] as const) {
+    await c.cancel("first");
+    await expect.poll(() => c.get("second")).toMatchObject({ state: "cancelled" });
+    const result = await c.retryTasks({ function: "first" }, { includeDependents });
+    expect(result).toMatchObject({ changed: 1, dependents });
+  }
+});

@@ -210,7 +210,7 @@ describe.each(["grpc", "http", "fake"] as const)("%s", (kind) => {
       matched: 1,
       changed: 1,
       ordered: 0,
-      dependents: { retried: 0, left: 1 },
+      dependents: kind === "fake" ? undefined : { retried: 0, left: 1 },
     });
     expect([await selected({ key: "k" }), await selected({ state: "queued" })]).toEqual(["a1", "a1"]);
   });

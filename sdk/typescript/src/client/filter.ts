@@ -11,8 +11,7 @@ import type { Filter } from "./options.js";
 export function filterOf(filter: Filter): TaskFilter {
   const { state, waiting, metadata } = filter;
   type Text = "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after";
-  const text = (name: Text) =>
-    string(name, filter[name] === undefined ? "" : filter[name], 1024);
+  const text = (name: Text) => string(name, filter[name] === undefined ? "" : filter[name], 1024);
   if (waiting !== undefined && waiting !== true)
     throw new TypeError(`invalid waiting ${quote(waiting)}: pass true, or leave it out`);
   return create(TaskFilterSchema, {

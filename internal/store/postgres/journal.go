@@ -176,7 +176,8 @@ WHERE id = $1 AND epoch = $2 AND beat = $3 RETURNING epoch`,
 // beginning until tx ends. It ends those that take longer than a second: their balancer may
 // have vanished in the middle of a statement.
 func stopWrites(ctx context.Context, tx pgx.Tx, journal uint32) error {
-	if _, err := tx.Exec(ctx, "SET LOCAL lock_timeout = 1000"); err != nil {
+	// A balancer that freezes in tx would block the journal's holder. The server then ends its session.
+	if _, err := tx.Exec(ctx, "SET LOCAL lock_timeout = 1000; SET LOCAL idle_in_transaction_session_timeout = 3000"); err != nil {
 		return err
 	}
 	for {

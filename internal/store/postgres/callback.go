@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgmail"
 )
 
 // dueCallbacks selects the callbacks of those tasks ($1) whose outcome is stored as expected
@@ -46,7 +45,7 @@ func (t *transaction) queueCallbacks(entries []*entry) {
 	if unnumbered != nil {
 		t.batch.Queue(sendCallbacks, append(unnumbered.args(), int32(t.s.own), int16(task.CallbackStored))...)
 		t.batch.Queue(takeBack, &unnumbered.rows.ids) // after an earlier Write, they may have finished already
-		t.batch.Queue(pgmail.Wake, &unnumbered.rows.journals, int32(t.s.own))
+		t.batch.Queue(wakeHolders, &unnumbered.rows.journals, int32(t.s.own))
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgcold"
-	"reparto/internal/store/record"
 )
 
 // ofJournals calls read with the journals that this Store holds.
@@ -32,7 +30,7 @@ func (s *Store) Shelves(ctx context.Context) ([]task.ShelfCount, error) {
 		if err := s.noticeUpgrade(ctx); err != nil || !s.indexed.Load() {
 			return nil, err
 		}
-		return pgcold.Shelves(ctx, s.reads, journals)
+		return countShelves(ctx, s.reads, journals)
 	})
 	if err == nil && counts == nil { // it is empty, not nil, if the tables were read
 		return nil, task.ErrNoShelves
@@ -43,23 +41,21 @@ func (s *Store) Shelves(ctx context.Context) ([]task.ShelfCount, error) {
 // ReadCold returns cold tasks that this Store holds, with the same fields as Load.
 func (s *Store) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
 	return ofJournals(ctx, s, "read cold tasks", func(ctx context.Context, journals []int32) (*task.ColdPages, error) {
-		return pgcold.Read(ctx, s.reads, journals, q, func(d *record.Decoder, w *pgcold.Row) (task.Record, error) {
-			return (&row{id: w.ID, journal: w.Journal, record: w.Record, messages: w.Messages}).task(s, d, record.All)
-		})
+		return s.readCold(ctx, journals, q)
 	})
 }
 
 // Contents returns the payloads and metadata of unfinished tasks, up to about maxBytes.
 func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) ([]task.Content, error) {
 	return ofJournals(ctx, s, "read payloads", func(ctx context.Context, _ []int32) ([]task.Content, error) {
-		return pgcold.Contents(ctx, s.reads, ids, maxBytes)
+		return readContents(ctx, s.reads, ids, maxBytes)
 	})
 }
 
 // queueUpdate stores later changes of unfinished tasks; see updateTasks.
 func (t *transaction) queueUpdate(c *columns, returning string) *pgx.QueuedQuery {
 	if c.marks.Used {
-		return t.batch.Queue(pgcold.Update+returning, c.marks.Args(&c.ids, &c.journals, &c.states, &c.records, &c.messages)...)
+		return t.batch.Queue(updateMarked+returning, c.marks.Args(&c.ids, &c.journals, &c.states, &c.records, &c.messages)...)
 	}
 	return t.batch.Queue(updateTasks+returning, &c.ids, &c.journals, &c.states, &c.records, &c.messages)
 }
@@ -71,7 +67,7 @@ func (t *transaction) queueSwappedMarks() {
 			c := &columns{}
 			journal, _ := t.journalOf(&e.change)
 			c.add(e, journal, e.change.Record.State)
-			t.batch.Queue(pgcold.Mark, c.marks.Args(&c.ids, &c.journals, &c.records)...)
+			t.batch.Queue(markTasks, c.marks.Args(&c.ids, &c.journals, &c.records)...)
 		}
 	}
 }

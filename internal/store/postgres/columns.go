@@ -5,7 +5,6 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres/pgarray"
-	"reparto/internal/store/postgres/pgcold"
 	"reparto/internal/store/record"
 )
 
@@ -14,7 +13,7 @@ import (
 type columns struct {
 	entries []*entry
 	record  []byte // a buffer
-	marks   pgcold.Marks
+	marks   marks
 
 	ids, journals, states, was, records, messages   pgarray.Array
 	functions, owners, payloads, metadata, enqueued pgarray.Array // of new tasks

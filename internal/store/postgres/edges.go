@@ -3,8 +3,9 @@ package postgres
 import (
 	"context"
 
+	"github.com/jackc/pgx/v5"
+
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgedges"
 )
 
 // Dependents returns the selected edges in their order, or task.ErrNoEdges until the tables have
@@ -18,7 +19,7 @@ func (s *Store) Dependents(ctx context.Context, q task.EdgeQuery) (edges []task.
 	linked := false
 	err = retryBroken(ctx, s.reads, func() (err error) {
 		if linked, err = s.hasEdges(ctx, s.reads); linked {
-			edges, err = pgedges.Read(ctx, s.reads, q)
+			edges, err = readEdges(ctx, s.reads, q)
 		}
 		return err
 	})
@@ -29,11 +30,81 @@ func (s *Store) Dependents(ctx context.Context, q task.EdgeQuery) (edges []task.
 }
 
 // hasEdges reports whether the index of dependents is complete, which another process may have done.
-func (s *Store) hasEdges(ctx context.Context, db pgedges.DB) (bool, error) {
+func (s *Store) hasEdges(ctx context.Context, db querier) (bool, error) {
 	if s.linked.Load() {
 		return true, nil
 	}
-	ready, err := pgedges.Ready(ctx, db)
+	ready, err := edgesReady(ctx, db)
 	s.linked.CompareAndSwap(false, ready)
 	return ready, err
+}
+
+// edgesReady reports whether the tables have the index, with all stored tasks.
+func edgesReady(ctx context.Context, db querier) (ready bool, err error) {
+	err = db.QueryRow(ctx, `SELECT to_jsonb(m) @> '{"linked_to": null}' FROM reparto.meta m`).Scan(&ready)
+	return ready, err
+}
+
+// readEdges returns the selected edges in their order.
+func readEdges(ctx context.Context, db querier, q task.EdgeQuery) ([]task.Edge, error) {
+	rows, err := db.Query(ctx, `SELECT u.id, e.task, e.number FROM unnest($1::text[]) WITH ORDINALITY u (id, place), LATERAL (
+	SELECT task, min(number) AS number FROM reparto.edge
+	WHERE dependency = u.id COLLATE "C" AND task > CASE WHEN u.id = $2 THEN $3 ELSE '' END GROUP BY task ORDER BY task LIMIT $4) e
+WHERE u.id >= $2 COLLATE "C" ORDER BY u.place, e.task LIMIT $4`, q.Dependencies, q.After.Dependency, q.After.Dependent, q.Limit)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[task.Edge])
+}
+
+// linkNext adds the edges of the next tasks. It reads both tables in one snapshot, so it also finds a task
+// that is just finishing, or being retried.
+const linkNext = `WITH last AS (SELECT linked_to COLLATE "C" AS id FROM reparto.meta FOR UPDATE),
+next AS (SELECT max(id) AS id FROM (
+	(SELECT id FROM reparto.task WHERE id > (SELECT id FROM last) ORDER BY id LIMIT 2000)
+	UNION ALL (SELECT id FROM reparto.outcome WHERE id > (SELECT id FROM last) ORDER BY id LIMIT 2000) ORDER BY id LIMIT 2000) ids),
+added AS (INSERT INTO reparto.edge (task, number, dependency)
+	SELECT task, substr(name, 2)::int, reparto.dependency_of(body) FROM (
+		SELECT task, name, body FROM reparto.note WHERE task > (SELECT id FROM last) AND task <= (SELECT id FROM next)
+		UNION ALL SELECT id, unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome
+		WHERE id > (SELECT id FROM last) AND id <= (SELECT id FROM next) AND note_names IS NOT NULL) notes
+	WHERE name ~ '^a[0-9]{4}$' ON CONFLICT DO NOTHING)
+UPDATE reparto.meta SET linked_to = (SELECT id FROM next)`
+
+// buildEdges adds the tasks that were stored before the index, in short transactions. It fails rather than
+// wait long for a row; another call continues with the rest.
+func buildEdges(ctx context.Context, conn *pgx.Conn) error {
+	for {
+		if ready, err := edgesReady(ctx, conn); ready || err != nil {
+			return err
+		}
+		if _, err := conn.Exec(ctx, "SET LOCAL lock_timeout = 200; SET LOCAL statement_timeout = 0; "+linkNext, pgx.QueryExecModeSimpleProtocol); err != nil {
+			return err
+		}
+	}
+}
+
+// neededOutcome is the condition that the outcome o has succeeded, and that a task which may still run names
+// it. Such a row outlasts its retention.
+const neededOutcome = `(o.state = 4 AND EXISTS (SELECT FROM reparto.edge e WHERE e.dependency = o.id AND (
+	EXISTS (SELECT FROM reparto.task t WHERE t.id = e.task)
+	OR EXISTS (SELECT FROM reparto.outcome d WHERE d.id = e.task AND d.state <> 4 AND d.forget_at > now()))))`
+
+// rescueNeeded moves the needed outcomes out of the partitions of the days before today plus $1.
+const rescueNeeded = `UPDATE reparto.outcome o SET drop_on = 'infinity' WHERE drop_on < (now() AT TIME ZONE 'UTC')::date + $1::int AND ` + neededOutcome
+
+// sweepEdges deletes the edges of deleted tasks, some at a time. It looks at each edge once a day.
+func sweepEdges(ctx context.Context, db querier) error {
+	const sweep = `WITH due AS (
+	SELECT task, number, EXISTS (SELECT FROM reparto.task WHERE id = e.task) OR EXISTS (SELECT FROM reparto.outcome WHERE id = e.task) AS stored
+	FROM reparto.edge e WHERE check_at < now() ORDER BY check_at LIMIT 2000 FOR UPDATE SKIP LOCKED),
+deleted AS (DELETE FROM reparto.edge e USING due WHERE (e.task, e.number) = (due.task, due.number) AND NOT stored),
+kept AS (UPDATE reparto.edge e SET check_at = DEFAULT FROM due WHERE (e.task, e.number) = (due.task, due.number) AND stored)
+SELECT count(*) FROM due`
+	for {
+		var n int
+		if err := db.QueryRow(ctx, sweep).Scan(&n); err != nil || n == 0 {
+			return err
+		}
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgcold"
 )
 
 // lockSession takes the lock that shows others that this process is connected. It is
@@ -159,7 +158,7 @@ WHERE id = $1 AND epoch = $2 AND beat = $3 RETURNING epoch`,
 			return nil
 		}
 		if err == nil && s.upgraded.Load() {
-			_, err = tx.Exec(ctx, pgcold.KeepCounted, []int32{int32(seen.ID)}, s.holder)
+			_, err = tx.Exec(ctx, keepCounted, []int32{int32(seen.ID)}, s.holder)
 		}
 		return err
 	})

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgindex"
 	"reparto/internal/store/record"
 )
 
@@ -24,7 +23,7 @@ func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, nex
 		if err := s.noticeUpgrade(ctx); err != nil {
 			return err
 		}
-		list, err := pgindex.List(ctx, s.reads, &q, s.indexed.Load())
+		list, err := planList(ctx, s.reads, &q, s.indexed.Load())
 		if err == nil && list.SQL != "" {
 			found, next, err = s.candidates(ctx, &q, list)
 		}
@@ -52,7 +51,7 @@ type candidate struct {
 }
 
 // candidates returns the matching tasks of all ranges, and the first position at which one was cut.
-func (s *Store) candidates(ctx context.Context, q *task.Query, list *pgindex.Statement) (found []candidate, cut string, err error) {
+func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStatement) (found []candidate, cut string, err error) {
 	rows, err := s.reads.Query(ctx, list.SQL, list.Args...)
 	if err != nil {
 		return nil, "", err
@@ -95,7 +94,7 @@ func (s *Store) noticeUpgrade(ctx context.Context) error {
 	if s.indexed.Load() {
 		return nil
 	}
-	upgraded, indexed, err := pgindex.Ready(ctx, s.reads)
+	upgraded, indexed, err := indexesReady(ctx, s.reads)
 	s.upgraded.CompareAndSwap(false, upgraded)
 	s.indexed.CompareAndSwap(false, indexed)
 	return err

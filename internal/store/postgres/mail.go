@@ -3,18 +3,20 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgmail"
 )
 
 // A notification on the common channel contains its kind and the process that sent it.
 const (
-	notify = "SELECT pg_notify('" + pgmail.Channel + "', $1)"
+	notify = "SELECT pg_notify('" + commonChannel + "', $1)"
 
 	settingsChanged = "settings"
 	swapAnnounced   = "swap"
@@ -43,7 +45,7 @@ func (s *Store) Send(ctx context.Context, messages []task.Message) error {
 		for ; n < len(messages) && (n == 0 || size+len(messages[n].Body) <= mailBytes); n++ {
 			size += len(messages[n].Body)
 		}
-		err, messages = s.reads.SendBatch(ctx, pgmail.Insert(messages[:n])).Close(), messages[n:]
+		err, messages = s.reads.SendBatch(ctx, insertMail(messages[:n])).Close(), messages[n:]
 	}
 	return s.explain(ctx, "send messages", err)
 }
@@ -144,7 +146,7 @@ func (s *Store) mail(ctx context.Context, conn *pgx.Conn) (messages []task.Messa
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.Lease)
 	defer cancel()
-	if err := pgmail.Listen(ctx, conn, journals); err != nil {
+	if err := listenTo(ctx, conn, journals); err != nil {
 		return nil, err
 	}
 	rows, err := conn.Query(ctx, selectMail, journals, mailPage, mailBytes)
@@ -172,4 +174,54 @@ func (s *Store) Done(ctx context.Context, ids []uint64) error {
 	}
 	_, err = s.reads.Exec(ctx, "DELETE FROM reparto.mail WHERE id = ANY($1)", numbers)
 	return s.explain(ctx, "delete messages", err)
+}
+
+// Each journal has a channel of LISTEN. Older balancers listen only to the common channel. The
+// number by which a process holds its journals tells them apart: see newHolder.
+
+// commonChannel is the name under which all balancers listen.
+const commonChannel = "reparto"
+
+// newHolder returns the random number of a process. It is negative, and those of older balancers
+// are positive. A column would not do: they would leave it as it is when they take a journal.
+func newHolder() int64 { return -1 - rand.Int64N(math.MaxInt64-1) }
+
+// wakeHolders notifies the holders of the journals $1. Journal $2 stands in for those that don't exist.
+const wakeHolders = `SELECT pg_notify('` + commonChannel + `_' || id, 'mail'), CASE WHEN holder > 0 THEN pg_notify('` + commonChannel + `', 'mail') END
+FROM reparto.journal
+WHERE id = ANY(ARRAY(SELECT coalesce((SELECT j.id FROM reparto.journal j WHERE j.id = u), $2) FROM unnest($1::int[]) u))`
+
+// insertMail returns the statements that store messages and wake their receivers.
+func insertMail(messages []task.Message) *pgx.Batch {
+	var journals []int32
+	var kinds []int16
+	var bodies [][]byte
+	for _, m := range messages {
+		journals, kinds, bodies = append(journals, int32(m.Journal)), append(kinds, int16(m.Kind)), append(bodies, append([]byte{}, m.Body...))
+	}
+	var b pgx.Batch
+	b.Queue(`INSERT INTO reparto.mail (journal, kind, body)
+SELECT u.journal, u.kind, u.body FROM unnest($1::int[], $2::smallint[], $3::bytea[]) WITH ORDINALITY u (journal, kind, body, n)
+WHERE u.journal IN (SELECT id FROM reparto.journal) ORDER BY n`, journals, kinds, bodies)
+	b.Queue(wakeHolders, journals, 0)
+	return &b
+}
+
+// listenTo makes a connection listen to the common channel and to those of these journals, and to
+// no others. It costs nothing if that is so already. Read their messages afterwards.
+func listenTo(ctx context.Context, conn *pgx.Conn, journals []int32) error {
+	const key = "journals"
+	known := conn.PgConn().CustomData()
+	if was, listens := known[key].([]int32); listens && slices.Equal(was, journals) {
+		return nil
+	}
+	sql := "UNLISTEN *; LISTEN " + commonChannel // one transaction, so no notification falls in between
+	for _, id := range journals {
+		sql += fmt.Sprintf("; LISTEN %s_%d", commonChannel, id)
+	}
+	_, err := conn.PgConn().Exec(ctx, sql).ReadAll()
+	if err == nil {
+		known[key] = journals
+	}
+	return err
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgmail"
 	"reparto/internal/store/storetest"
 )
 
@@ -193,7 +192,7 @@ func notifications(t *testing.T, conn *pgx.Conn, name string) (n int) {
 func TestSend_Message_WakesOnlyItsReceiver(t *testing.T) {
 	url := database(t)
 	a, b, c := open(t, url, "a"), open(t, url, "b"), open(t, url, "c")
-	names := []string{pgmail.Channel, fmt.Sprint(pgmail.Channel, "_", b.own), fmt.Sprint(pgmail.Channel, "_", c.own)}
+	names := []string{commonChannel, fmt.Sprint(commonChannel, "_", b.own), fmt.Sprint(commonChannel, "_", c.own)}
 	var listeners []*pgx.Conn
 	for _, name := range names {
 		listeners = append(listeners, listener(t, url, name))

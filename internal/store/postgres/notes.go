@@ -2,9 +2,13 @@ package postgres
 
 import (
 	"context"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgnotes"
 )
 
 // Notes returns the selected notes of each task that has some, in ascending order of their names.
@@ -15,7 +19,7 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (found map[string][
 	}
 	defer end()
 	err = retryBroken(ctx, s.reads, func() (err error) {
-		found, err = pgnotes.Read(ctx, s.reads, q)
+		found, err = readNotes(ctx, s.reads, q)
 		return err
 	})
 	return found, s.explain(ctx, "read notes", err)
@@ -26,8 +30,8 @@ var noNotes = task.Verdict{Code: task.Refused, Reason: `the tables are too old f
 // HasNotes reports whether the tables can store notes. It does not block.
 func (s *Store) HasNotes() bool { return s.upgraded.Load() }
 
-// notesOf collects the tasks with notes in these columns; see pgnotes.Write.Add.
-func (s *Store) notesOf(unsure bool, all ...*columns) (w pgnotes.Write) {
+// notesOf collects the tasks with notes in these columns; see taskNotes.Add.
+func (s *Store) notesOf(unsure bool, all ...*columns) (w taskNotes) {
 	for _, c := range all {
 		for _, e := range c.entries {
 			if e.change.Record.HasNotes() && s.HasNotes() {
@@ -36,4 +40,209 @@ func (s *Store) notesOf(unsure bool, all ...*columns) (w pgnotes.Write) {
 		}
 	}
 	return w
+}
+
+// The notes of an unfinished task are rows of reparto.note. With its outcome they are folded into
+// two arrays in that row, so that dropping a partition deletes them too. A transaction that may
+// change a finished task unfolds its notes first:
+//
+//	var w taskNotes
+//	w.Add(change, encodedRecord)  // for each task that has notes
+//	w.QueueUnfold(batch)
+//	…                             // the statements that store the tasks
+//	w.QueueChanges(batch)
+
+// "length(record) > 0" is always true. It keeps the server from reading all of an index that merely has
+// the IDs, which seems cheap after a vacuum of a nearly empty table.
+const (
+	unfoldNotes = `WITH folded AS (
+	SELECT id, note_names, note_bodies FROM reparto.outcome WHERE id = ANY($1::text[]) AND note_names IS NOT NULL FOR UPDATE),
+cleared AS (UPDATE reparto.outcome SET note_names = NULL, note_bodies = NULL WHERE id = ANY(ARRAY(SELECT id FROM folded)))
+INSERT INTO reparto.note (task, name, body) SELECT id, unnest(note_names), unnest(note_bodies) FROM folded ON CONFLICT DO NOTHING`
+
+	foldNotes = `WITH moved AS (
+	DELETE FROM reparto.note WHERE task = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND length(record) > 0)) RETURNING task, name, body)
+UPDATE reparto.outcome o SET note_names = m.names, note_bodies = m.bodies
+FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m (task, names, bodies) WHERE o.id = ANY(ARRAY[m.task])`
+
+	// changedNotes selects the notes of those tasks ($1) whose record is stored as expected ($2) in the
+	// table that replaces TASKS. So it needs no answer of the balancer to skip changes that were in
+	// conflict. $3 has the number of each note's task.
+	changedNotes = `WITH stored AS (SELECT ARRAY(
+	SELECT u.record = ANY(ARRAY(SELECT t.record FROM TASKS t WHERE t.id = ANY(ARRAY[u.id])))
+	FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY u (id, record, number) ORDER BY number) AS tasks),
+` + selectChanged
+	selectChanged = `changed AS (
+	SELECT task, name, body FROM (SELECT unnest($3::int[]), unnest($4::text[]), unnest($5::text[]), unnest($6::bytea[])) u (number, task, name, body)
+	WHERE (SELECT tasks FROM stored)[number])
+`
+	setNotes    = `INSERT INTO reparto.note (task, name, body) SELECT * FROM changed ON CONFLICT (task, name) DO UPDATE SET body = excluded.body`
+	removeNotes = `DELETE FROM reparto.note n USING changed c WHERE n.task = ANY(ARRAY[c.task]) AND n.name = c.name`
+
+	deleteOrphans = `DELETE FROM reparto.note WHERE task = ANY(ARRAY(
+	SELECT unnest($1::text[]) EXCEPT SELECT id FROM reparto.task WHERE id = ANY($1::text[]) AND length(record) > 0))`
+
+	// selectNotes takes the tasks ($1), the lowest name of each ($2), the name above the highest ($3), and
+	// the bytes after which the notes of a task end ($4). NOT EXISTS spares an unfinished task the search
+	// in every partition.
+	selectNotes = `SELECT u.id, n.name, n.body FROM unnest($1::text[], $2::text[]) u (id, lowest), LATERAL (
+	SELECT name, body, sum(length(name) + length(body)) OVER (ORDER BY name ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM (
+		SELECT name, body FROM reparto.note WHERE task = ANY(ARRAY[u.id]) AND name >= u.lowest COLLATE "C"
+		UNION ALL SELECT unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome
+		WHERE id = ANY(ARRAY[u.id]) AND NOT EXISTS (SELECT FROM reparto.task WHERE id = ANY(ARRAY[u.id]) AND length(record) > 0)) a
+	WHERE name >= u.lowest COLLATE "C" AND ($3 = '' OR name < $3)) n
+WHERE $4::bigint = 0 OR coalesce(n.before, 0) < $4`
+)
+
+// taskNotes collects the tasks with notes in one transaction. Its zero value queues nothing.
+type taskNotes struct {
+	unfinished, finished noteChanges
+	unfolded, folded     []string
+}
+
+// noteChanges are the changed notes of the tasks in one table.
+type noteChanges struct {
+	tasks        []string
+	records      [][]byte
+	set, removed noteColumns
+}
+
+type noteColumns struct {
+	numbers []int32
+	owners  []string // the task of each note
+	names   []string
+	bodies  [][]byte
+}
+
+// Add adds the change of a task. record is the value that the transaction gives its column record.
+// unsure says that the database may have an outcome, although the change does not expect that.
+func (w *taskNotes) Add(c *task.Change, record []byte, unsure bool) {
+	id, ends, to := c.Record.ID, c.Record.State.Terminal(), &w.unfinished
+	if ends {
+		to = &w.finished
+	}
+	if ends || unsure || c.Was.Terminal() {
+		w.folded = append(w.folded, id)
+		if !c.New {
+			w.unfolded = append(w.unfolded, id)
+		}
+	}
+	if len(c.Notes) == 0 {
+		return
+	}
+	to.records = append(to.records, record)
+	to.add(id, c.Notes)
+}
+
+// add adds a task with its changed notes.
+func (c *noteChanges) add(id string, all []task.Note) {
+	c.tasks = append(c.tasks, id)
+	later := make(map[string]bool, len(all)) // a statement can't change a row twice
+	for _, n := range slices.Backward(all) {
+		if later[n.Name] {
+			continue
+		}
+		list := &c.set
+		if later[n.Name] = true; len(n.Body) == 0 {
+			list = &c.removed
+		}
+		list.numbers, list.owners = append(list.numbers, int32(len(c.tasks))), append(list.owners, id)
+		list.names, list.bodies = append(list.names, n.Name), append(list.bodies, n.Body)
+	}
+}
+
+// QueueUnfold must precede the statements that store the tasks.
+func (w *taskNotes) QueueUnfold(b *pgx.Batch) {
+	if len(w.unfolded) > 0 {
+		b.Queue(unfoldNotes, w.unfolded)
+	}
+}
+
+// QueueChanges must follow the statements that store the tasks.
+func (w *taskNotes) QueueChanges(b *pgx.Batch) {
+	w.unfinished.queue(b, changedTasks, w.unfinished.records)
+	w.finished.queue(b, changedOutcomes, w.finished.records)
+	if len(w.folded) > 0 {
+		b.Queue(foldNotes, w.folded)
+	}
+}
+
+var changedTasks, changedOutcomes = strings.Replace(changedNotes, "TASKS", "reparto.task", 1), strings.Replace(changedNotes, "TASKS", "reparto.outcome", 1)
+
+// queue changes the notes that a statement like changedNotes selects. condition is its $2.
+func (c *noteChanges) queue(b *pgx.Batch, selection string, condition any) {
+	queue := func(sql string, n *noteColumns) {
+		if len(n.names) > 0 {
+			b.Queue(selection+sql, c.tasks, condition, n.numbers, n.owners, n.names, n.bodies)
+		}
+	}
+	queue(setNotes, &c.set)
+	queue(removeNotes, &c.removed)
+}
+
+// queueNoteDeletion deletes the notes of those tasks that are no longer in reparto.task. It must follow
+// their deletion.
+func queueNoteDeletion(b *pgx.Batch, ids []string) {
+	if len(ids) > 0 {
+		b.Queue(deleteOrphans, ids)
+	}
+}
+
+// sweepNotes deletes the rows of tasks that are not unfinished. A balancer that knows no notes leaves those
+// when it finishes a task with output.
+func sweepNotes(ctx context.Context, db *pgxpool.Pool) error {
+	_, err := db.Exec(ctx, "DELETE FROM reparto.note n WHERE NOT EXISTS (SELECT FROM reparto.task t WHERE t.id = n.task)")
+	return err
+}
+
+// readNotes returns the selected notes of each task that has some, in ascending order of their names.
+func readNotes(ctx context.Context, db *pgxpool.Pool, q task.NoteQuery) (map[string][]task.Note, error) {
+	from := make([]string, len(q.TaskIDs))
+	for i := range from {
+		from[i] = q.FromOf(i)
+	}
+	rows, err := db.Query(ctx, selectNotes, q.TaskIDs, from, q.Before, q.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	found := map[string][]task.Note{}
+	var id string
+	var n task.Note
+	_, err = pgx.ForEachRow(rows, []any{&id, &n.Name, &n.Body}, func() error {
+		found[id] = append(found[id], n)
+		return nil
+	})
+	for _, notes := range found {
+		slices.SortFunc(notes, func(a, b task.Note) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return found, err
+}
+
+// heldNotes is like changedNotes, for those tasks ($1) that are unfinished in one of some journals ($2).
+const heldNotes = `WITH stored AS (SELECT ARRAY(
+	SELECT ARRAY(SELECT t.journal FROM reparto.task t WHERE t.id = ANY(ARRAY[u.id]) AND length(t.record) > 0) && $2::int[]
+	FROM unnest($1::text[]) WITH ORDINALITY u (id, number) ORDER BY number) AS tasks),
+` + selectChanged
+
+// loneNotes collects the changes that have only notes; see task.Change.NotesOf. Its zero value queues
+// nothing.
+type loneNotes struct{ all []*task.Change }
+
+// Add adds a change.
+func (a *loneNotes) Add(c *task.Change) { a.all = append(a.all, c) }
+
+// Queue must precede the statements that store tasks. journals are those that the balancer holds.
+func (a *loneNotes) Queue(b *pgx.Batch, journals []int32) {
+	if len(a.all) == 0 {
+		return
+	}
+	byTask := make(map[string][]task.Note, len(a.all))
+	for _, c := range a.all {
+		byTask[c.NotesOf] = append(byTask[c.NotesOf], c.Notes...)
+	}
+	var c noteChanges
+	for id, notes := range byTask {
+		c.add(id, notes)
+	}
+	c.queue(b, heldNotes, journals)
 }

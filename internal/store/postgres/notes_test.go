@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgnotes"
 	"reparto/internal/store/storetest"
 )
 
@@ -23,7 +22,7 @@ func TestSweep_OlderBalancerFinishedATask_DeletesOnlyItsNotes(t *testing.T) {
 	}
 	storetest.Write(t, s, storetest.Later(storetest.Small("left", task.Succeeded), task.Running)) // as if it had no notes
 	storetest.WantNotes(t, s, "left", "n1", "one")
-	if err := pgnotes.Sweep(t.Context(), s.reads); err != nil {
+	if err := sweepNotes(t.Context(), s.reads); err != nil {
 		t.Fatal(err)
 	}
 	storetest.WantNotes(t, s, "left")

@@ -23,7 +23,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgmail"
 )
 
 // Options of a Store. The zero Options work, if the database has the tables.
@@ -117,7 +116,7 @@ func Open(ctx context.Context, location string, o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		o: o, server: server, holder: pgmail.NewHolder(),
+		o: o, server: server, holder: newHolder(),
 		gets: make(chan *get), writing: make(chan struct{}, 1), held: map[uint32]uint32{},
 	}
 	s.life, s.end = context.WithCancelCause(context.WithoutCancel(ctx))

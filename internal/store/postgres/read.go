@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgcold"
 	"reparto/internal/store/record"
 )
 
@@ -131,7 +130,7 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 	}
 	limit, ofJournal := max(p.Limit, 1), "journal = $1"
 	if s.indexed.Load() {
-		ofJournal = pgcold.WarmOfJournal
+		ofJournal = warmOfJournal
 	}
 	page = p.Reuse[:0]
 	for _, journal := range journals {

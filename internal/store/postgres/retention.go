@@ -7,10 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-
-	"reparto/internal/store/postgres/pgcold"
-	"reparto/internal/store/postgres/pgedges"
-	"reparto/internal/store/postgres/pgnotes"
 )
 
 // partitionDays is for how many days from today on there are partitions: one more than the
@@ -35,10 +31,10 @@ func (s *Store) runMaintenance() {
 				err = s.deleteOutcomes(s.life)
 			}
 			if err == nil && s.HasNotes() {
-				err = pgnotes.Sweep(s.life, s.reads)
+				err = sweepNotes(s.life, s.reads)
 			}
 			if err == nil && s.linked.Load() {
-				err = pgedges.Sweep(s.life, s.reads)
+				err = sweepEdges(s.life, s.reads)
 			}
 		}
 		if err != nil && !failed && !broken(err) && s.life.Err() == nil { // the dispatcher logs broken connections
@@ -52,7 +48,7 @@ func (s *Store) runMaintenance() {
 func (s *Store) countTasks(ctx context.Context) error {
 	count := `UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal = j.id) WHERE holder = $1`
 	if s.indexed.Load() {
-		count = pgcold.CountTasks
+		count = countTasksByShelves
 	}
 	_, err := s.reads.Exec(ctx, count, s.holder)
 	if err == nil { // a message may have been sent while its journal was deleted
@@ -77,7 +73,7 @@ UPDATE reparto.outcome_rest SET drop_on = 'infinity' WHERE drop_on <> 'infinity'
 		}
 		linked, err := s.hasEdges(ctx, tx)
 		if linked {
-			_, err = tx.Exec(ctx, pgedges.Rescue, ahead)
+			_, err = tx.Exec(ctx, rescueNeeded, ahead)
 		}
 		if err != nil {
 			return err
@@ -109,7 +105,7 @@ UNION ALL SELECT format('DROP TABLE reparto.%I', name) FROM partitions WHERE nam
 func (s *Store) deleteOutcomes(ctx context.Context) error {
 	due := "forget_at < now()"
 	if s.linked.Load() {
-		due += " AND NOT " + pgedges.Needed
+		due += " AND NOT " + neededOutcome
 	}
 	for {
 		tag, err := s.reads.Exec(ctx, `DELETE FROM reparto.outcome_rest

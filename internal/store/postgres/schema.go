@@ -9,8 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"reparto/internal/store/postgres/pgedges"
-	"reparto/internal/store/postgres/pgindex"
 	"reparto/internal/store/record"
 )
 
@@ -45,11 +43,13 @@ func file(name string) string {
 	return string(sql)
 }
 
-// Classes of advisory locks. schema/1.sql has lockJournal too, and pgindex has the next one.
+// Classes of advisory locks. schema/1.sql has lockJournal too.
 const (
 	lockJournal     = 1919250549 // shared while a transaction writes to a journal
 	lockTables      = 1919250550 // while the tables are created or changed
 	lockMaintenance = 1919250551 // while partitions are created and dropped
+	lockIndexes     = 1919250552 // while a session builds an index
+	lockRecount     = 1919250560 // while the cold tasks of a journal are counted
 )
 
 const meta = `CREATE SCHEMA reparto;
@@ -106,9 +106,9 @@ func (s *Store) checkTables(ctx context.Context) error {
 }
 
 // hasIndexes reports whether the tables are known to have all their indexes.
-func hasIndexes(ctx context.Context, db pgedges.DB) bool {
-	_, indexed, err := pgindex.Ready(ctx, db)
-	linked, _ := pgedges.Ready(ctx, db)
+func hasIndexes(ctx context.Context, db querier) bool {
+	_, indexed, err := indexesReady(ctx, db)
+	linked, _ := edgesReady(ctx, db)
 	return indexed && linked && err == nil
 }
 

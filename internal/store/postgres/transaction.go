@@ -10,8 +10,6 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres/pgarray"
-	"reparto/internal/store/postgres/pgcold"
-	"reparto/internal/store/postgres/pgnotes"
 )
 
 // transaction collects the statements for some entries.
@@ -20,8 +18,8 @@ type transaction struct {
 	batch    pgx.Batch
 	journals []int32
 	epochs   []int64
-	counts   pgcold.Counts
-	notes    pgnotes.Alone
+	counts   shelfCounts
+	notes    loneNotes
 
 	deleted, unfinished []string
 	unfinishedSeqs      []int64
@@ -110,17 +108,17 @@ func (t *transaction) begin() {
 
 func (t *transaction) queueDeletions() {
 	if len(t.deleted) > 0 {
-		t.queueSparingCold(deleteTasks, pgcold.IsWarm, []any{t.deleted})
+		t.queueSparingCold(deleteTasks, isWarm, []any{t.deleted})
 		t.batch.Queue(deleteOutcomes, t.deleted)
 	}
 	if len(t.finished) > 0 {
 		t.batch.Queue(deleteInState, t.finished, t.finishedStates)
 	}
 	if len(t.unfinished) > 0 {
-		t.queueSparingCold(deleteUnfinished, pgcold.IsWarmOrOfSeq, []any{t.unfinished, t.journals}, t.unfinishedSeqs)
+		t.queueSparingCold(deleteUnfinished, isWarmOrOfSeq, []any{t.unfinished, t.journals}, t.unfinishedSeqs)
 	}
 	if t.s.upgraded.Load() {
-		pgnotes.QueueDeletion(&t.batch, slices.Concat(t.deleted, t.unfinished))
+		queueNoteDeletion(&t.batch, slices.Concat(t.deleted, t.unfinished))
 	}
 }
 
@@ -151,7 +149,7 @@ func (t *transaction) queueNew(conflicts bool) {
 		insert, args = insertTasks3, append(args, &c.enqueued)
 	}
 	if c.marks.Used {
-		insert, args = pgcold.Insert, c.marks.Args(args...)
+		insert, args = insertMarked, c.marks.Args(args...)
 	}
 	if conflicts {
 		t.batch.Queue(insert+skipKnown, args...).Query(eachOf(c, nil, conflict))

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"reparto/internal/store/postgres/pgedges"
-	"reparto/internal/store/postgres/pgindex"
 )
 
 const (
@@ -31,7 +28,7 @@ func (v server) upgrade(ctx context.Context, cluster string) (from, to int, err 
 	checkSession := func() error { return v.CheckSessions(ctx, conn) }
 	for repeats := false; ; {
 		if err = nil; from == 1 && to == 0 {
-			err = pgindex.AddKeys(ctx, conn, repeats, checkSession)
+			err = addKeys(ctx, conn, repeats, checkSession)
 		}
 		if err == nil && to == 0 {
 			var before, after int
@@ -40,15 +37,15 @@ func (v server) upgrade(ctx context.Context, cluster string) (from, to int, err 
 			}
 		}
 		if err == nil {
-			err = pgindex.Build(ctx, conn, checkSession)
+			err = buildIndexes(ctx, conn, checkSession)
 		}
 		if err == nil {
-			err = pgedges.Build(ctx, conn)
+			err = buildEdges(ctx, conn)
 		}
 		switch {
 		case isCode(err, duplicateKey) && !repeats:
 			repeats = true
-		case isCode(err, lockTimeout), isCode(err, noTable) && to > 0, errors.Is(err, pgindex.ErrAgain):
+		case isCode(err, lockTimeout), isCode(err, noTable) && to > 0, errors.Is(err, errAgain):
 			select {
 			case <-time.After(lockPause):
 			case <-ctx.Done():

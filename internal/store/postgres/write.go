@@ -4,12 +4,11 @@ import (
 	"context"
 	"sync"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgcold"
-	"reparto/internal/store/postgres/pginspect"
 )
 
 const (
@@ -41,7 +40,7 @@ func (s *Store) Write(ctx context.Context, changes []task.Change) ([]task.Verdic
 		return nil, s.explain(ctx, "write", ctx.Err())
 	}
 	f := fold(changes)
-	if err := s.write(ctx, f.entries, sync.OnceValue(func() bool { return pginspect.Probe(ctx, s.writes) == nil })); err != nil {
+	if err := s.write(ctx, f.entries, sync.OnceValue(func() bool { return probe(ctx, s.writes) == nil })); err != nil {
 		return nil, s.explain(ctx, "write", err)
 	}
 	return f.verdicts(changes), nil
@@ -132,7 +131,7 @@ func (s *Store) renew(ctx context.Context, conn *pgxpool.Conn) error {
 		return err
 	})
 	if s.upgraded.Load() {
-		b.Queue(pgcold.KeepCounted, ids, s.holder)
+		b.Queue(keepCounted, ids, s.holder)
 	}
 	if err := conn.SendBatch(ctx, &b).Close(); err != nil {
 		return err
@@ -200,4 +199,22 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	t.queueCallbacks(entries)
 	t.counts.QueueAfter(&t.batch, t.journals)
 	return conn.SendBatch(ctx, &t.batch).Close()
+}
+
+// probe takes a task through the tables, and rolls that back. It tells a fault that affects
+// all changes, which must be kept for later, from one that affects a single change.
+func probe(ctx context.Context, db *pgxpool.Pool) error {
+	tx, err := db.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback(ctx) }() // which closes the connection if it fails
+	var b pgx.Batch
+	id := uuid.NewString()
+	b.Queue("SELECT reparto.fence('{}', '{}')")
+	b.Queue("INSERT INTO reparto.task (id, journal, function, owner, state, record) SELECT $1, id, 'probe', '', 2, '' FROM reparto.journal LIMIT 1", id)
+	b.Queue("UPDATE reparto.task SET state = 3 WHERE id = $1 AND NOT EXISTS (SELECT FROM reparto.outcome WHERE id = $1)", id)
+	b.Queue(`WITH ended AS (DELETE FROM reparto.task WHERE id = $1 RETURNING id, journal, function, owner, record)
+INSERT INTO reparto.outcome (id, journal, function, owner, record, state, forget_at, drop_on) SELECT *, 4, now(), reparto.drop_on(now()) FROM ended`, id)
+	return tx.SendBatch(ctx, &b).Close()
 }

@@ -1,6 +1,4 @@
-// Package pgindex builds the indexes of package postgres beside the writes, and writes the statements of
-// listings, which read them. schema/2.sql and schema/3.sql define them.
-package pgindex
+package postgres
 
 import (
 	"cmp"
@@ -10,16 +8,9 @@ import (
 	"math"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"reparto/internal/core/task"
 	"reparto/internal/store/listing"
 )
-
-// Querier is a connection or a pool.
-type Querier interface {
-	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
-}
 
 // Limits of the number of tasks that a statement reads in one range. That takes some milliseconds.
 // The server filters by columns; for the other filters, each record must be transferred and decoded.
@@ -28,24 +19,24 @@ const (
 	maxDecoding = 1000
 )
 
-// Statement reads the candidates for a page. They may fail conditions that the server can't check.
+// listStatement reads the candidates for a page. They may fail conditions that the server can't check.
 //
 // Its columns are: whether the row's range was cut after it, and may have further candidates;
 // the time of the order, or 0; and id, journal, record, messages and metadata.
-type Statement struct {
+type listStatement struct {
 	SQL  string // empty if no task can match
 	Args []any
 }
 
 // arg adds an argument and returns its placeholder.
-func (s *Statement) arg(value any, sqlType string) string {
+func (s *listStatement) arg(value any, sqlType string) string {
 	s.Args = append(s.Args, value)
 	return fmt.Sprintf("$%d::%s", len(s.Args), sqlType)
 }
 
-// List returns the statement for a page of q. It may first ask the server for the sizes of ranges.
-// indexed is the result of Ready.
-func List(ctx context.Context, db Querier, q *task.Query, indexed bool) (*Statement, error) {
+// planList returns the statement for a page of q. It may first ask the server for the sizes of ranges.
+// indexed is the result of indexesReady.
+func planList(ctx context.Context, db querier, q *task.Query, indexed bool) (*listStatement, error) {
 	sources, err := listing.Plan(q, indexed)
 	if err != nil {
 		return nil, err
@@ -54,7 +45,7 @@ func List(ctx context.Context, db Querier, q *task.Query, indexed bool) (*Statem
 	if err != nil {
 		return nil, err
 	}
-	s := &Statement{}
+	s := &listStatement{}
 	var parts []string
 	for i, source := range sources {
 		if narrow[i] < 0 {
@@ -74,8 +65,8 @@ func List(ctx context.Context, db Querier, q *task.Query, indexed bool) (*Statem
 }
 
 // chooseNarrow returns for each source the number of its first small range, or -1.
-func chooseNarrow(ctx context.Context, db Querier, sources []listing.Source) (chosen []int32, err error) {
-	var s Statement
+func chooseNarrow(ctx context.Context, db querier, sources []listing.Source) (chosen []int32, err error) {
+	var s listStatement
 	var choices []string
 	for _, source := range sources {
 		choice := "-1"
@@ -92,7 +83,7 @@ func chooseNarrow(ctx context.Context, db Querier, sources []listing.Source) (ch
 
 // candidates returns the query that reads from in the order of r, until it has a page or has reached
 // its limit. It returns the row at the limit even if that does not match, to show how far it has come.
-func (s *Statement) candidates(q *task.Query, r listing.Range, from string, indexed bool) string {
+func (s *listStatement) candidates(q *task.Query, r listing.Range, from string, indexed bool) string {
 	messages, metadata := "NULL::bytea", "NULL::bytea"
 	if q.Worker != "" {
 		messages = "messages" // which attempts can't be decoded without
@@ -119,7 +110,7 @@ WHERE %[9]s OR n = %[1]s LIMIT %[3]s)`,
 }
 
 // matches returns those conditions of q that the server can check.
-func (s *Statement) matches(q *task.Query, finished, timed bool) string {
+func (s *listStatement) matches(q *task.Query, finished, timed bool) string {
 	all := "(1 << state) & " + s.arg(int32(q.States()), "int") + " <> 0"
 	if q.Function != "" {
 		all += " AND function = " + s.arg(q.Function, "text")
@@ -148,7 +139,7 @@ func (s *Statement) matches(q *task.Query, finished, timed bool) string {
 }
 
 // from returns the table and the conditions of a range, in the words of its index.
-func (s *Statement) from(r listing.Range) string {
+func (s *listStatement) from(r listing.Range) string {
 	table := "reparto.outcome WHERE "
 	switch {
 	case !r.Finished:
@@ -164,7 +155,7 @@ func (s *Statement) from(r listing.Range) string {
 }
 
 // bounds returns the conditions on the positions of a range.
-func (s *Statement) bounds(r listing.Range) string {
+func (s *listStatement) bounds(r listing.Range) string {
 	const aboveIDs = "~"
 	if r.Order == task.ByID {
 		return fmt.Sprintf("%[1]s >= %[2]s AND %[1]s < %[3]s", idOf(r), s.arg(r.From, "text"), s.arg(cmp.Or(r.Before, aboveIDs), "text"))

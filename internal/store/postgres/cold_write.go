@@ -1,14 +1,4 @@
-// Package pgcold has the statements for cold tasks in PostgreSQL.
-//
-// A cold task is a row of reparto.task whose columns shelf, seq, wake and bytes are set, and place if
-// it is queued. reparto.shelf has their counts. A transaction subtracts the rows that it may change,
-// changes them, and adds them again, so the counts are right whatever the rows were before.
-//
-// A balancer of an older release loads these rows like all others, and keeps neither the columns nor
-// the counts. It shows by an epoch of the journal that is not journal.counted; see Shelves.
-//
-// "journal + 0" keeps the server from using the index task_journal instead of those for cold tasks.
-package pgcold
+package postgres
 
 import (
 	"github.com/jackc/pgx/v5"
@@ -18,21 +8,30 @@ import (
 	"reparto/internal/store/record"
 )
 
-// Statements for tasks of which some are or were cold. The last parameters are Marks.Args.
+// A cold task is a row of reparto.task whose columns shelf, seq, wake and bytes are set, and place if
+// it is queued. reparto.shelf has their counts. A transaction subtracts the rows that it may change,
+// changes them, and adds them again, so the counts are right whatever the rows were before.
+//
+// A balancer of an older release loads these rows like all others, and keeps neither the columns nor
+// the counts. It shows by an epoch of the journal that is not journal.counted; see countShelves.
+//
+// "journal + 0" keeps the server from using the index task_journal instead of those for cold tasks.
+
+// Statements for tasks of which some are or were cold. The last parameters are marks.Args.
 const (
-	// Insert has the parameters of the statement for new warm tasks.
-	Insert = `INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata, enqueued, shelf, place, seq, wake, bytes)
+	// insertMarked has the parameters of the statement for new warm tasks.
+	insertMarked = `INSERT INTO reparto.task (id, journal, function, owner, state, record, messages, payload, metadata, enqueued, shelf, place, seq, wake, bytes)
 SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::text[]), unnest($4::bytea[]), unnest($5::smallint[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bytea[]), unnest($9::bytea[]), unnest($10::bigint[]),
 	unnest($11::bytea[]), unnest($12::bigint[]), unnest($13::bigint[]), unnest($14::bigint[]), unnest($15::bigint[])`
 
-	// Update has those of the statement for later changes.
-	Update = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages), ` + setMarks + `
+	// updateMarked has those of the statement for later changes.
+	updateMarked = `UPDATE reparto.task t SET state = u.state, record = u.record, messages = coalesce(u.messages, t.messages), ` + setMarks + `
 FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::bytea[]), unnest($5::bytea[]),
 	unnest($6::bytea[]), unnest($7::bigint[]), unnest($8::bigint[]), unnest($9::bigint[]), unnest($10::bigint[])) u (id, journal, state, record, messages, shelf, place, seq, wake, bytes)
 WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal`
 
-	// Mark is for tasks that another statement may have inserted. It has their IDs, journals and records.
-	Mark = `UPDATE reparto.task t SET ` + setMarks + `
+	// markTasks is for tasks that another statement may have inserted. It has their IDs, journals and records.
+	markTasks = `UPDATE reparto.task t SET ` + setMarks + `
 FROM (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::bytea[]),
 	unnest($4::bytea[]), unnest($5::bigint[]), unnest($6::bigint[]), unnest($7::bigint[]), unnest($8::bigint[])) u (id, journal, record, shelf, place, seq, wake, bytes)
 WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal AND t.record = u.record`
@@ -42,15 +41,15 @@ WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal AND t.record = u.rec
 
 // Conditions for deletions; see task.Change.Forgets.
 const (
-	IsWarm        = ` AND shelf IS NULL`
-	IsWarmOrOfSeq = ` AND (shelf IS NULL OR seq = ANY($3::bigint[]))`
+	isWarm        = ` AND shelf IS NULL`
+	isWarmOrOfSeq = ` AND (shelf IS NULL OR seq = ANY($3::bigint[]))`
 )
 
-// KeepCounted must follow each statement that raises the epochs of the journals $1.
-const KeepCounted = `UPDATE reparto.journal SET counted = epoch WHERE id = ANY($1::int[]) AND holder = $2 AND counted = epoch - 1`
+// keepCounted must follow each statement that raises the epochs of the journals $1.
+const keepCounted = `UPDATE reparto.journal SET counted = epoch WHERE id = ANY($1::int[]) AND holder = $2 AND counted = epoch - 1`
 
-// Marks are the index entries of the tasks of one statement. They cost nothing while all are warm.
-type Marks struct {
+// marks are the index entries of the tasks of one statement. They cost nothing while all are warm.
+type marks struct {
 	// Used reports whether any task is or was cold.
 	Used                                bool
 	shelves, places, seqs, wakes, bytes pgarray.Array
@@ -58,12 +57,12 @@ type Marks struct {
 	buffer                              []byte
 }
 
-func (m *Marks) arrays() [5]*pgarray.Array {
+func (m *marks) arrays() [5]*pgarray.Array {
 	return [...]*pgarray.Array{&m.shelves, &m.places, &m.seqs, &m.wakes, &m.bytes}
 }
 
 // Add adds the next task.
-func (m *Marks) Add(c *task.Change) {
+func (m *marks) Add(c *task.Change) {
 	if m.Used = m.Used || c.WasCold || c.Cold != nil; c.Cold == nil {
 		m.skipped++
 		return
@@ -85,7 +84,7 @@ func (m *Marks) Add(c *task.Change) {
 }
 
 // Args appends the parameters for the marks.
-func (m *Marks) Args(args ...any) []any {
+func (m *marks) Args(args ...any) []any {
 	for _, a := range m.arrays() {
 		args = append(args, a)
 	}
@@ -93,20 +92,20 @@ func (m *Marks) Args(args ...any) []any {
 }
 
 // Reset removes all tasks.
-func (m *Marks) Reset() {
+func (m *marks) Reset() {
 	m.Used, m.skipped = false, 0
 	for _, a := range m.arrays() {
 		a.Reset()
 	}
 }
 
-// Counts keeps reparto.shelf right during one transaction.
-type Counts struct {
+// shelfCounts keeps reparto.shelf right during one transaction.
+type shelfCounts struct {
 	before, after []string // the IDs of the rows that may be cold then
 }
 
 // Add notes a change of the transaction. Unless mayExist is set, that fails if a New task exists.
-func (n *Counts) Add(id string, c *task.Change, mayExist bool) {
+func (n *shelfCounts) Add(id string, c *task.Change, mayExist bool) {
 	if c.WasCold || c.Cold != nil && (mayExist || !c.New) {
 		n.before = append(n.before, id)
 	}
@@ -116,29 +115,33 @@ func (n *Counts) Add(id string, c *task.Change, mayExist bool) {
 }
 
 // AddUnknown notes a task that may be cold before and after the transaction.
-func (n *Counts) AddUnknown(id string) { n.before, n.after = append(n.before, id), append(n.after, id) }
+func (n *shelfCounts) AddUnknown(id string) {
+	n.before, n.after = append(n.before, id), append(n.after, id)
+}
 
 // Repeat prepares for a second transaction about the same tasks, which may change any of them.
-func (n *Counts) Repeat() {
+func (n *shelfCounts) Repeat() {
 	n.before = append(n.before, n.after...)
 	n.after = n.before
 }
 
 const (
-	count = `INSERT INTO reparto.shelf AS s SELECT journal + 0, shelf, $3::int * count(*), $3::int * sum(bytes), max(seq) FROM reparto.task
+	countRows = `INSERT INTO reparto.shelf AS s SELECT journal + 0, shelf, $3::int * count(*), $3::int * sum(bytes), max(seq) FROM reparto.task
 WHERE id = ANY($1::text[]) AND shelf IS NOT NULL AND journal + 0 = ANY($2::int[]) GROUP BY 1, 2` + addToCounts
 	addToCounts = `
 ON CONFLICT (journal, shelf) DO UPDATE SET tasks = s.tasks + excluded.tasks, bytes = s.bytes + excluded.bytes, last_seq = greatest(s.last_seq, excluded.last_seq)`
 )
 
 // QueueBefore must precede all changes of tasks.
-func (n *Counts) QueueBefore(b *pgx.Batch, journals []int32) { queueCount(b, n.before, journals, -1) }
+func (n *shelfCounts) QueueBefore(b *pgx.Batch, journals []int32) {
+	queueCount(b, n.before, journals, -1)
+}
 
 // QueueAfter must follow them.
-func (n *Counts) QueueAfter(b *pgx.Batch, journals []int32) { queueCount(b, n.after, journals, 1) }
+func (n *shelfCounts) QueueAfter(b *pgx.Batch, journals []int32) { queueCount(b, n.after, journals, 1) }
 
 func queueCount(b *pgx.Batch, ids []string, journals []int32, sign int) {
 	if len(ids) > 0 {
-		b.Queue(count, pgarray.Strings(ids), journals, sign)
+		b.Queue(countRows, pgarray.Strings(ids), journals, sign)
 	}
 }

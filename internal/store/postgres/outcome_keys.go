@@ -1,4 +1,4 @@
-package pgindex
+package postgres
 
 import (
 	"context"
@@ -8,17 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-const (
-	// smallPartition is the size in bytes up to which a partition is indexed while writes wait.
-	smallPartition = 1 << 20
-	// lockIndexes is the class of the advisory lock that a session holds while it builds an index.
-	lockIndexes = 1919250552
-)
+// smallPartition is the size in bytes up to which a partition is indexed while writes wait.
+const smallPartition = 1 << 20
 
-// AddKeys gives each large partition the key of schema/2.sql, which then only has to
+// addKeys gives each large partition the key of schema/2.sql, which then only has to
 // attach it. With repeats, it first deletes the rows that the key would refuse. It calls
 // checkSession before it changes the settings of the session.
-func AddKeys(ctx context.Context, conn *pgx.Conn, repeats bool, checkSession func() error) error {
+func addKeys(ctx context.Context, conn *pgx.Conn, repeats bool, checkSession func() error) error {
 	if repeats {
 		all, err := unkeyed(ctx, conn, 0)
 		if err != nil {
@@ -66,7 +62,7 @@ func whileIndexing(ctx context.Context, conn *pgx.Conn, build func() error) erro
 		return err
 	}
 	if !locked {
-		return ErrAgain
+		return errAgain
 	}
 	defer func() { _, _ = conn.Exec(ctx, "SELECT pg_advisory_unlock($1, 0)", lockIndexes) }() // or the connection has failed
 	return build()

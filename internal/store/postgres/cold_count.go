@@ -1,4 +1,4 @@
-package pgcold
+package postgres
 
 import (
 	"context"
@@ -10,12 +10,9 @@ import (
 	"reparto/internal/store/record"
 )
 
-// lockRecount is the class of the advisory lock under which a journal is counted.
-const lockRecount = 1919250560
-
-// Shelves counts the cold tasks of the journals. If an older balancer has held one, it first repairs
+// countShelves counts the cold tasks of the journals. If an older balancer has held one, it first repairs
 // that, which takes a step for each of its cold tasks.
-func Shelves(ctx context.Context, db *pgxpool.Pool, journals []int32) ([]task.ShelfCount, error) {
+func countShelves(ctx context.Context, db *pgxpool.Pool, journals []int32) ([]task.ShelfCount, error) {
 	rows, err := db.Query(ctx, "SELECT id FROM reparto.journal WHERE id = ANY($1) AND counted IS DISTINCT FROM epoch", journals)
 	if err != nil {
 		return nil, err
@@ -66,9 +63,9 @@ WHERE journal + 0 = $1 AND wake IS NOT NULL AND state <> CASE WHEN place IS NULL
 	})
 }
 
-// CountTasks stores the number of unfinished tasks in each journal of the holder $1 without reading
+// countTasksByShelves stores the number of unfinished tasks in each journal of the holder $1 without reading
 // the cold ones, and deletes the counts that are not needed.
-const CountTasks = `WITH unused AS (DELETE FROM reparto.shelf WHERE ctid = ANY(ARRAY(
+const countTasksByShelves = `WITH unused AS (DELETE FROM reparto.shelf WHERE ctid = ANY(ARRAY(
 	SELECT ctid FROM reparto.shelf s WHERE tasks = 0 AND journal IN (SELECT id FROM reparto.journal WHERE holder = $1)
 		OR NOT EXISTS (SELECT FROM reparto.journal j WHERE j.id = s.journal) FOR UPDATE SKIP LOCKED)))
 UPDATE reparto.journal j SET tasks = (SELECT count(*) FROM reparto.task t WHERE t.journal + 0 = j.id AND wake IS NULL)

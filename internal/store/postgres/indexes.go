@@ -1,4 +1,4 @@
-package pgindex
+package postgres
 
 import (
 	"context"
@@ -25,34 +25,34 @@ AND NOT EXISTS (SELECT FROM pg_inherits i JOIN pg_index c ON c.indexrelid = i.in
 
 const withoutTime = "SELECT id FROM reparto.task WHERE enqueued IS NULL"
 
-// Ready reports whether the tables have version 3, and whether they also have all indexes.
-func Ready(ctx context.Context, db Querier) (upgraded, indexed bool, err error) {
+// indexesReady reports whether the tables have version 3, and whether they also have all indexes.
+func indexesReady(ctx context.Context, db querier) (upgraded, indexed bool, err error) {
 	err = db.QueryRow(ctx, `SELECT version >= 3, to_jsonb(m) @> '{"indexed": true}' FROM reparto.meta m`).Scan(&upgraded, &indexed)
 	return upgraded, indexed, err
 }
 
-// ErrAgain means that the call must be repeated: another session builds an index, or has locked rows.
-var ErrAgain = errors.New("the indexes are not complete yet")
+// errAgain means that the call must be repeated: another session builds an index, or has locked rows.
+var errAgain = errors.New("the indexes are not complete yet")
 
-// Build adds what is missing of the indexes, without blocking writes for more than a moment. It waits
+// buildIndexes adds what is missing of the indexes, without blocking writes for more than a moment. It waits
 // for transactions that are open. After an error, another call continues with the rest. It calls
 // checkSession before it changes the settings of the session.
-func Build(ctx context.Context, conn *pgx.Conn, checkSession func() error) error {
-	if _, indexed, err := Ready(ctx, conn); indexed || err != nil {
+func buildIndexes(ctx context.Context, conn *pgx.Conn, checkSession func() error) error {
+	if _, indexed, err := indexesReady(ctx, conn); indexed || err != nil {
 		return err
 	}
 	if err := checkSession(); err != nil {
 		return err
 	}
-	return whileIndexing(ctx, conn, func() error { return build(ctx, conn) })
+	return whileIndexing(ctx, conn, func() error { return addIndexes(ctx, conn) })
 }
 
-func build(ctx context.Context, conn *pgx.Conn) error {
+func addIndexes(ctx context.Context, conn *pgx.Conn) error {
 	if _, err := conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET enable_seqscan = off"); err != nil {
 		return err
 	}
 	for _, x := range taskIndexes {
-		if err := create(ctx, conn, x.name, "reparto.task "+x.definition); err != nil {
+		if err := createIndex(ctx, conn, x.name, "reparto.task "+x.definition); err != nil {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func build(ctx context.Context, conn *pgx.Conn) error {
 	}
 	for _, p := range parts {
 		_, using, _ := strings.Cut(p.Definition, " USING ")
-		if err := create(ctx, conn, p.Name, p.Table+" USING "+using); err != nil {
+		if err := createIndex(ctx, conn, p.Name, p.Table+" USING "+using); err != nil {
 			return err
 		}
 		if _, err := conn.Exec(ctx, fmt.Sprintf("SET LOCAL lock_timeout = 200; ALTER INDEX %s ATTACH PARTITION reparto.%s", p.Parent, p.Name)); err != nil {
@@ -78,13 +78,13 @@ func build(ctx context.Context, conn *pgx.Conn) error {
 	}
 	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
 	if err == nil && tag.RowsAffected() == 0 {
-		return ErrAgain
+		return errAgain
 	}
 	return err
 }
 
-// create builds an index unless it is there. It replaces what an interrupted attempt has left.
-func create(ctx context.Context, conn *pgx.Conn, name, on string) error {
+// createIndex builds an index unless it is there. It replaces what an interrupted attempt has left.
+func createIndex(ctx context.Context, conn *pgx.Conn, name, on string) error {
 	var built bool
 	err := conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid)", "reparto."+name).Scan(&built)
 	if built || err != nil {

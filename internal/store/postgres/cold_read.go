@@ -1,4 +1,4 @@
-package pgcold
+package postgres
 
 import (
 	"context"
@@ -13,38 +13,27 @@ import (
 	"reparto/internal/store/record"
 )
 
-// WarmOfJournal replaces "journal = $1" in a statement that loads a journal.
-const WarmOfJournal = "journal + 0 = $1 AND wake IS NULL"
+// warmOfJournal replaces "journal = $1" in a statement that loads a journal.
+const warmOfJournal = "journal + 0 = $1 AND wake IS NULL"
 
 // Each statement selects the number of its range, then these columns. $1 are the journals.
 const (
-	columns = `t.id, t.journal, t.record, t.messages, t.shelf, coalesce(t.place, 0), t.wake, t.bytes`
+	coldColumns = `t.id, t.journal, t.record, t.messages, t.shelf, coalesce(t.place, 0), t.wake, t.bytes`
 
 	selectShelves = `SELECT q.n - 1, t.* FROM unnest($2::bytea[], $3::bigint[], $4::bigint[], $5::text[], $6::int[]) WITH ORDINALITY q (shelf, place, seq, id, most, n),
-unnest($1::int[]) j (journal), LATERAL (SELECT ` + columns + ` FROM reparto.task t
+unnest($1::int[]) j (journal), LATERAL (SELECT ` + coldColumns + ` FROM reparto.task t
 	WHERE t.journal + 0 = j.journal AND t.shelf = q.shelf AND t.place IS NOT NULL AND (t.place, t.seq, t.id COLLATE "POSIX") >= (q.place, q.seq, q.id)
 	ORDER BY t.place, t.seq, t.id COLLATE "POSIX" LIMIT q.most) t`
 
-	selectByWake = `SELECT 0::bigint, t.* FROM unnest($1::int[]) j (journal), LATERAL (SELECT ` + columns + ` FROM reparto.task t
+	selectByWake = `SELECT 0::bigint, t.* FROM unnest($1::int[]) j (journal), LATERAL (SELECT ` + coldColumns + ` FROM reparto.task t
 	WHERE t.journal + 0 = j.journal AND t.wake IS NOT NULL AND (t.wake, t.seq, t.id COLLATE "POSIX") >= ($2::bigint, $3::bigint, $4::text)
 	ORDER BY t.wake, t.seq, t.id COLLATE "POSIX" LIMIT $5) t`
 
-	selectByID = `SELECT 0::bigint, ` + columns + ` FROM reparto.task t WHERE t.id = ANY($2::text[]) AND t.shelf IS NOT NULL AND t.journal + 0 = ANY($1::int[])`
+	selectColdByID = `SELECT 0::bigint, ` + coldColumns + ` FROM reparto.task t WHERE t.id = ANY($2::text[]) AND t.shelf IS NOT NULL AND t.journal + 0 = ANY($1::int[])`
 )
 
-// Row is the part of a row that holds the task. Record is valid until the next one is read.
-type Row struct {
-	ID       string
-	Journal  uint32
-	Record   pgtype.DriverBytes
-	Messages []byte
-}
-
-// Decode returns the task of a row.
-type Decode func(*record.Decoder, *Row) (task.Record, error)
-
-// Read answers a query about the journals in one round trip.
-func Read(ctx context.Context, db *pgxpool.Pool, journals []int32, q *task.ColdQuery, decode Decode) (*task.ColdPages, error) {
+// readCold answers a query about the journals in one round trip.
+func (s *Store) readCold(ctx context.Context, journals []int32, q *task.ColdQuery) (*task.ColdPages, error) {
 	var b pgx.Batch
 	shelves, others := make([][]task.ColdRecord, len(q.Shelves)), make([][]task.ColdRecord, 2)
 	if len(q.Shelves) > 0 {
@@ -57,15 +46,15 @@ func Read(ctx context.Context, db *pgxpool.Pool, journals []int32, q *task.ColdQ
 			limits.AddInt32(int32(want.Limit))
 			shelves[i] = make([]task.ColdRecord, 0, want.Limit)
 		}
-		b.Queue(selectShelves, journals, &names, &places, &seqs, &ids, &limits).Query(into(shelves, decode))
+		b.Queue(selectShelves, journals, &names, &places, &seqs, &ids, &limits).Query(s.intoPages(shelves))
 	}
 	if want := q.ByWake; want.Limit > 0 {
-		b.Queue(selectByWake, journals, want.From.At, int64(want.From.Seq), want.From.ID, want.Limit).Query(into(others[:1], decode))
+		b.Queue(selectByWake, journals, want.From.At, int64(want.From.Seq), want.From.ID, want.Limit).Query(s.intoPages(others[:1]))
 	}
 	if len(q.IDs) > 0 {
-		b.Queue(selectByID, journals, pgarray.Strings(q.IDs)).Query(into(others[1:], decode))
+		b.Queue(selectColdByID, journals, pgarray.Strings(q.IDs)).Query(s.intoPages(others[1:]))
 	}
-	if err := db.SendBatch(ctx, &b).Close(); err != nil {
+	if err := s.reads.SendBatch(ctx, &b).Close(); err != nil {
 		return nil, err
 	}
 	for i, want := range q.Shelves {
@@ -74,17 +63,17 @@ func Read(ctx context.Context, db *pgxpool.Pool, journals []int32, q *task.ColdQ
 	return &task.ColdPages{Shelves: shelves, ByWake: merged(others[0], q.ByWake.Limit, (*task.ColdRecord).ByWake), ByID: others[1]}, nil
 }
 
-// into returns a function that appends the rows to the pages of their ranges.
-func into(pages [][]task.ColdRecord, decode Decode) func(pgx.Rows) error {
+// intoPages returns a function that appends the rows to the pages of their ranges.
+func (s *Store) intoPages(pages [][]task.ColdRecord) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		var d record.Decoder
 		var n int
-		var w Row
+		var w row
 		var shelf pgtype.DriverBytes
 		var r task.ColdRecord
-		_, err := pgx.ForEachRow(rows, []any{&n, &w.ID, &w.Journal, &w.Record, &w.Messages, &shelf, &r.Cold.At, &r.Cold.Wake, &r.Cold.Bytes}, func() (err error) {
+		_, err := pgx.ForEachRow(rows, []any{&n, &w.id, &w.journal, &w.record, &w.messages, &shelf, &r.Cold.At, &r.Cold.Wake, &r.Cold.Bytes}, func() (err error) {
 			if r.Cold.Shelf, err = d.Shelf(shelf); err == nil {
-				r.Record, err = decode(&d, &w)
+				r.Record, err = w.task(s, &d, record.All)
 			}
 			pages[n] = append(pages[n], r)
 			return err
@@ -104,9 +93,9 @@ func merged(page []task.ColdRecord, limit int, place func(*task.ColdRecord) task
 	return page[:min(len(page), limit)]
 }
 
-// Contents returns the payloads and metadata of unfinished tasks, up to about maxBytes. It leaves out
+// readContents returns the payloads and metadata of unfinished tasks, up to about maxBytes. It leaves out
 // those with damaged metadata. It works with tables of any version.
-func Contents(ctx context.Context, db *pgxpool.Pool, ids []string, maxBytes int) (found []task.Content, err error) {
+func readContents(ctx context.Context, db *pgxpool.Pool, ids []string, maxBytes int) (found []task.Content, err error) {
 	rows, err := db.Query(ctx, "SELECT id, payload, metadata FROM reparto.task WHERE id = ANY($1::text[])", pgarray.Strings(ids))
 	if err != nil {
 		return nil, err

@@ -233,7 +233,7 @@ func (d *Dispatcher) writeFailed(g *group, seqs map[string]uint64, err error) {
 		d.opt.OnStore(err)
 	}
 	d.health.err = err
-	d.cold.failures++
+	d.health.failures++
 	now := d.now()
 	d.state.StoreDown()
 	failed := []*group{g}

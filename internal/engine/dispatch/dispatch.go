@@ -50,6 +50,7 @@ type Dispatcher struct {
 	ids      idGenerator
 	methods  methodTable    // has its own lock
 	follows  follows        // has its own lock
+	cold     *coldReader    // has its own lock
 	waits    *waits.Tracker // has its own lock
 
 	stalls  stall.Board // has its own lock
@@ -68,7 +69,7 @@ type Dispatcher struct {
 	committer committer
 	health    storeHealth
 	reader    reader
-	cold      coldReader
+	shelves   shelfCounting
 	rotation  rotation
 	limits    limitSources
 	foreign   foreignResults
@@ -98,7 +99,6 @@ func Open(o Options) (*Dispatcher, error) {
 		sessions:  newSessionTable(),
 		committer: newCommitter(&o),
 		reader:    newReader(),
-		cold:      coldReader{wanted: make(chan struct{}, 1)},
 		rotation:  newRotation(),
 		foreign:   foreignResults{ready: make(chan struct{}, 1)},
 		homes:     newHomes(),
@@ -109,6 +109,7 @@ func Open(o Options) (*Dispatcher, error) {
 	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, o.Log)
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.relay = newRelay(d.reader.ctx, d)
+	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
 		d.reader.cancel()

@@ -11,6 +11,7 @@ import (
 type storeHealth struct {
 	err       error // why the store can't be written to
 	full      error // why it rejects new tasks, though it accepts all other changes
+	failures  int   // failed writes since the start
 	postponed postponed
 	reload    bool // the store may have tasks that were refused; see Options.Reload
 }

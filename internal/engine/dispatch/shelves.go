@@ -1,0 +1,137 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// shelvesRetry is how often a store without the index of cold tasks is asked whether it has got one.
+const shelvesRetry = time.Minute
+
+// shelfCounting says when the cold tasks are counted. Dispatcher.mu guards it.
+type shelfCounting struct {
+	enabled  bool         // the store has the index
+	triedAt  time.Time    // when Shelves last returned task.ErrNoShelves
+	recounts []chan error // wait for the committer to call Shelves
+}
+
+// readShelves returns the counts of the cold tasks, and lets tasks become cold. It returns nil
+// without an error if the store has no index for them.
+func (d *Dispatcher) readShelves(ctx context.Context) ([]task.ShelfCount, error) {
+	if d.opt.Cold == nil {
+		return nil, nil
+	}
+	counts, err := d.opt.Cold.Shelves(ctx)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if errors.Is(err, task.ErrNoShelves) {
+		d.shelves.triedAt = d.now()
+		return nil, nil
+	}
+	if err != nil {
+		return nil, &StoreError{err}
+	}
+	d.shelves.enabled = true
+	d.state.UseShelves()
+	return counts, nil
+}
+
+// countShelves gives the state the counts of the store. No write may run meanwhile.
+func (d *Dispatcher) countShelves(ctx context.Context) error {
+	counts, err := d.readShelves(ctx)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err == nil && d.shelves.enabled && !d.phase.closed {
+		d.state.SetShelves(d.now(), counts)
+		d.settle()
+	}
+	return err
+}
+
+// recount has the committer call countShelves after its next write, and returns where the result
+// arrives. The caller holds d.mu.
+func (d *Dispatcher) recount() <-chan error {
+	done := make(chan error, 1)
+	d.shelves.recounts = append(d.shelves.recounts, done)
+	d.committer.join()
+	return done
+}
+
+// recountIfAsked is called by the committer after each successful write.
+func (d *Dispatcher) recountIfAsked() {
+	if d.opt.Cold == nil {
+		return
+	}
+	d.mu.Lock()
+	asked := d.shelves.recounts
+	d.shelves.recounts = nil
+	retry := !d.shelves.enabled && d.now().Sub(d.shelves.triedAt) >= shelvesRetry
+	if retry {
+		d.shelves.triedAt = d.now()
+	}
+	d.mu.Unlock()
+	if len(asked) == 0 && !retry {
+		return
+	}
+	ctx, cancel := context.WithTimeout(d.reader.ctx, d.opt.StoreLimit)
+	defer cancel()
+	err := d.countShelves(ctx)
+	for _, done := range asked {
+		done <- err
+	}
+}
+
+// adoptShelves adds the cold tasks of a journal whose warm ones were adopted. It returns
+// how many they are.
+func (d *Dispatcher) adoptShelves(ctx context.Context) (tasks int, err error) {
+	d.mu.Lock()
+	if !d.shelves.enabled {
+		d.mu.Unlock()
+		return 0, nil
+	}
+	before := d.state.Cold() + d.state.Warm()
+	done := d.recount()
+	d.mu.Unlock()
+	select {
+	case err = <-done:
+	case <-d.phase.stop:
+		err = ErrClosed
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return max(d.state.Cold()+d.state.Warm()-before, 0), err
+}
+
+// coolLoaded writes the index entries of the tasks that a start has no room for. The committer does
+// not run yet. After a failure the remaining tasks stay in memory.
+func (d *Dispatcher) coolLoaded() {
+	d.mu.Lock()
+	writes := d.shelves.enabled && d.health.err == nil && d.state.Changed()
+	d.mu.Unlock()
+	if writes {
+		_, _, _ = d.commit(nil, false) // it has logged the error, and the committer tries again
+	}
+}
+
+// startCold ends the load of a start: it adds the cold tasks, and starts to read them.
+func (d *Dispatcher) startCold(l *loading) error {
+	if d.opt.Cold == nil {
+		return nil
+	}
+	if err := d.countShelves(d.reader.ctx); err != nil {
+		return fmt.Errorf("load: %w", err)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if l.tasks = d.state.Cold() + d.state.Warm(); d.health.err != nil {
+		d.recount() // it is not known which entries the failed write has stored
+	}
+	d.reader.goroutines.Go(func() { d.cold.run(d.reader.ctx) })
+	return nil
+}

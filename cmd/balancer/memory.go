@@ -52,7 +52,7 @@ func (o *settings) size() error {
 	set(&o.Dispatch.MaxReads, l.Reads)
 	set(&o.Dispatch.Output.MaxMemory, l.Output)
 	set(&o.RPC.MaxStreams, l.Streams)
-	b.DurableHeadroom = b.MaxDurableTasks == 0 // a number that was given is exact
+	b.BoundedByDisk = b.MaxDurableTasks == 0 // a number that was given is exact
 	set(&b.MaxDurableTasks, l.DurableTasks)
 	set(&b.MaxWarmTasks, l.DurableTasks)
 	set(&b.MaxBytes, l.Tasks)
@@ -73,11 +73,15 @@ func (o *settings) size() error {
 func (o *settings) limitMemory() {
 	bytes, source := o.available()
 	b := &o.Dispatch.Balance
+	durable := b.MaxDurableTasks
+	if b.BoundedByDisk {
+		durable = 0
+	}
 	o.Log.Info("limits derived from the memory", "memory", bytes, "source", source,
 		"gomemlimit", heap.LimitHeap(heap.Derive(bytes).Heap),
 		"intake-limit", o.RPC.IntakeLimit, "stream-window", o.RPC.Window,
 		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
 		"max-enqueue-bytes", o.API.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,
-		"max-durable-tasks", b.MaxDurableTasks, "max-warm-tasks", b.MaxWarmTasks, "max-streams", o.RPC.MaxStreams,
+		"max-durable-tasks", durable, "max-warm-tasks", b.MaxWarmTasks, "max-streams", o.RPC.MaxStreams,
 		"max-outbox", o.RPC.MaxOutbox, "max-output-bytes", o.Dispatch.Output.MaxMemory, "store-memory", o.Disk.Memory, "store-reads", o.Dispatch.MaxReads)
 }

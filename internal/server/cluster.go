@@ -80,6 +80,7 @@ func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() er
 	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
 	o.Cold, o.Contents, o.Survives = p, p, s.alone
 	features := func() feature.Set { return s.cluster.Features() &^ feature.Output.If(!p.HasNotes()) }
+	o.BesideOlder = func() bool { return s.cluster.Features()&feature.Dependents == 0 } // 0.3.0 and before
 	o.TakesOutput = func() bool { return features()&feature.Output != 0 }
 	s.o.API.ClusterLoad, s.o.API.Features = s.cluster.Load, features
 	s.o.API.Cluster = s.cluster

@@ -62,7 +62,7 @@ func (s *State) MayRevive(r *task.Record) error {
 	switch {
 	case r.OnFinish() == nil:
 		return nil
-	case s.counts.durables >= s.opt.MaxDurableTasks:
+	case s.counts.durables >= s.maxDurable():
 		return s.queueFull("durable tasks without an outcome", "", s.opt.MaxDurableTasks)
 	case r.Owner != "":
 		return s.checkOwnerLimits(r.Owner, r.Bytes())

@@ -82,14 +82,18 @@ func (c *coldTasks) voidRead() {
 	}
 }
 
-// pageOf returns how many tasks are read from a shelf at once. All shelves share half of the window,
-// unless memory is short.
+// pageRoom returns how many tasks the pages of all shelves may have together: half of the window,
+// unless memory is short. They then take a part of the headroom, so that a function whose tasks fill
+// the memory does not make another's backlog slow.
+func (s *State) pageRoom() int {
+	used := max(s.pressure(), s.occupied())
+	return min(s.window()/2, max((s.sixteenths(17)-used)/4, (s.sixteenths(22)-used)/64))
+}
+
+// pageOf returns how many tasks are read from a shelf at once.
 func (s *State) pageOf(sh *shelf) int {
-	share := 0
-	if w := s.window(); s.pressure() <= 2*w {
-		share = w / 2 / s.cold.shelves
-	}
-	return min(max(share, sh.page, minPage), maxPage)
+	room := s.pageRoom()
+	return min(max(room/s.cold.shelves, min(sh.page, room), minPage), maxPage)
 }
 
 // leftQueue asks for more tasks if the queue that a durable task has left is running low.
@@ -264,12 +268,9 @@ func (s *State) countIfUncounted(sh *shelf, r *task.ColdRecord) {
 
 // adaptPage gives a shelf more than its share while workers take its tasks faster than they are read.
 func (s *State) adaptPage(sh *shelf) {
-	switch ranDry := sh.holder.prev == nil && sh.from.At > 0; {
-	case s.pressure() >= s.sixteenths(14):
-		sh.page = 0
-	case ranDry:
-		sh.page = min(4*s.pageOf(sh), s.window()/2/len(s.cold.read.shelves))
-	default:
+	if ranDry := sh.holder.prev == nil && sh.from.At > 0; ranDry {
+		sh.page = min(4*s.pageOf(sh), s.pageRoom()/len(s.cold.read.shelves))
+	} else {
 		sh.page -= sh.page / 8
 	}
 }

@@ -1,13 +1,25 @@
 package balance
 
-import "reparto/internal/core/task"
+import (
+	"math"
+
+	"reparto/internal/core/task"
+)
 
 // One function, owner or key may fill a limit on durable tasks. So that this does not stop the others,
 // they may exceed the limit by a sixteenth, the headroom.
 
+// maxDurable returns how many durable tasks may be without an outcome now.
+func (s *State) maxDurable() int {
+	if s.opt.BoundedByDisk && s.cold.enabled && !s.cold.besideOlder {
+		return math.MaxInt
+	}
+	return s.opt.MaxDurableTasks
+}
+
 // checkDurableLimits returns an error if there is no room for a new durable task. f may be nil.
 func (s *State) checkDurableLimits(t *task.Task, f *function) error {
-	most := s.opt.MaxDurableTasks
+	most := s.maxDurable()
 	if s.counts.durables+s.LeftOut() >= most && !s.fitsHeadroom(t, f) {
 		return s.queueFull("durable tasks without an outcome", "", most)
 	}
@@ -30,7 +42,7 @@ func staysWarm(t *task.Task, f *function) bool { return t.After() != nil || f !=
 // fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any
 // number, so memory is the only other bound.
 func (s *State) fitsHeadroom(t *task.Task, f *function) bool {
-	return s.opt.DurableHeadroom && s.occupied() < s.sixteenths(17) && s.hasFew(t, f, s.opt.MaxDurableTasks/16)
+	return s.opt.BoundedByDisk && s.occupied() < s.sixteenths(17) && s.hasFew(t, f, s.opt.MaxDurableTasks/16)
 }
 
 // maxKeyShare is how many tasks of a key count as few. It is low, since a caller can invent keys.

@@ -47,9 +47,9 @@ type Options struct {
 	// against the limits above, since their payloads need not be in memory. Default
 	// 2,000,000.
 	MaxDurableTasks int
-	// DurableHeadroom lets functions, owners and keys with few tasks exceed MaxDurableTasks; see
-	// headroom.go. MaxWarmTasks always has a headroom.
-	DurableHeadroom bool
+	// BoundedByDisk lifts MaxDurableTasks while tasks can become cold, here and at any balancer that
+	// may adopt them. Otherwise it gives that limit a headroom; see headroom.go.
+	BoundedByDisk bool
 	// MaxWarmTasks is how many of them may be in memory. The others are cold; see shelf.go.
 	// Default 2,000,000.
 	MaxWarmTasks int

@@ -31,7 +31,7 @@ func (e *entry) overflow() *shelf {
 func (s *State) overflows(e *entry, pressure int) bool {
 	cameFromThere := e.d.cold != nil && e.d.cold.Shelf.Key == overflowKey
 	return pressure >= s.sixteenths(12) && e.task.Key != "" && !cameFromThere &&
-		(e.d.offered || max(s.opt.MaxDurableTasks, s.counts.durables) > s.opt.MaxWarmTasks)
+		(e.d.offered || max(s.maxDurable(), s.counts.durables) > s.opt.MaxWarmTasks)
 }
 
 // openOverflow parks a task that the present write puts into an overflow.

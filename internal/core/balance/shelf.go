@@ -26,7 +26,7 @@ import (
 
 // coldTasks is what the State knows of the tasks that are only in the store.
 type coldTasks struct {
-	enabled bool
+	enabled, besideOlder bool
 	// unsure is set from a failed write to the next good one. The store may then have tasks that
 	// were refused to their clients, so nothing is read.
 	unsure              bool
@@ -98,6 +98,10 @@ func (s *State) placeOf(e *entry) task.Place {
 
 // UseShelves lets tasks become cold from now on.
 func (s *State) UseShelves() { s.cold.enabled = true }
+
+// SetBesideOlder reports whether a balancer shares the store that could not take over a backlog
+// beyond its memory.
+func (s *State) SetBesideOlder(older bool) { s.cold.besideOlder = older }
 
 // Cold returns how many tasks are only in the store.
 func (s *State) Cold() int { return s.cold.tasks }

@@ -355,3 +355,40 @@ func TestBacklog_StoreHasOnlyWarmTasks_StartMakesThemCold(t *testing.T) {
 		}
 	})
 }
+
+func TestCold_BoundedByDisk_LimitAppliesOnlyIfTasksMustFitIntoMemory(t *testing.T) {
+	for _, kind := range []string{"alone", "beside an older balancer", "no index"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newBacklogStore(memory.New())
+			o := Options{Store: s, Cold: s, Balance: balance.Options{MaxDurableTasks: testWarm, MaxWarmTasks: testWarm, BoundedByDisk: true}}
+			if o.BesideOlder = func() bool { return kind == "beside an older balancer" }; kind == "no index" {
+				o.Cold = nil
+			}
+			d := open(t, o)
+			enqueueBacklog(t, d, testWarm, nil)
+			more := []Enqueuing{{Task: backlogTask("more", "")}}
+			if d.Enqueue(t.Context(), more); errors.As(more[0].Err, new(*QueueFullError)) == (kind == "alone") {
+				t.Errorf("%s: the task beyond the limit got %v", kind, more[0].Err)
+			}
+		})
+	}
+}
+
+func TestCold_MemoryIsFullOfTasksThatStayWarm_BacklogIsStillReadInPages(t *testing.T) {
+	const warm, backlog = 4000, 600
+	synctest.Test(t, func(t *testing.T) {
+		s := newBacklogStore(memory.New())
+		d := open(t, Options{Store: s, Cold: s, Contents: s, Balance: balance.Options{MaxWarmTasks: warm}})
+		d.SetFileLimits(map[string]task.FunctionLimits{"g": {KeyOrder: task.StrictOrder}})
+		enqueueBacklog(t, d, warm, func(i int, tk *task.Task) { tk.ID, tk.Function, tk.Key = "g"+tk.ID, "g", fmt.Sprint(i) })
+		enqueueBacklog(t, d, backlog, nil)
+		s.calls.Store(0)
+		ses := attach(t, d, "w", 1, "f")
+		for range backlog {
+			answer(ses, assigned(t, ses), "")
+		}
+		if reads := s.calls.Load(); reads == 0 || reads > backlog/20 {
+			t.Errorf("%d tasks took %d reads", backlog, reads)
+		}
+	})
+}

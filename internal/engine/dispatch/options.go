@@ -49,6 +49,9 @@ type Options struct {
 	Blobs Blobs
 	// Output limits the output of tasks.
 	Output output.Options
+	// BesideOlder reports whether a balancer shares the store that could not take over a backlog
+	// beyond its memory; see balance.Options.BoundedByDisk. It must not block. Default: never.
+	BesideOlder func() bool
 	// TakesOutput reports whether new attempts may send output. It must not block. Default: always.
 	TakesOutput func() bool
 	// StoreName describes the store in messages, e.g. "file:reparto-data".

@@ -67,6 +67,7 @@ func (d *Dispatcher) recountIfAsked() {
 		return
 	}
 	d.mu.Lock()
+	d.state.SetBesideOlder(d.opt.BesideOlder != nil && d.opt.BesideOlder())
 	asked := d.shelves.recounts
 	d.shelves.recounts = nil
 	retry := !d.shelves.enabled && d.now().Sub(d.shelves.triedAt) >= shelvesRetry

@@ -263,6 +263,9 @@ const (
 	// FAILED_PRECONDITION: the function has `key_order`, and an earlier task of the same key in the
 	// request was refused.
 	EarlierTaskRefused Reason = "EARLIER_TASK_REFUSED"
+	// ALREADY_EXISTS: the function has ON_LIMIT_KEEP_FIRST, and the key has an unfinished task. The
+	// metadata `first_task_id` names it.
+	KeyInUse Reason = "KEY_IN_USE"
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	UnknownMethod Reason = "UNKNOWN_METHOD"
 	// UNIMPLEMENTED: the call has no request message, or more than one.
@@ -480,6 +483,7 @@ func (r Reason) Known() bool {
 		TaskIDs,
 		AfterSeq,
 		EarlierTaskRefused,
+		KeyInUse,
 		UnknownMethod,
 		NotUnary,
 		MetadataTooLarge,

@@ -323,19 +323,24 @@ func (w *writer) writeEnqueueRequest(m *pb.EnqueueRequest) {
 		w.writeEnqueueTask(e)
 		w.close(at, hint)
 	}
+	if m.Shared {
+		w.varint(2, protowire.EncodeBool(m.Shared))
+	}
 }
 
 func (d *decoder) readEnqueueRequest(m *pb.EnqueueRequest) {
 	var fresh slab[pb.EnqueueTask]
 	*m = pb.EnqueueRequest{}
 	for d.more() {
-		tag, _, v := d.field()
+		tag, n, v := d.field()
 		switch tag {
 		case 1<<3 | bytes:
 			e := fresh.next()
 			d.setTaskSize(v)
 			d.readEnqueueTask(e, v)
 			m.Tasks = append(m.Tasks, e)
+		case 2<<3 | varint:
+			m.Shared = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -393,6 +398,9 @@ func (w *writer) writeEnqueueStreamRequest(m *pb.EnqueueStreamRequest) {
 		w.writeEnqueueTask(e)
 		w.close(at, hint)
 	}
+	if m.Shared {
+		w.varint(2, protowire.EncodeBool(m.Shared))
+	}
 }
 
 func (d *decoder) readEnqueueStreamRequest(m *pb.EnqueueStreamRequest) {
@@ -400,13 +408,15 @@ func (d *decoder) readEnqueueStreamRequest(m *pb.EnqueueStreamRequest) {
 	previous := m.Tasks[:cap(m.Tasks)]
 	*m = pb.EnqueueStreamRequest{Tasks: m.Tasks[:0]}
 	for d.more() {
-		tag, _, v := d.field()
+		tag, n, v := d.field()
 		switch tag {
 		case 1<<3 | bytes:
 			e := fresh.reuse(previous, len(m.Tasks))
 			d.setTaskSize(v)
 			d.readEnqueueTask(e, v)
 			m.Tasks = append(m.Tasks, e)
+		case 2<<3 | varint:
+			m.Shared = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -1179,7 +1189,7 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 }
 
 func (w *writer) hintOfEnqueued(m *pb.Enqueued) int {
-	n := 5
+	n := 6
 	n += len(m.TaskId)
 	if m.Error != nil {
 		n += w.hintOfSharedError(m.Error)
@@ -1209,6 +1219,9 @@ func (w *writer) writeEnqueued(m *pb.Enqueued) {
 	if m.Ordered {
 		w.varint(10, protowire.EncodeBool(m.Ordered))
 	}
+	if m.SendApart {
+		w.varint(11, protowire.EncodeBool(m.SendApart))
+	}
 }
 
 func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
@@ -1228,6 +1241,8 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 			d.flat(orNew(&m.RunAt), v)
 		case 10<<3 | varint:
 			m.Ordered = n != 0
+		case 11<<3 | varint:
+			m.SendApart = n != 0
 		default:
 			d.useLibrary = true
 			return

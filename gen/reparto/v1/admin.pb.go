@@ -147,6 +147,11 @@ const (
 	OnLimit_ON_LIMIT_KEEP_LATEST OnLimit = 2
 	// The task waits. Responses have ON_LIMIT_UNSPECIFIED instead.
 	OnLimit_ON_LIMIT_WAIT OnLimit = 3
+	// While its key has an unfinished task, the new one is dropped, whatever its payload. Submit waits
+	// for the outcome of the first. Enqueue answers with its id and `existed`, or with KEY_IN_USE if
+	// the new task has an id. Callbacks and tasks with `after` wait instead. It implies SCOPE_CLUSTER,
+	// excludes `key_order` and `key_debounce`, and needs the feature `keep-first`.
+	OnLimit_ON_LIMIT_KEEP_FIRST OnLimit = 4
 )
 
 // Enum value maps for OnLimit.
@@ -156,12 +161,14 @@ var (
 		1: "ON_LIMIT_REFUSE",
 		2: "ON_LIMIT_KEEP_LATEST",
 		3: "ON_LIMIT_WAIT",
+		4: "ON_LIMIT_KEEP_FIRST",
 	}
 	OnLimit_value = map[string]int32{
 		"ON_LIMIT_UNSPECIFIED": 0,
 		"ON_LIMIT_REFUSE":      1,
 		"ON_LIMIT_KEEP_LATEST": 2,
 		"ON_LIMIT_WAIT":        3,
+		"ON_LIMIT_KEEP_FIRST":  4,
 	}
 )
 
@@ -2975,6 +2982,7 @@ type GetServerInfoResponse struct {
 	//	debounce-max    FunctionLimits.key_debounce_max
 	//	dependents      TaskFilter.after, include_dependents
 	//	error-types     TaskFilter.error_type
+	//	keep-first      ON_LIMIT_KEEP_FIRST
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention
 	//	function-defaults  `default_max_attempts`, `default_attempt_timeout` and
@@ -3173,7 +3181,8 @@ func (x *GetServerInfoResponse) GetStalls() []*Stall {
 // Stall is a reason why a balancer can't make progress.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "adoption", "memory", "backlog" or "home". Later versions may add others.
+	// "adoption", "memory", "backlog", "home", "payloads", "dependencies" or "mail".
+	// Later versions may add others.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The only function that it concerns; empty: any.
 	Function string `protobuf:"bytes,2,opt,name=function,proto3" json:"function,omitempty"`
@@ -4389,12 +4398,13 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\bKeyOrder\x12\x19\n" +
 	"\x15KEY_ORDER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10KEY_ORDER_STRICT\x10\x01\x12\x12\n" +
-	"\x0eKEY_ORDER_NONE\x10\x02*e\n" +
+	"\x0eKEY_ORDER_NONE\x10\x02*~\n" +
 	"\aOnLimit\x12\x18\n" +
 	"\x14ON_LIMIT_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fON_LIMIT_REFUSE\x10\x01\x12\x18\n" +
 	"\x14ON_LIMIT_KEEP_LATEST\x10\x02\x12\x11\n" +
-	"\rON_LIMIT_WAIT\x10\x03*=\n" +
+	"\rON_LIMIT_WAIT\x10\x03\x12\x17\n" +
+	"\x13ON_LIMIT_KEEP_FIRST\x10\x04*=\n" +
 	"\x05Admit\x12\x15\n" +
 	"\x11ADMIT_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19ADMIT_WOULD_MEET_DEADLINE\x10\x01*d\n" +

@@ -288,6 +288,9 @@ const (
 	// FAILED_PRECONDITION: the function has `key_order`, and an earlier task of the same key in the
 	// request was refused.
 	Reason_EARLIER_TASK_REFUSED Reason = 310
+	// ALREADY_EXISTS: the function has ON_LIMIT_KEEP_FIRST, and the key has an unfinished task. The
+	// metadata `first_task_id` names it.
+	Reason_KEY_IN_USE Reason = 311
 	// UNIMPLEMENTED: no worker offers this method, or has recently.
 	Reason_UNKNOWN_METHOD Reason = 280
 	// UNIMPLEMENTED: the call has no request message, or more than one.
@@ -506,6 +509,7 @@ var (
 		212: "TASK_IDS",
 		213: "AFTER_SEQ",
 		310: "EARLIER_TASK_REFUSED",
+		311: "KEY_IN_USE",
 		280: "UNKNOWN_METHOD",
 		281: "NOT_UNARY",
 		282: "METADATA_TOO_LARGE",
@@ -693,6 +697,7 @@ var (
 		"TASK_IDS":                     212,
 		"AFTER_SEQ":                    213,
 		"EARLIER_TASK_REFUSED":         310,
+		"KEY_IN_USE":                   311,
 		"UNKNOWN_METHOD":               280,
 		"NOT_UNARY":                    281,
 		"METADATA_TOO_LARGE":           282,
@@ -771,7 +776,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xf7\x1a\n" +
+	"reparto.v1*\x88\x1b\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -932,7 +937,9 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x04WAIT\x10\xd3\x01\x12\r\n" +
 	"\bTASK_IDS\x10\xd4\x01\x12\x0e\n" +
 	"\tAFTER_SEQ\x10\xd5\x01\x12\x19\n" +
-	"\x14EARLIER_TASK_REFUSED\x10\xb6\x02\x12\x13\n" +
+	"\x14EARLIER_TASK_REFUSED\x10\xb6\x02\x12\x0f\n" +
+	"\n" +
+	"KEY_IN_USE\x10\xb7\x02\x12\x13\n" +
 	"\x0eUNKNOWN_METHOD\x10\x98\x02\x12\x0e\n" +
 	"\tNOT_UNARY\x10\x99\x02\x12\x17\n" +
 	"\x12METADATA_TOO_LARGE\x10\x9a\x02\x12\x0f\n" +

@@ -1383,7 +1383,9 @@ func (x *Error) GetMetadata() map[string]string {
 type EnqueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 1,000.
-	Tasks         []*EnqueueTask `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	Tasks []*EnqueueTask `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// Callers that must not wait for one another share the request; see Enqueued.send_apart.
+	Shared        bool `protobuf:"varint,2,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1423,6 +1425,13 @@ func (x *EnqueueRequest) GetTasks() []*EnqueueTask {
 		return x.Tasks
 	}
 	return nil
+}
+
+func (x *EnqueueRequest) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // EnqueueTask is one durable task. The fields without a comment are those of
@@ -2148,7 +2157,9 @@ func (x *EnqueueResponse) GetResults() []*Enqueued {
 type EnqueueStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 1,000.
-	Tasks         []*EnqueueTask `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	Tasks []*EnqueueTask `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// As in EnqueueRequest.
+	Shared        bool `protobuf:"varint,2,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2188,6 +2199,13 @@ func (x *EnqueueStreamRequest) GetTasks() []*EnqueueTask {
 		return x.Tasks
 	}
 	return nil
+}
+
+func (x *EnqueueStreamRequest) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // EnqueueStreamResponse answers one request, like EnqueueResponse.
@@ -2242,7 +2260,7 @@ type Enqueued struct {
 	// The client's id, or the one that the balancer made. Empty if the task was refused and
 	// has no id, or one of more than 128 bytes.
 	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// The task existed already, with the same content.
+	// The task existed already, with the same content; or see ON_LIMIT_KEEP_FIRST.
 	Existed bool `protobuf:"varint,2,opt,name=existed,proto3" json:"existed,omitempty"`
 	// Set if the task was refused.
 	Error *Error `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
@@ -2253,7 +2271,10 @@ type Enqueued struct {
 	RunAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
 	// The function has `key_order` or `key_debounce`. To keep the order of its tasks, send the next
 	// request with some of them only after the response to this one.
-	Ordered       bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	Ordered bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// Only for a `shared` request: the task was not stored, because its function has a home in a
+	// cluster, which may not answer. Send the tasks of that function in requests of their own.
+	SendApart     bool `protobuf:"varint,11,opt,name=send_apart,json=sendApart,proto3" json:"send_apart,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2326,6 +2347,13 @@ func (x *Enqueued) GetRunAt() *timestamppb.Timestamp {
 func (x *Enqueued) GetOrdered() bool {
 	if x != nil {
 		return x.Ordered
+	}
+	return false
+}
+
+func (x *Enqueued) GetSendApart() bool {
+	if x != nil {
+		return x.SendApart
 	}
 	return false
 }
@@ -5174,9 +5202,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\bmetadata\x18\x05 \x03(\v2\x1f.reparto.v1.Error.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
 	"\x0eEnqueueRequest\x12-\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"\xbc\a\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\x12\x16\n" +
+	"\x06shared\x18\x02 \x01(\bR\x06shared\"\xbc\a\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -5238,11 +5267,12 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\amaximum\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\amaximum\x12\x16\n" +
 	"\x06jitter\x18\x04 \x01(\x01R\x06jitter\"A\n" +
 	"\x0fEnqueueResponse\x12.\n" +
-	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"E\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"]\n" +
 	"\x14EnqueueStreamRequest\x12-\n" +
-	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\"G\n" +
+	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\x12\x16\n" +
+	"\x06shared\x18\x02 \x01(\bR\x06shared\"G\n" +
 	"\x15EnqueueStreamResponse\x12.\n" +
-	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"\xe0\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.reparto.v1.EnqueuedR\aresults\"\xff\x01\n" +
 	"\bEnqueued\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12'\n" +
@@ -5250,7 +5280,9 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x121\n" +
 	"\x06run_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\x12\x18\n" +
 	"\aordered\x18\n" +
-	" \x01(\bR\aordered\"\xc9\n" +
+	" \x01(\bR\aordered\x12\x1d\n" +
+	"\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xc9\n" +
 	"\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +

@@ -248,9 +248,11 @@ type Register struct {
 	// tasks with `after`, except those with `pipe` or `omit_results`. Without one, a task stays
 	// QUEUED until it expires, and ExplainTask says why. `max_payload_bytes` applies to payload
 	// and inputs together.
-	Notes         bool `protobuf:"varint,13,opt,name=notes,proto3" json:"notes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Notes bool `protobuf:"varint,13,opt,name=notes,proto3" json:"notes,omitempty"`
+	// The worker knows CancelTask.elsewhere.
+	StopsElsewhere bool `protobuf:"varint,20,opt,name=stops_elsewhere,json=stopsElsewhere,proto3" json:"stops_elsewhere,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
@@ -384,6 +386,13 @@ func (x *Register) GetAttempt() uint64 {
 func (x *Register) GetNotes() bool {
 	if x != nil {
 		return x.Notes
+	}
+	return false
+}
+
+func (x *Register) GetStopsElsewhere() bool {
+	if x != nil {
+		return x.StopsElsewhere
 	}
 	return false
 }
@@ -1107,7 +1116,11 @@ type CancelTask struct {
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	Token  uint64                 `protobuf:"fixed64,2,opt,name=token,proto3" json:"token,omitempty"`
 	// One of the cancellations in reason.proto.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The assignment came in another session, perhaps with another balancer, and takes no slot of
+	// this one. Stop it wherever the worker runs it. Once its handler has returned, or at once if
+	// there is none, send a result with reason CANCELLED in this session; don't keep that result.
+	Elsewhere     bool `protobuf:"varint,4,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1161,6 +1174,13 @@ func (x *CancelTask) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *CancelTask) GetElsewhere() bool {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return false
 }
 
 // Heartbeat is sent when there is nothing else to send; see HEARTBEATS.
@@ -1277,7 +1297,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12!\n" +
 	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x126\n" +
 	"\voutput_acks\x18\b \x03(\v2\x15.reparto.v1.OutputAckR\n" +
-	"outputAcks\"\xb1\x04\n" +
+	"outputAcks\"\xda\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -1294,7 +1314,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x14repeatable_functions\x18$ \x03(\tR\x13repeatableFunctions\x12\x15\n" +
 	"\x06run_id\x18\v \x01(\tR\x05runId\x12\x18\n" +
 	"\aattempt\x18\f \x01(\x04R\aattempt\x12\x14\n" +
-	"\x05notes\x18\r \x01(\bR\x05notes\x1a9\n" +
+	"\x05notes\x18\r \x01(\bR\x05notes\x12'\n" +
+	"\x0fstops_elsewhere\x18\x14 \x01(\bR\x0estopsElsewhere\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
@@ -1362,12 +1383,13 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"S\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"q\n" +
 	"\n" +
 	"CancelTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\v\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
+	"\telsewhere\x18\x04 \x01(\bR\telsewhere\"\v\n" +
 	"\tHeartbeat\"K\n" +
 	"\x05Drain\x12,\n" +
 	"\x12reconnect_after_ms\x18\x01 \x01(\x03R\x10reconnectAfterMs\x12\x14\n" +

@@ -183,10 +183,12 @@ class DeleteTasksResponse(_message.Message):
     def __init__(self, matched: _Optional[int] = ..., changed: _Optional[int] = ..., next_page_token: _Optional[str] = ..., needed: _Optional[int] = ...) -> None: ...
 
 class EnqueueRequest(_message.Message):
-    __slots__ = ["tasks"]
+    __slots__ = ["shared", "tasks"]
+    SHARED_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
+    shared: bool
     tasks: _containers.RepeatedCompositeFieldContainer[EnqueueTask]
-    def __init__(self, tasks: _Optional[_Iterable[_Union[EnqueueTask, _Mapping]]] = ...) -> None: ...
+    def __init__(self, tasks: _Optional[_Iterable[_Union[EnqueueTask, _Mapping]]] = ..., shared: bool = ...) -> None: ...
 
 class EnqueueResponse(_message.Message):
     __slots__ = ["results"]
@@ -195,10 +197,12 @@ class EnqueueResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueStreamRequest(_message.Message):
-    __slots__ = ["tasks"]
+    __slots__ = ["shared", "tasks"]
+    SHARED_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
+    shared: bool
     tasks: _containers.RepeatedCompositeFieldContainer[EnqueueTask]
-    def __init__(self, tasks: _Optional[_Iterable[_Union[EnqueueTask, _Mapping]]] = ...) -> None: ...
+    def __init__(self, tasks: _Optional[_Iterable[_Union[EnqueueTask, _Mapping]]] = ..., shared: bool = ...) -> None: ...
 
 class EnqueueStreamResponse(_message.Message):
     __slots__ = ["results"]
@@ -258,20 +262,22 @@ class EnqueueTask(_message.Message):
     def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., failed_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ...) -> None: ...
 
 class Enqueued(_message.Message):
-    __slots__ = ["error", "existed", "ordered", "run_at", "state", "task_id"]
+    __slots__ = ["error", "existed", "ordered", "run_at", "send_apart", "state", "task_id"]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     EXISTED_FIELD_NUMBER: _ClassVar[int]
     ORDERED_FIELD_NUMBER: _ClassVar[int]
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    SEND_APART_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     error: Error
     existed: bool
     ordered: bool
     run_at: _timestamp_pb2.Timestamp
+    send_apart: bool
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., existed: bool = ..., error: _Optional[_Union[Error, _Mapping]] = ..., state: _Optional[_Union[TaskState, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ordered: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., existed: bool = ..., error: _Optional[_Union[Error, _Mapping]] = ..., state: _Optional[_Union[TaskState, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., ordered: bool = ..., send_apart: bool = ...) -> None: ...
 
 class Error(_message.Message):
     __slots__ = ["code", "message", "metadata", "reason", "retry_after_ms"]

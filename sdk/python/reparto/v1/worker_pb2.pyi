@@ -69,14 +69,16 @@ class AssignTask(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ...) -> None: ...
 
 class CancelTask(_message.Message):
-    __slots__ = ["reason", "task_id", "token"]
+    __slots__ = ["elsewhere", "reason", "task_id", "token"]
+    ELSEWHERE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    elsewhere: bool
     reason: str
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., token: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., token: _Optional[int] = ..., reason: _Optional[str] = ..., elsewhere: bool = ...) -> None: ...
 
 class Drain(_message.Message):
     __slots__ = ["leave", "reconnect_after_ms"]
@@ -117,7 +119,7 @@ class Progress(_message.Message):
     def __init__(self, token: _Optional[int] = ..., percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "repeatable_functions", "run_id", "running", "slots", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "repeatable_functions", "run_id", "running", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -138,6 +140,7 @@ class Register(_message.Message):
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
+    STOPS_ELSEWHERE_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     attempt: int
@@ -153,9 +156,10 @@ class Register(_message.Message):
     run_id: str
     running: _containers.RepeatedCompositeFieldContainer[RunningTask]
     slots: int
+    stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., stops_elsewhere: bool = ...) -> None: ...
 
 class RunningTask(_message.Message):
     __slots__ = ["attempt", "finished", "task_id", "token"]

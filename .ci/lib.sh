@@ -29,6 +29,16 @@ have() { command -v "$1" >/dev/null; }
 digest() { cat "$@" | git hash-object --stdin | cut -c1-12; }
 tool() { go tool -modfile="$pinned/go.mod" "$@"; }
 
+# files PATHSPEC... prints the files that exist, committed or not.
+files() { git ls-files --cached --others --exclude-standard -- "$@" | grep -vxFf <(git ls-files --deleted); }
+
+# locked NAME COMMAND... runs the command in a subshell, while no other stage holds the lock NAME.
+locked() (
+  exec 9>"$cache/$1.lock"
+  if have flock; then flock 9; fi
+  "${@:2}"
+)
+
 # modules prints the directories of the Go modules that have packages.
 modules() { git ls-files -- go.mod '*/go.mod' ':!sdk' ':!internal/tools/pinned' | xargs -n1 dirname; }
 
@@ -40,24 +50,25 @@ debian() {
     [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
   done
   [ ${#missing[@]} -gt 0 ] || return 0
+  locked apt install_debian "${missing[@]}"
+}
+install_debian() {
   apt-get update -qq
   # With this RUNLEVEL Debian does not start what it installs.
-  RUNLEVEL=1 apt-get -o DPkg::Lock::Timeout=600 install -y -qq --no-install-recommends "${missing[@]}"
+  RUNLEVEL=1 apt-get -o DPkg::Lock::Timeout=600 install -y -qq --no-install-recommends "$@"
 }
 
 # cached NAME COMMAND... sets $dir to the directory NAME of the cache. The first time, it runs the
 # command to fill $dir. The name must change whenever the content would.
 cached() {
   dir=$cache/$1
-  shift
-  (
-    if have flock; then flock 9; fi
-    if [ ! -e "$dir.complete" ] || [ ! -e "$dir" ]; then
-      rm -rf "$dir" "$dir.complete"
-      "$@"
-      touch "$dir.complete"
-    fi
-  ) 9>"$dir.lock"
+  locked "$1" fill_once "${@:2}"
+}
+fill_once() {
+  [ ! -e "$dir.complete" ] || [ ! -e "$dir" ] || return 0
+  rm -rf "$dir" "$dir.complete"
+  "$@"
+  touch "$dir.complete"
 }
 
 # go_program MODULE PACKAGE puts a program on the PATH. MODULE is a directory in $pinned.
@@ -74,8 +85,11 @@ conda_version() { sed -n "s/^$1=//p" "$pinned/conda.txt"; }
 conda_package() { cached "$1-$(conda_version "$1")" install_conda_package "$@"; }
 install_conda_package() {
   have micromamba || die "$1 comes from conda-forge: install micromamba (https://mamba.readthedocs.io)"
-  micromamba create -q -y -p "$dir" --override-channels -c conda-forge "${@:2}" "$1=$(conda_version "$1")"
+  conda_create "${@:2}" "$1=$(conda_version "$1")"
 }
+
+# conda_create PACKAGE... installs packages of conda-forge into $dir.
+conda_create() { locked conda micromamba create -q -y -p "$dir" --override-channels -c conda-forge "$@"; }
 
 # conda_program PACKAGE puts a package that is one self-contained program on the PATH.
 conda_program() {
@@ -94,10 +108,16 @@ node_modules() {
 }
 
 # build_typescript builds the TypeScript SDK, which its tests, the exam and the crash test import.
-build_typescript() {
-  node_modules sdk/typescript
-  (cd sdk/typescript && rm -rf dist && npm run --silent prepare)
-}
+# It leaves a current build alone, since another stage may be using it.
+build_typescript() (
+  cd sdk/typescript
+  node_modules .
+  state() { find . -maxdepth 1 -type f -exec cksum {} + && find src dist -type f -exec cksum {} +; }
+  [ ! -d dist ] || ! state | cmp -s - node_modules/.built || return 0
+  rm -rf dist
+  npm run --silent prepare
+  state >node_modules/.built
+)
 
 # build_balancer builds the balancer for the tests of an SDK, unless REPARTO_BALANCER_BINARY names one.
 build_balancer() {
@@ -149,13 +169,11 @@ install_peers() {
   fi
 }
 
-# install_all installs everything that a Go test of the main module could miss.
+# install_all also installs the releases and Traefik.
 install_all() {
   install_peers
   build_releases
-  .ci/grpc-go "$tmp"
-  PATH=$tmp:$PATH
-  need releases grpc-go
+  need releases
   if have micromamba; then # Debian has no Traefik
     conda_program traefik
     need traefik

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"reparto/internal/wire/loop"
 )
 
 // The reasons why Run stops with unfinished tasks or undelivered results.
@@ -22,11 +24,11 @@ func (r *runner) limitDrain(ctx, base context.Context, giveUp context.CancelCaus
 	case <-base.Done():
 		return
 	}
-	if !sleep(base, r.opt.DrainTimeout) {
+	if !loop.Sleep(base, r.opt.DrainTimeout) {
 		return
 	}
 	r.pool.cancelAll(errDrainTimeout)
-	if sleep(base, grace) {
+	if loop.Sleep(base, grace) {
 		giveUp(errDrainTimeout)
 	}
 }
@@ -74,16 +76,4 @@ func (r *runner) finish(err error) error {
 		err = fmt.Errorf("%w; %d handlers did not stop, their goroutines are left behind", err, stuck)
 	}
 	return err
-}
-
-// sleep reports whether d passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

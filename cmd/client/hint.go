@@ -9,6 +9,7 @@ import (
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/internal/wire/loop"
 )
 
 // hintAfter is how long a command waits for outcomes before it looks whether a worker
@@ -39,7 +40,7 @@ func inBackground(ctx context.Context, do func(ctx context.Context)) (end func()
 // or the balancer does not answer that, for example for lack of rights. It returns early
 // when ctx ends.
 func (h *hints) noWorker(ctx context.Context, after time.Duration, function string) {
-	if !sleep(ctx, after) {
+	if !loop.Sleep(ctx, after) {
 		return
 	}
 	v := h.admin.BalancerView()
@@ -66,7 +67,7 @@ const maxHinted = 100
 
 // queued does the same as noWorker for the functions of enqueued tasks that are queued.
 func (h *hints) queued(ctx context.Context, after time.Duration, ids []string) {
-	if !sleep(ctx, after) {
+	if !loop.Sleep(ctx, after) {
 		return
 	}
 	seen := map[string]bool{}
@@ -76,16 +77,6 @@ func (h *hints) queued(ctx context.Context, after time.Duration, ids []string) {
 			seen[t.Function] = true
 			h.noWorker(ctx, 0, t.Function)
 		}
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/gen/reason"
+	"reparto/internal/wire/loop"
 )
 
 // maxDiskDelay is how much longer than Policy.Connect a single call may take, because the
@@ -133,7 +134,7 @@ func (p Policy) sleep(ctx context.Context, d time.Duration) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.Life, cancel)()
-	return sleep(ctx, d)
+	return loop.Sleep(ctx, d)
 }
 
 // reasonOf returns the balancer's reason; empty for errors of gRPC or of a proxy.

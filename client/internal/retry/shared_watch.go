@@ -13,6 +13,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/loop"
 )
 
 const (
@@ -171,7 +172,7 @@ func (s *sharedWatch) next() []*awaited {
 
 // open opens watches until the line is empty.
 func (s *sharedWatch) open() {
-	for more := true; more && sleep(s.life, gather); {
+	for more := true; more && loop.Sleep(s.life, gather); {
 		s.mu.Lock()
 		if !time.Now().Before(s.notBefore) {
 			s.line = slices.DeleteFunc(s.line, func(a *awaited) bool { return a.callers == 0 })

@@ -12,6 +12,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/loop"
 )
 
 const (
@@ -97,7 +98,7 @@ func (w *Waits) Wait(ctx context.Context, a Awaited) (*pb.Task, error) {
 		if end, ok := ctx.Deadline(); ok && time.Until(end) < maxEarlyAnswer {
 			<-ctx.Done()
 		}
-		if !sleep(ctx, pauseAfter(&pauses, err)) {
+		if !loop.Sleep(ctx, pauseAfter(&pauses, err)) {
 			return nil, ctx.Err()
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/loop"
 )
 
 // holder is a balancer whose tasks are queued until finish. It counts what waits cost it.
@@ -64,7 +65,7 @@ func (h *holder) WaitTask(ctx context.Context, q *pb.WaitTaskRequest, _ ...grpc.
 	}
 	h.count(1)
 	defer h.count(-1)
-	sleep(ctx, q.Timeout.AsDuration())
+	loop.Sleep(ctx, q.Timeout.AsDuration())
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.task(q.TaskId)

@@ -12,6 +12,7 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/loop"
 )
 
 // maxSilence is after how long without a response a watch counts as broken. The balancer
@@ -56,7 +57,7 @@ func reopen(ctx context.Context, trouble func(error), read func() (came, left bo
 		if came {
 			pauses.Reset()
 		}
-		if !sleep(ctx, pauseAfter(&pauses, err)) {
+		if !loop.Sleep(ctx, pauseAfter(&pauses, err)) {
 			return ctx.Err()
 		}
 	}

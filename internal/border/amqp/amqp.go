@@ -22,6 +22,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"reparto/client"
+	"reparto/internal/wire/loop"
 )
 
 // Options configure Run. All fields except RejectFailed are required.
@@ -85,7 +86,7 @@ func (q *queue) run(ctx context.Context) {
 			known = text
 			q.log.Warn("the queue can't be read; trying again", "error", err)
 		}
-		wait(ctx, pauses.NextBackOff())
+		loop.Sleep(ctx, pauses.NextBackOff())
 	}
 }
 
@@ -104,16 +105,6 @@ func newPauses() *backoff.ExponentialBackOff {
 	b := backoff.NewExponentialBackOff()
 	b.InitialInterval, b.MaxInterval = shortestPause, 5*time.Second
 	return b
-}
-
-// wait blocks for a time, or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // outlast returns a context that ends with the given delay after ctx.

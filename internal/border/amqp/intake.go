@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"reparto/internal/wire/loop"
 )
 
 // RabbitMQ takes a delivery back after its consumer_timeout, and a quorum queue discards a
@@ -45,7 +47,7 @@ func (s *session) awaitBalancer() {
 			return
 		}
 		s.notAccepting(err)
-		wait(s.ctx, pauses.NextBackOff())
+		loop.Sleep(s.ctx, pauses.NextBackOff())
 	}
 }
 
@@ -86,7 +88,7 @@ func (s *session) next() ([]amqp.Delivery, error) {
 			continue
 		}
 		if s.unsettled.Load() >= int64(s.o.Prefetch) {
-			wait(s.ctx, shortestPause)
+			loop.Sleep(s.ctx, shortestPause)
 			continue
 		}
 		if s.probation > 0 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"reparto/internal/wire/loop"
 )
 
 // replies publishes the replies of a session. Its methods may be called concurrently.
@@ -51,7 +53,7 @@ func (r *replies) publish(ctx context.Context, to string, p amqp.Publishing) err
 			return err
 		}
 		r.shared.q.log.Warn("a reply can't be published; trying again", "reply_to", to, "task_id", p.MessageId, "error", err)
-		wait(ctx, pauses.NextBackOff())
+		loop.Sleep(ctx, pauses.NextBackOff())
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"reparto/internal/wire/loop"
 )
 
 // session holds a consumer's state from connecting to RabbitMQ until an error. Replies have
@@ -116,7 +118,7 @@ func (s *session) pass(orders []*order) {
 			s.probation = singly
 		}
 		s.notAccepting(orders[0].err)
-		if wait(s.ctx, pauses.NextBackOff()); s.ctx.Err() != nil {
+		if loop.Sleep(s.ctx, pauses.NextBackOff()); s.ctx.Err() != nil {
 			s.stranded, s.probation = orders[0], singly
 			return
 		}

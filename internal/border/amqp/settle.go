@@ -8,6 +8,7 @@ import (
 
 	"reparto/client"
 	"reparto/gen/reason"
+	"reparto/internal/wire/loop"
 )
 
 // await waits for the outcome of a message's task, publishes it if the message asks for that,
@@ -32,7 +33,7 @@ func (s *session) await(d *amqp.Delivery, id string) {
 			return
 		}
 		s.log.Warn("the balancer does not say what became of a task; asking again", "task_id", id, "error", err)
-		wait(s.ctx, pauses.NextBackOff())
+		loop.Sleep(s.ctx, pauses.NextBackOff())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // runBeats renews the journals and adopts those of balancers that have died.
@@ -83,7 +84,7 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	}
 	c.homes.Beaten()
 	c.reviewHomes()
-	wake(c.features.beat)
+	loop.Wake(c.features.beat)
 	if c.local.Info().Draining { // adopted tasks would wait here until it has ended
 		return time.Time{}, nil
 	}
@@ -116,7 +117,7 @@ func (c *Cluster) adopting(j task.JournalInfo) {
 	} else {
 		c.counts.AdoptedSilent++
 	}
-	wake(c.loader.ready)
+	loop.Wake(c.loader.ready)
 }
 
 // seen records the journals that a beat returned. The caller holds c.mu.
@@ -142,7 +143,7 @@ func (c *Cluster) seen(journals []task.JournalInfo) {
 		}
 		if _, known := c.held[j.ID]; !known { // the first ones were loaded by dispatch.Open
 			c.held[j.ID] = first
-			wake(c.loader.ready) // the answer to an Adopt may have been lost
+			loop.Wake(c.loader.ready) // the answer to an Adopt may have been lost
 		}
 	}
 }
@@ -186,10 +187,10 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 			failed[id] = err
 			c.reportAdoptions(failed)
 			if _, shared := errors.AsType[*dispatch.SharedIDError](err); shared {
-				pause(ctx, c.opt.Lease)
+				loop.Sleep(ctx, c.opt.Lease)
 			}
-			pause(ctx, retryPause)
-			wake(c.loader.ready)
+			loop.Sleep(ctx, retryPause)
+			loop.Wake(c.loader.ready)
 		}
 	}
 }
@@ -270,6 +271,6 @@ func (c *Cluster) heardOf(holder string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if holder != "" && !slices.ContainsFunc(c.journals, func(j task.JournalInfo) bool { return j.Holder == holder }) {
-		wake(c.newcomer)
+		loop.Wake(c.newcomer)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/home"
 	"reparto/internal/wire/feature"
+	"reparto/internal/wire/loop"
 )
 
 // Journals records which balancer holds which tasks.
@@ -154,7 +155,7 @@ func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var beating sync.WaitGroup
 	beating.Go(func() {
-		for pause(ctx, c.rule.interval()) {
+		for loop.Sleep(ctx, c.rule.interval()) {
 			_, _ = c.store.Beat(ctx) // Run reports errors
 		}
 	})
@@ -207,29 +208,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 // Reload loads the journals of this balancer again; see dispatch.Options.Reload.
 func (c *Cluster) Reload() {
 	c.loader.again.Store(true)
-	wake(c.loader.ready)
+	loop.Wake(c.loader.ready)
 }
 
 // Release gives the journals of this balancer back. Call it after closing the
 // dispatcher.
 func (c *Cluster) Release(ctx context.Context) error { return c.store.Release(ctx) }
-
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// wake makes a receiver of ready look again.
-func wake(ready chan<- struct{}) {
-	select {
-	case ready <- struct{}{}:
-	default:
-	}
-}

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // Follow passes the changes of these tasks to f until stop is called. If which names the
@@ -53,7 +54,7 @@ func (s *follows) add(f dispatch.Follower, ids []string) (stop func()) {
 		s.tasks[id].last = task.Record{} // a task that had finished may have been retried since
 	}
 	s.due = append(s.due, ids...)
-	wake(s.ready)
+	loop.Wake(s.ready)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -76,7 +77,7 @@ func (s *follows) reported(ids []string) {
 	for _, id := range ids {
 		if t := s.tasks[id]; t != nil {
 			t.asked, s.due = "", append(s.due, id)
-			wake(s.ready)
+			loop.Wake(s.ready)
 		}
 	}
 }
@@ -178,7 +179,7 @@ func (c *Cluster) runFollows(ctx context.Context) error {
 			return nil
 		case <-c.follows.ready:
 			query(c.follows.takeDue())
-			pause(ctx, addedPause)
+			loop.Sleep(ctx, addedPause)
 		case <-timer.C:
 			began := time.Now()
 			query(c.follows.unfinished())

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // The kinds of messages. Their numbers are stored: never reuse one, nor that of
@@ -66,7 +67,7 @@ func (c *Cluster) runMail(ctx context.Context) error {
 			return nil
 		case err != nil:
 			in.Settings = true // they may have changed meanwhile
-			pause(ctx, retryPause)
+			loop.Sleep(ctx, retryPause)
 		}
 		if in.Settings || in.Swapped {
 			c.homes.Changed()
@@ -84,7 +85,7 @@ func (c *Cluster) runMail(ctx context.Context) error {
 			err = c.store.Done(ctx, handled)
 		}
 		if err != nil || len(handled) < len(in.Messages) { // Receive returns the others again
-			pause(ctx, retryPause/5)
+			loop.Sleep(ctx, retryPause/5)
 		}
 	}
 }
@@ -93,7 +94,7 @@ func (c *Cluster) runMail(ctx context.Context) error {
 // again.
 func (c *Cluster) refreshSettings(ctx context.Context) (err error) {
 	for range 10 {
-		if err = c.local.RefreshSettings(ctx); err == nil || !pause(ctx, retryPause) {
+		if err = c.local.RefreshSettings(ctx); err == nil || !loop.Sleep(ctx, retryPause) {
 			return nil
 		}
 	}

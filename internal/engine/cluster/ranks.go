@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // The balancers divide the schedules by rendezvous hashing (Thaler and Ravishankar, 1998): each
@@ -92,7 +93,7 @@ func (r *ranks) receive(_ context.Context, w scheduledWorkers) (struct{}, error)
 func (c *Cluster) runRanks(ctx context.Context) error {
 	var own scheduledWorkers
 	delivered := map[string]uint64{} // versions by holder
-	for c.opt.Scheduled != nil && pause(ctx, rankInterval) {
+	for c.opt.Scheduled != nil && loop.Sleep(ctx, rankInterval) {
 		live := c.liveHolders()
 		own.Holder = c.holder(c.ownJournal()).Holder
 		c.updateRivals(own.Holder, live)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // waits holds the calls that wait for tasks of other balancers. The holders report the
@@ -46,7 +47,7 @@ func (w *waits) wait(ctx context.Context, id string, known *task.Record, ask boo
 		}
 		w.tasks[id] = t
 		w.added = append(w.added, id)
-		wake(w.ready)
+		loop.Wake(w.ready)
 	}
 	t.callers++
 	w.mu.Unlock()
@@ -156,7 +157,7 @@ func (c *Cluster) runWaits(ctx context.Context) error {
 			added, unread := c.waits.takeAdded()
 			c.query(ctx, unread)
 			c.askHolders(ctx, added, c.waits.ask)
-			pause(ctx, addedPause)
+			loop.Sleep(ctx, addedPause)
 		case <-timer.C:
 			ids := c.waits.takeAll()
 			began := time.Now()

@@ -7,6 +7,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // watches holds the tasks of this balancer for which others wait.
@@ -54,7 +55,7 @@ func (w *watches) Done(done []dispatch.Finished) {
 		}
 		delete(w.askers, id)
 	}
-	wake(w.ready)
+	loop.Wake(w.ready)
 }
 
 // take returns what must be reported to each journal.

@@ -1,6 +1,9 @@
 package dispatch
 
-import "reparto/internal/core/balance"
+import (
+	"reparto/internal/core/balance"
+	"reparto/internal/wire/loop"
+)
 
 type (
 	// Bid describes tasks that wait at one balancer, for another one.
@@ -52,16 +55,9 @@ func newNotices() notices { return notices{make(chan struct{}, 1), make(chan str
 // post passes on the changes of the state.
 func (n notices) post(s *balance.State) {
 	if s.OffersChanged() {
-		notify(n.offers)
+		loop.Wake(n.offers)
 	}
 	if s.BidsChanged() {
-		notify(n.bids)
-	}
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		loop.Wake(n.bids)
 	}
 }

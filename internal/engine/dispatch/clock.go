@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // stopwatch is the time of a Dispatcher and its State. It starts at the wall-clock time
@@ -57,10 +58,7 @@ func (c *clock) run(stop <-chan struct{}, tick func() time.Time) {
 func (c *clock) wakeBy(wake time.Time) {
 	if wake.Before(c.armed) {
 		c.armed = wake
-		select {
-		case c.rearm <- struct{}{}:
-		default:
-		}
+		loop.Wake(c.rearm)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire/loop"
 )
 
 // committer holds what is on its way to the store, and writes it. Dispatcher.runCommitter drives
@@ -48,10 +49,7 @@ func (c *committer) join() *group {
 			c.next.err = ErrClosed
 			close(c.next.done)
 		}
-		select {
-		case c.dirty <- struct{}{}:
-		default:
-		}
+		loop.Wake(c.dirty)
 	}
 	return c.next
 }

@@ -3,6 +3,8 @@ package dispatch
 import (
 	"context"
 	"time"
+
+	"reparto/internal/wire/loop"
 )
 
 // foreignResults are answers of connected workers to tasks that this balancer does not
@@ -22,10 +24,7 @@ func (f *foreignResults) add(s *session, r *Result) {
 	f.waiting = append(f.waiting, foreignResult{s, LateResult{
 		Result: *r, WorkerID: s.workerID, Principal: s.core.Principal, Functions: s.core.Functions,
 	}})
-	select {
-	case f.ready <- struct{}{}:
-	default:
-	}
+	loop.Wake(f.ready)
 }
 
 // runForwarder forwards answers until the Dispatcher is closed. An answer that fails is

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // In a shared store, all tasks of a function with cluster-wide limits are in one journal, the
@@ -126,10 +127,7 @@ func (d *Dispatcher) applyHomes() {
 		return
 	}
 	h.table.Store(&table)
-	select {
-	case h.changed <- struct{}{}:
-	default:
-	}
+	loop.Wake(h.changed)
 }
 
 // beginLoading closes the homes in a journal until the returned function is called, when all its

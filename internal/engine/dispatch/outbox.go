@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"reparto/internal/wire/loop"
 )
 
 // Limits of a frame. A task that is larger is sent alone. Cancels and acknowledgements
@@ -77,10 +79,7 @@ func (o *outbox) signal() {
 	if o.suppressWake.Load() {
 		return
 	}
-	select {
-	case o.ready <- struct{}{}:
-	default:
-	}
+	loop.Wake(o.ready)
 }
 
 // stage collects an assignment of a batch. putAssignments adds the small ones to the

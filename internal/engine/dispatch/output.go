@@ -7,6 +7,7 @@ import (
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire/loop"
 )
 
 // Tasks may have output. The state says which attempt may send it, and output.Streams holds it. This
@@ -159,10 +160,7 @@ func (h outputHolder) Notes(ctx context.Context, q task.NoteQuery) (map[string][
 func (h outputHolder) Elsewhere(id string) bool { return h.d.shared() && !h.d.Holds(id) }
 
 func (h outputHolder) WriteSoon() {
-	select {
-	case h.d.committer.dirty <- struct{}{}:
-	default:
-	}
+	loop.Wake(h.d.committer.dirty)
 }
 
 const (

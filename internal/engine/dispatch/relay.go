@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // A function with a home takes only durable tasks. The relay enqueues a submitted task for its
@@ -164,7 +165,7 @@ func (d *Dispatcher) enqueueRelayed(function string) {
 		}
 		for end := time.Now().Add(relayPatience); len(all) > 0; {
 			if all = d.tryRelayed(all, time.Now().Before(end)); len(all) > 0 {
-				sleep(d.reader.ctx, relayPause)
+				loop.Sleep(d.reader.ctx, relayPause)
 			}
 		}
 	}
@@ -222,14 +223,4 @@ func (d *Dispatcher) tryRelayed(all []*relayed, patient bool) (again []*relayed)
 		close(c.enqueued)
 	}
 	return again
-}
-
-// sleep waits for the given time, or until ctx ends.
-func sleep(ctx context.Context, wait time.Duration) {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

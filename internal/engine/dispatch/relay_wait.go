@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // followRelayed answers the client of a relayed task, and cancels a task that nobody waits for.
@@ -75,7 +76,7 @@ func (d *Dispatcher) awaitRelayed(c *relayed) (task.Outcome, error) {
 		case errors.Is(err, ErrTaskNotFound):
 			return task.Outcome{}, err
 		case err != nil:
-			sleep(c.ctx, relayPause)
+			loop.Sleep(c.ctx, relayPause)
 		}
 	}
 }
@@ -155,7 +156,7 @@ func (d *Dispatcher) awaitRelay(ctx context.Context) error {
 		if idle {
 			return nil
 		}
-		if sleep(ctx, drainCheck); ctx.Err() != nil {
+		if loop.Sleep(ctx, drainCheck); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // headStart is how much earlier a balancer claims a function if it has tasks of it, and again if
@@ -41,7 +42,7 @@ func (r *Router) tend(ctx context.Context) error {
 	}
 	for began, turn := time.Now(), 0; turn <= lastTurn; turn++ {
 		moves := r.moves()
-		if len(moves) == 0 || !pause(ctx, time.Until(began.Add(time.Duration(turn)*headStart))) {
+		if len(moves) == 0 || !loop.Sleep(ctx, time.Until(began.Add(time.Duration(turn)*headStart))) {
 			break
 		}
 		for _, m := range moves {

@@ -11,6 +11,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/waits"
+	"reparto/internal/wire/loop"
 )
 
 // retryPause is the wait before a call is repeated because a home was being claimed or moved.
@@ -178,7 +179,7 @@ func (r *Router) awaitChange(ctx, limited context.Context) error {
 		return dispatch.ErrDraining
 	case info.StoreError != nil:
 		return &dispatch.StoreError{Cause: info.StoreError}
-	case pause(limited, retryPause):
+	case loop.Sleep(limited, retryPause):
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -18,6 +18,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // Peers are the other balancers of the store. They pass each request to Router.Handle, at least
@@ -88,12 +89,12 @@ func (r *Router) Run(ctx context.Context) {
 }
 
 // Beaten reports that the result of Peers.LastBeat has changed. It does not block.
-func (r *Router) Beaten() { wake(r.ready) }
+func (r *Router) Beaten() { loop.Wake(r.ready) }
 
 // Changed reports that another balancer may have changed a home. It does not block.
 func (r *Router) Changed() {
 	r.stale.Store(true)
-	wake(r.ready)
+	loop.Wake(r.ready)
 }
 
 // readPage is how many homes are read at a time.
@@ -156,23 +157,3 @@ func (l lock) lock(ctx context.Context) error {
 }
 
 func (l lock) unlock() { <-l }
-
-// wake makes a receiver of ready look again.
-func wake(ready chan<- struct{}) {
-	select {
-	case ready <- struct{}{}:
-	default:
-	}
-}
-
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

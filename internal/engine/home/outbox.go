@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"reparto/internal/wire/loop"
 )
 
 // outbox holds tasks for other balancers. One message to each journal is under way at a time. The
@@ -36,7 +38,7 @@ func (o *outbox) add(journal uint32, p *parcel) {
 	queue, sending := o.queues[journal]
 	if o.queues[journal] = append(queue, p); !sending {
 		o.idle = append(o.idle, journal)
-		wake(o.ready)
+		loop.Wake(o.ready)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // maxBids is how many bids a peer gets.
@@ -128,7 +129,7 @@ func (p *peer) heardReservations(sessions []*remote) {
 func (p *peer) renewBids() {
 	if len(p.bidding.sent) > 0 && !p.bidding.stale {
 		p.bidding.stale = true
-		notify(p.l.bids.soon)
+		loop.Wake(p.l.bids.soon)
 	}
 }
 
@@ -148,11 +149,4 @@ func (o *owner) heardBids(m *linkpb.Bids) {
 	}
 	o.l.backend.SetBids(o.bidder, bids, released)
 	o.announced = 0 // the slots may have expired, and an answer too many does no harm
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

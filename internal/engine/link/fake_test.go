@@ -18,6 +18,7 @@ import (
 	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/wire/loop"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -115,10 +116,7 @@ func (e *end) put(v Event) {
 		return
 	}
 	e.inbox = append(e.inbox, v)
-	select {
-	case e.ready <- struct{}{}:
-	default:
-	}
+	loop.Wake(e.ready)
 }
 
 func (e *end) Receive(ctx context.Context) (Event, error) {

@@ -8,6 +8,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire/loop"
 )
 
 // foreign is a task of another balancer that runs here, or has run. Link.mu guards it.
@@ -157,10 +158,7 @@ func (o *outcomes) Done(finished []dispatch.Finished) {
 	o.mu.Lock()
 	o.finished = append(o.finished, finished...)
 	o.mu.Unlock()
-	select {
-	case o.ready <- struct{}{}:
-	default:
-	}
+	loop.Wake(o.ready)
 }
 
 // take returns the output and the outcomes since the last call. They are valid until the next one.

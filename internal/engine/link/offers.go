@@ -6,6 +6,7 @@ import (
 
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // offers describes the free slots of this balancer's workers to others.
@@ -39,10 +40,7 @@ func (l *Link) refreshOffers() {
 	case o.cost < cheapOffers || age >= maxOfferShare*o.cost:
 		l.readOffers()
 	case age > o.cost:
-		select {
-		case l.reportSoon <- struct{}{}:
-		default:
-		}
+		loop.Wake(l.reportSoon)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
+	"reparto/internal/wire/loop"
 )
 
 // The output of a foreign task goes to its owner, and the owner's acknowledgements to its worker.
@@ -27,7 +28,7 @@ func (o *outcomes) Output(number uint64, out dispatch.Output, worker output.Acke
 	o.mu.Lock()
 	o.emitted = append(o.emitted, emitted{number, worker, out})
 	o.mu.Unlock()
-	notify(o.ready)
+	loop.Wake(o.ready)
 }
 
 // relay keeps output until the owners acknowledge it. The caller holds l.mu.

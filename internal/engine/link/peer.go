@@ -11,6 +11,7 @@ import (
 	linkpb "reparto/gen/reparto/link/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // peer is another balancer that may run tasks of this one. Link.mu guards it.
@@ -264,7 +265,7 @@ func (p *peer) attach(offer *linkpb.Offer, claims []dispatch.Claim) bool {
 	}
 	p.sessions[offer.Id] = r
 	l.writers.Go(r.write)
-	notify(l.bids.soon)
+	loop.Wake(l.bids.soon)
 	return true
 }
 

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"reparto/internal/core/schedule"
+	"reparto/internal/wire/loop"
 )
 
 // Refresh makes Run read all schedules again, because another balancer has changed one. It does
 // not block.
-func (s *Scheduler) Refresh() { signal(s.outdated) }
+func (s *Scheduler) Refresh() { loop.Wake(s.outdated) }
 
 // SetFile makes Run store these valid definitions as the schedules of the balancer's file, and
 // delete the file's other schedules. Unchanged entries keep their state. SetFile takes over the
@@ -36,7 +37,7 @@ func (s *Scheduler) SetFile(all []schedule.Definition) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.file = &all
-	signal(s.outdated)
+	loop.Wake(s.outdated)
 	return nil
 }
 
@@ -54,7 +55,7 @@ func (s *Scheduler) runLoads(ctx context.Context) {
 		case <-s.outdated:
 		}
 		if s.loadUntilDone(ctx) {
-			pause(ctx, retryPause) // a series of changes causes few loads
+			loop.Sleep(ctx, retryPause) // a series of changes causes few loads
 		}
 	}
 }
@@ -80,7 +81,7 @@ func (s *Scheduler) loadUntilDone(ctx context.Context) bool {
 		if tries == quietTries {
 			s.opt.Log.Warn("the schedules can't be loaded; trying again until they are", "error", err)
 		}
-		pause(ctx, retryPause)
+		loop.Sleep(ctx, retryPause)
 	}
 	return false
 }
@@ -185,12 +186,4 @@ func (s *Scheduler) storeEntry(ctx context.Context, id string, d *schedule.Defin
 		s.plan(id, s.Now())
 	}
 	return nil
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

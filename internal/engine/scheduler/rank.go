@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"reparto/internal/core/schedule"
+	"reparto/internal/wire/loop"
 )
 
 // Of the balancers that share a store, the first in a schedule's ranking steps it. The second reads
@@ -81,7 +82,7 @@ func isBusy(of *schedule.Schedule) bool { return len(of.Active)+len(of.Waiting) 
 
 // runRanking takes over the schedules for which this balancer has risen, until ctx ends.
 func (s *Scheduler) runRanking(ctx context.Context) {
-	for pause(ctx, rankPause); ctx.Err() == nil; pause(ctx, rankPause) {
+	for loop.Sleep(ctx, rankPause); ctx.Err() == nil; loop.Sleep(ctx, rankPause) {
 		ranks := s.newRanking()
 		for id, stats := range s.Stats() {
 			switch risen := s.setRank(id, ranks.of(id, stats.function)); {

@@ -18,6 +18,7 @@ import (
 	"reparto/internal/core/schedule"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // Settings stores schedules; dispatch.Dispatcher describes the methods.
@@ -197,7 +198,7 @@ func (s *Scheduler) stepDue(ctx context.Context, id string) {
 		s.agenda.Add(id, s.Now())
 	}
 	delete(s.stepping, id)
-	signal(s.planned)
+	loop.Wake(s.planned)
 }
 
 // plan makes a schedule take a step at the given time, or earlier. A needless step changes
@@ -206,7 +207,7 @@ func (s *Scheduler) plan(id string, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.agenda.Add(id, at)
-	signal(s.planned)
+	loop.Wake(s.planned)
 }
 
 func (s *Scheduler) planAll() {
@@ -236,12 +237,5 @@ func (s *Scheduler) lock(ctx context.Context, id string) (unlock func(), err err
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

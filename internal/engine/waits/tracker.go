@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // Reader reads tasks, whichever balancer holds them.
@@ -138,7 +139,7 @@ func (t *Tracker) Add(added Task) {
 	} else {
 		t.unread = append(t.unread, w)
 	}
-	t.wake()
+	loop.Wake(t.ready)
 }
 
 // subscribe subscribes w to the tasks with these IDs, except empty ones. The caller holds t.mu.
@@ -237,7 +238,7 @@ func (t *Tracker) Reported(ids []string) {
 	for _, id := range ids {
 		if d := t.dependencies[id]; d != nil {
 			t.readSoon(d)
-			t.wake()
+			loop.Wake(t.ready)
 		}
 	}
 }
@@ -245,13 +246,6 @@ func (t *Tracker) Reported(ids []string) {
 func (t *Tracker) readSoon(d *dependency) {
 	if !d.due {
 		d.due, t.due = true, append(t.due, d)
-	}
-}
-
-func (t *Tracker) wake() {
-	select {
-	case t.ready <- struct{}{}:
-	default:
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/loop"
 )
 
 // scripted answers unary calls, which it numbers from 1.
@@ -47,7 +48,7 @@ func TestInvoke_FirstCallIsSlow_ReturnsTheFirstAnswer(t *testing.T) {
 					if call > 1 {
 						return status.Error(c.copy, "")
 					}
-					sleep(ctx, slow)
+					loop.Sleep(ctx, slow)
 					return ctx.Err()
 				}}
 				copied := false

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/loop"
 )
 
 // repeatable has the methods of which two calls at once do no more than one.
@@ -115,7 +116,7 @@ type copies struct {
 // run sends one copy at a time, until one is answered or ctx ends. It reports whether one was.
 func (k *copies) run(ctx context.Context) bool {
 	transfer := Patience(int64(proto.Size(k.req))) - patience
-	if !sleep(ctx, transfer) {
+	if !loop.Sleep(ctx, transfer) {
 		return false
 	}
 	k.Check(ctx)
@@ -167,14 +168,4 @@ func notFresh(req proto.Message) proto.Message {
 		return q
 	}
 	return req
-}
-
-// sleep waits for d. It returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

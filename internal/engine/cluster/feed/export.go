@@ -6,6 +6,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // Question asks for the changes since the last Batch.
@@ -104,7 +105,7 @@ func (f *Feed) Answer(q Question) Batch {
 		}
 		e = &export{period: q.Period, places: map[string]int{}}
 		e.stop, s.byFeed[q.Feed] = f.local.Follow(e, dispatch.Followed{}), e
-		f.wake()
+		loop.Wake(f.ready)
 	}
 	e.asked = time.Now()
 	b := Batch{Feed: f.id, Position: f.local.Position()} // read first: e then has all changes before it

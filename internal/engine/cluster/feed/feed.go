@@ -14,6 +14,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/loop"
 )
 
 // Local is the dispatcher of this balancer.
@@ -94,7 +95,7 @@ func (f *Feed) Follow(to dispatch.Follower, owner string) (stop func()) {
 	f.followers[owner][added] = struct{}{}
 	asked := f.period.asked
 	f.mu.Unlock()
-	f.wake()
+	loop.Wake(f.ready)
 	stopLocal := f.local.Follow(added, dispatch.Followed{Owner: owner})
 	select {
 	case <-asked:
@@ -157,13 +158,6 @@ func (p *period) note(r *task.Record) {
 		p.passed[r.ID] = r.Finished
 	} else {
 		delete(p.passed, r.ID)
-	}
-}
-
-func (f *Feed) wake() {
-	select {
-	case f.ready <- struct{}{}:
-	default:
 	}
 }
 

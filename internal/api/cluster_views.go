@@ -19,10 +19,10 @@ import (
 
 // The calls that can speak for all balancers. Their topics must never change.
 var (
-	workersCall   = relayed[*pb.ListWorkersRequest, *pb.ListWorkersResponse]{"ListWorkers", (*Admin).ownWorkers}
-	keysCall      = relayed[*pb.ListKeysRequest, *pb.ListKeysResponse]{"ListKeys", (*Admin).ownKeys}
-	textPeersCall = relayed[*pb.ListTextPeersRequest, *pb.ListTextPeersResponse]{"ListTextPeers", (*Admin).ownTextPeers}
-	drainCall     = relayed[*pb.DrainWorkerRequest, *pb.DrainWorkerResponse]{"DrainWorker", (*Admin).drainHere}
+	workersCall   = clusterCall[*pb.ListWorkersRequest, *pb.ListWorkersResponse]{"ListWorkers", (*Admin).ownWorkers}
+	keysCall      = clusterCall[*pb.ListKeysRequest, *pb.ListKeysResponse]{"ListKeys", (*Admin).ownKeys}
+	textPeersCall = clusterCall[*pb.ListTextPeersRequest, *pb.ListTextPeersResponse]{"ListTextPeers", (*Admin).ownTextPeers}
+	drainCall     = clusterCall[*pb.DrainWorkerRequest, *pb.DrainWorkerResponse]{"DrainWorker", (*Admin).drainHere}
 )
 
 // serveOthers answers the calls that other balancers pass on.

@@ -56,9 +56,9 @@ func (s *Admin) loadCoverage(missing []string) *pb.Coverage {
 	return c
 }
 
-// relayed is a call that a balancer passes on to the others, after it has checked the request and
+// clusterCall is a call that a balancer passes on to the others, after it has checked the request and
 // the caller's right. The others answer for themselves alone.
-type relayed[Request, Response proto.Message] struct {
+type clusterCall[Request, Response proto.Message] struct {
 	topic string
 	own   func(*Admin, Request) (Response, error)
 }
@@ -69,7 +69,7 @@ type answer[Response any] struct {
 	resp Response
 }
 
-func (r relayed[Request, Response]) serve(s *Admin) {
+func (r clusterCall[Request, Response]) serve(s *Admin) {
 	s.opt.Cluster.Serve(r.topic, func(_ context.Context, question []byte) ([]byte, error) {
 		req, err := decode[Request](question)
 		if err != nil {
@@ -84,7 +84,7 @@ func (r relayed[Request, Response]) serve(s *Admin) {
 }
 
 // gather returns the response of this balancer, and if all is true those of the others after it.
-func (r relayed[Request, Response]) gather(ctx context.Context, s *Admin, req Request, all bool) ([]answer[Response], *pb.Coverage, error) {
+func (r clusterCall[Request, Response]) gather(ctx context.Context, s *Admin, req Request, all bool) ([]answer[Response], *pb.Coverage, error) {
 	own, err := r.own(s, req)
 	if err != nil {
 		return nil, nil, err

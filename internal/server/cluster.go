@@ -77,7 +77,7 @@ func (s *Server) share(p SharedStore, o *dispatch.Options) (closeStore func() er
 		_ = closeStore()
 		return nil, err
 	}
-	o.Store, o.Forward, o.Reload = p, s.cluster.Forward, s.cluster.Reload
+	o.Store, o.Peers = p, s.cluster
 	o.Cold, o.Contents, o.Survives = p, p, s.alone
 	features := func() feature.Set { return s.cluster.Features() &^ feature.Output.If(!p.HasNotes()) }
 	o.BesideOlder = func() bool { return s.cluster.Features()&feature.Dependents == 0 } // 0.3.0 and before
@@ -112,7 +112,7 @@ func (s *Server) openDispatcher(ctx context.Context, o dispatch.Options) (b api.
 		s.dispatch, err = dispatch.Open(o)
 		return s.dispatch, err
 	}
-	if o.OthersSince, err = s.cluster.FindRunning(ctx); err != nil {
+	if err := s.cluster.FindRunning(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	o.OnStore = s.cluster.WatchStore(o.OnStore)

@@ -6,14 +6,14 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Hold stops assigning the tasks of a function while some of them are still being loaded, or
+// SetLoading stops assigning the tasks of a function while some of them are still being loaded, or
 // ends that. It is independent of Pause.
-func (s *State) Hold(now time.Time, name string, held bool) {
-	if s.functions[name] == nil && !held {
+func (s *State) SetLoading(now time.Time, name string, loading bool) {
+	if s.functions[name] == nil && !loading {
 		return
 	}
 	f := s.function(name)
-	f.held = held
+	f.loading = loading
 	s.assignWaiting(now, f)
 	s.dropIfUnused(f)
 }

@@ -163,7 +163,7 @@ func (s *State) rankOf(t *task.Task, from time.Time) int64 {
 // next returns the next task of f in the given queues that may be assigned, or nil.
 // Unless limit is 0, its payload has at most limit bytes.
 func (s *State) next(f *function, of queueSet, limit capacity) *entry {
-	if f.queue.first == nil || f.paused || f.held || f.queue.closed() {
+	if f.queue.first == nil || f.paused || f.loading || f.queue.closed() {
 		return nil
 	}
 	if limit != 0 && !f.ring.takesBig(limit) {

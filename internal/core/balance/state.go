@@ -123,7 +123,7 @@ type function struct {
 	waiting    int // SCHEDULED
 	dependents int // those of them that wait for other tasks
 	paused     bool
-	held       bool      // see State.Hold
+	loading    bool      // see State.SetLoading
 	handoverAt time.Time // when a task may go to a remote session; zero if not in State.handovers
 
 	lines   *lineTable            // nil without a key order or a debounce
@@ -165,7 +165,7 @@ func (s *State) function(name string) *function {
 // dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
 // so that names use memory only while they are needed.
 func (s *State) dropIfUnused(f *function) {
-	if f.sessions == 0 && f.tasks+len(f.shelves) == 0 && !f.paused && !f.held && f.queue.limits == nil && s.functions[f.name] == f {
+	if f.sessions == 0 && f.tasks+len(f.shelves) == 0 && !f.paused && !f.loading && f.queue.limits == nil && s.functions[f.name] == f {
 		delete(s.functions, f.name)
 		if f.measure != &s.measures.others {
 			f.measure.Totals = f.measure.Totals.plus(f.totals, 1)

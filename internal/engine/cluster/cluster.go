@@ -4,7 +4,7 @@
 // holds become messages to that balancer.
 //
 //	c, err := cluster.New(store, cluster.Options{})
-//	err = c.RenewDuring(ctx, func() error { d, err = dispatch.Open(dispatch.Options{Store: store, Forward: c.Forward}) … })
+//	err = c.RenewDuring(ctx, func() error { d, err = dispatch.Open(dispatch.Options{Store: store, Peers: c}) … })
 //	b := c.Join(d)       // serves clients in place of d
 //	err = c.Run(ctx)     // task.ErrFenced: the process must end
 //	d.Close()
@@ -85,11 +85,13 @@ type Options struct {
 type Cluster struct {
 	witnesses witnesses // has its own lock
 
-	opt   Options
-	store Store
-	log   *slog.Logger
-	local *dispatch.Dispatcher // set by Join
-	homes *home.Router         // set by Join
+	opt     Options
+	store   Store
+	log     *slog.Logger
+	local   *dispatch.Dispatcher // set by Join
+	homes   *home.Router         // set by Join
+	backend *Backend             // set by Join
+	joined  chan struct{}        // closed by Join
 
 	health    health
 	lease     lease
@@ -138,6 +140,7 @@ func New(s Store, o Options) (*Cluster, error) {
 	}
 	return &Cluster{
 		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{},
+		joined:    make(chan struct{}),
 		newcomer:  make(chan struct{}, 1),
 		loader:    loader{ready: make(chan struct{}, 1)},
 		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1), reads: make(chan struct{}, maxReads)},
@@ -173,9 +176,10 @@ func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	holdTasks.serve(c, c.holdForPeer)
 	tellWorkers.serve(c, c.ranks.receive)
 	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
-	b := &Backend{d, c}
-	c.joinHomes(b)
-	return b
+	c.joinHomes()
+	c.backend = &Backend{d, c}
+	close(c.joined)
+	return c.backend
 }
 
 // Run renews the journals of this balancer, adopts those of others, and answers messages,
@@ -203,12 +207,6 @@ func (c *Cluster) Run(ctx context.Context) error {
 		return err
 	}
 	return nil
-}
-
-// Reload loads the journals of this balancer again; see dispatch.Options.Reload.
-func (c *Cluster) Reload() {
-	c.loader.again.Store(true)
-	loop.Wake(c.loader.ready)
 }
 
 // Release gives the journals of this balancer back. Call it after closing the

@@ -35,10 +35,9 @@ func (p homePeers) LastBeat() home.Beat {
 }
 
 // joinHomes makes b take tasks to the homes of their functions.
-func (c *Cluster) joinHomes(b *Backend) {
+func (c *Cluster) joinHomes() {
 	c.homes = home.New(c.local, homePeers{c}, home.Options{AnswerLimit: c.opt.AnswerLimit, Log: c.log})
 	homeRequests.serve(c, c.homes.Handle)
-	c.local.RelayBy(b)
 }
 
 func (c *Cluster) runHomes(ctx context.Context) error {

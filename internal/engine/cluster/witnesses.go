@@ -15,12 +15,11 @@ type witnesses struct {
 	journals []task.JournalInfo
 }
 
-// FindRunning notes which other balancers run. Call it before dispatch.Open, and pass the result as
-// dispatch.Options.OthersSince.
-func (c *Cluster) FindRunning(ctx context.Context) (since func() time.Time, err error) {
+// FindRunning notes which other balancers run. Call it before dispatch.Open.
+func (c *Cluster) FindRunning(ctx context.Context) error {
 	journals, err := c.store.Beat(ctx)
 	c.witnesses.journals = slices.DeleteFunc(journals, func(j task.JournalInfo) bool { return j.Mine || !j.Connected })
-	return c.witnesses.since, err
+	return err
 }
 
 // since returns when the first of them took a journal; zero if there is none.

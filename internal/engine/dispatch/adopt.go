@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 // SharedIDError means that tasks could not be adopted yet, because submitted tasks here
@@ -43,7 +44,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if adoption.End(); adoption.Left > 0 {
-			wake(d.rotation.wanted)
+			loop.Wake(d.rotation.wanted)
 		}
 	}()
 	if _, err := d.readShelves(ctx); err != nil {

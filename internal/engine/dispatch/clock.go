@@ -144,8 +144,8 @@ func (d *Dispatcher) expiryGrace(r *task.Record) bool {
 	if r.Deadline.After(since) || d.opt.ExpiryGrace <= 0 || r.Durable.Submitted {
 		return false
 	}
-	if d.opt.OthersSince != nil {
-		if others := d.opt.OthersSince(); !others.IsZero() && others.Before(since) {
+	if d.shared() {
+		if others := d.opt.Peers.RunningSince(); !others.IsZero() && others.Before(since) {
 			since = others
 		}
 	}

@@ -18,14 +18,6 @@ type ColdStore interface {
 	ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error)
 }
 
-// wake makes a receiver of ready look again.
-func wake(ready chan<- struct{}) {
-	select {
-	case ready <- struct{}{}:
-	default:
-	}
-}
-
 // lockTask finds a durable task without an outcome on disk, and reads it first if it is cold or
 // left out. It returns with d.mu held, unless there is an error.
 func (d *Dispatcher) lockTask(ctx context.Context, id string) (ref balance.Ref, held bool, err error) {

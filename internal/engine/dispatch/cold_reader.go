@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/stall"
+	"reparto/internal/wire/loop"
 )
 
 // maxRecalls is after how many IDs a read takes no further request.
@@ -57,7 +58,7 @@ func newColdReader(o *Options, h coldHolder, stalls *stall.Board, stop <-chan st
 }
 
 // wake makes the reader ask its holder for a query. It does not block.
-func (c *coldReader) wake() { wake(c.wanted) }
+func (c *coldReader) wake() { loop.Wake(c.wanted) }
 
 // recall waits for a read of those of the tasks that are cold; for absent, see coldHolder.loaded. The
 // error is a *StoreError or that of ctx.

@@ -191,7 +191,7 @@ func (d *Dispatcher) writeSucceeded(g *group) {
 		d.health.err = nil
 		d.opt.OnStore(nil)
 	}
-	if (d.state.TakeMissing() || d.health.reload) && d.opt.Reload != nil {
+	if (d.state.TakeMissing() || d.health.reload) && d.shared() {
 		d.health.reload = false
 		d.reload()
 	}
@@ -254,7 +254,7 @@ func (d *Dispatcher) writeFailed(g *group, seqs map[string]uint64, err error) {
 		next.acks = append(next.acks, f.acks...)
 	}
 	refused := d.state.Unwritten(now)
-	if d.opt.Reload != nil {
+	if d.shared() {
 		d.health.reload = d.health.reload || len(refused) > 0
 	} else {
 		for _, id := range refused {

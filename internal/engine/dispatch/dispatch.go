@@ -74,7 +74,7 @@ type Dispatcher struct {
 	limits    limitSources
 	foreign   foreignResults
 	homes     homes
-	relay     relay
+	promoter  *promoter
 	trails    *trails // nil without a Tracer
 }
 
@@ -108,8 +108,8 @@ func Open(o Options) (*Dispatcher, error) {
 	}
 	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, o.Log)
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
-	d.relay = newRelay(d.reader.ctx, d)
 	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
+	d.promoter = newPromoter(d.reader.ctx, d, &d.mu, &d.opt)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
 		d.reader.cancel()
@@ -126,7 +126,7 @@ func Open(o Options) (*Dispatcher, error) {
 		d.reader.goroutines.Go(func() { d.runRotation(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.committer.outputs.Run(d.reader.ctx) })
 	}
-	if d.opt.Forward != nil {
+	if d.shared() {
 		d.phase.loops.Go(d.runForwarder)
 	}
 	return d, nil
@@ -223,7 +223,7 @@ func (d *Dispatcher) tick() time.Time {
 	defer d.mu.Unlock()
 	now := d.checkWallClock()
 	if standstill := d.clock.ran(now, d.opt.Heartbeat/2); standstill > 0 { // the clock never sleeps that long
-		d.log.Warn("the balancer stood still; what its workers said meanwhile waits to be read", "for", standstill)
+		d.log.Warn("the balancer stood still; that time does not count as silence of its workers", "for", standstill)
 	}
 	d.state.Tick(now)
 	d.settle()
@@ -296,6 +296,7 @@ func (d *Dispatcher) Close() {
 	}
 	d.mu.Unlock()
 	d.phase.loops.Wait()
+	d.promoter.running.Wait()
 	defer d.committer.cancel()
 	done := make(chan struct{})
 	go func() {

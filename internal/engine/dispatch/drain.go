@@ -45,7 +45,7 @@ func (p *phase) becomeIdle() {
 // durable task get the outcome of a task that never ran, so that they join it again.
 func (d *Dispatcher) Drain(ctx context.Context) error {
 	d.beginDrain()
-	if err := d.awaitRelay(ctx); err != nil {
+	if err := d.promoter.awaitIdle(ctx); err != nil {
 		return err
 	}
 	if err := d.awaitTasks(ctx); err != nil {
@@ -68,7 +68,7 @@ func (d *Dispatcher) beginDrain() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.phase.draining = true
-	d.relay.drain()
+	d.promoter.drain()
 	d.state.Shutdown(d.now())
 	for ses := range d.sessions.live {
 		d.state.Drain(ses.core)

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -207,3 +209,14 @@ func readFrames(ses *session) *frameReader {
 }
 
 func name(i int) string { return fmt.Sprintf("w%d", i) }
+
+// idlePeers are balancers that hold no task.
+type idlePeers struct {
+	since  time.Time
+	reload chan struct{}
+}
+
+func (idlePeers) Forward(context.Context, []LateResult) error { return nil }
+func (p idlePeers) Reload()                                   { loop.Wake(p.reload) }
+func (p idlePeers) RunningSince() time.Time                   { return p.since }
+func (idlePeers) Tasks() Tasks                                { return nil }

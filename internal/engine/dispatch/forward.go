@@ -78,7 +78,7 @@ func (d *Dispatcher) forwardWaiting(ctx context.Context) (done bool) {
 	return done
 }
 
-// forward passes answers to Options.Forward and sets their errors.
+// forward passes answers to Peers.Forward and sets their errors.
 func (d *Dispatcher) forward(ctx context.Context, foreign []*LateResult) {
 	if len(foreign) == 0 {
 		return
@@ -87,7 +87,7 @@ func (d *Dispatcher) forward(ctx context.Context, foreign []*LateResult) {
 	for i, r := range foreign {
 		results[i] = *r
 	}
-	err := d.opt.Forward(ctx, results)
+	err := d.opt.Peers.Forward(ctx, results)
 	for _, r := range foreign {
 		r.Err = err
 	}

@@ -20,7 +20,7 @@ func TestExpiryGrace_ABalancerRanAtTheDeadline_GivesNone(t *testing.T) {
 		"another one came later": {others: at(-2), deadline: at(-5), want: at(58)},
 		"submitted":              {deadline: at(-5), want: at(-5), submitted: true},
 	} {
-		d := &Dispatcher{graceFrom: started, opt: Options{ExpiryGrace: time.Minute, OthersSince: func() time.Time { return c.others }}}
+		d := &Dispatcher{graceFrom: started, opt: Options{ExpiryGrace: time.Minute, Peers: idlePeers{since: c.others}}}
 		r := &task.Record{Task: task.Task{Deadline: c.deadline, Durable: &task.Durable{Submitted: c.submitted}}}
 		if d.expiryGrace(r); !r.Deadline.Equal(c.want) {
 			t.Errorf("%s: the deadline is %v, want %v", name, r.Deadline, c.want)

@@ -13,7 +13,7 @@ type storeHealth struct {
 	full      error // why it rejects new tasks, though it accepts all other changes
 	failures  int   // failed writes since the start
 	postponed postponed
-	reload    bool // the store may have tasks that were refused; see Options.Reload
+	reload    bool // the store may have tasks that were refused; see Peers.Reload
 }
 
 // notAccepting returns why the store takes no new task, or nil.

@@ -86,9 +86,6 @@ func (d *Dispatcher) Presence(function string) (tasks, workers int) {
 	return d.state.Presence(function)
 }
 
-// shared reports whether other balancers may use the store.
-func (d *Dispatcher) shared() bool { return d.opt.Forward != nil }
-
 // needHome notes the limits of a function. With a store for one balancer, only lines need a home:
 // they take only durable tasks. The caller holds d.mu and must settle.
 func (d *Dispatcher) needHome(name string, l *task.FunctionLimits) {
@@ -116,12 +113,12 @@ func (d *Dispatcher) applyHomes() {
 	now := d.now()
 	for name := range was {
 		if h.stored[name] == 0 {
-			d.state.Hold(now, name, false)
+			d.state.SetLoading(now, name, false)
 		}
 	}
 	for name, journal := range h.stored {
 		loaded, held := h.loaded[journal]
-		d.state.Hold(now, name, held && !loaded)
+		d.state.SetLoading(now, name, held && !loaded)
 	}
 	if maps.Equal(table, was) {
 		return
@@ -145,7 +142,7 @@ func (d *Dispatcher) beginLoading(journal uint32) (loaded func()) {
 	}
 }
 
-// reload calls Options.Reload. It closes all homes first, so that no new task overtakes one that
+// reload calls Peers.Reload. It closes all homes first, so that no new task overtakes one that
 // is only in the store. The caller holds d.mu and must settle.
 func (d *Dispatcher) reload() {
 	d.homes.reloads++
@@ -153,7 +150,7 @@ func (d *Dispatcher) reload() {
 		d.homes.loaded[journal] = false
 	}
 	d.applyHomes()
-	d.opt.Reload()
+	d.opt.Peers.Reload()
 }
 
 // submitDurable passes a durable task to the state, unless it belongs elsewhere. The caller holds

@@ -30,7 +30,7 @@ func TestHome_FailedWriteHasStoredATask_NoLaterOneOvertakesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &losingAnswers{Store: memory.New()}
 		d, err := Open(Options{
-			Store: store, Reload: func() {}, Forward: func(context.Context, []LateResult) error { return nil },
+			Store: store, Peers: idlePeers{},
 			FileLimits: map[string]task.FunctionLimits{"f": {KeyOrder: task.StrictOrder}},
 		})
 		if err != nil {

@@ -25,7 +25,7 @@ type LateResult struct {
 // *StoreError, a *RefusedError or ctx's error), the caller must submit the result again;
 // it can discard the others.
 //
-// Answers to tasks that this balancer does not hold go to Options.Forward.
+// Answers to tasks that this balancer does not hold go to Peers.Forward.
 func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 	d.mu.Lock()
 	now := d.now()
@@ -35,7 +35,7 @@ func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 		if r.Err = nil; len(r.Output) > d.opt.MaxPayload {
 			continue // it would be a failure, which a late answer can't report
 		}
-		if d.opt.Forward != nil && r.Failure == nil && !d.state.Knows(r.TaskID) {
+		if d.shared() && r.Failure == nil && !d.state.Knows(r.TaskID) {
 			foreign = append(foreign, r)
 			continue
 		}

@@ -14,8 +14,8 @@ func (d *Dispatcher) Linger(w Waiter, linger time.Duration, tickets ...Ticket) {
 	defer d.mu.Unlock()
 	now := d.now()
 	for _, t := range tickets {
-		if t.Task == relayedTicket {
-			d.relay.abandon(relayWaiter{w, t.Number}, true)
+		if t.Task == promotedTicket {
+			d.promoter.abandon(submitter{w, t.Number}, true)
 			continue
 		}
 		if state, _ := d.state.Where(t.ref()); state != task.None && !state.Terminal() {

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,18 +31,8 @@ type Options struct {
 	Cold ColdStore
 	// Contents reads payloads of Store in pages. Default: they are read one by one.
 	Contents Contents
-	// Forward delivers answers to tasks that this balancer does not hold to the balancer
-	// that does, in a store that several balancers share. It returns nil if the workers
-	// need not keep the answers. It may block, and several calls may run concurrently.
-	// Default: such answers are discarded.
-	Forward func(ctx context.Context, results []LateResult) error
-	// Reload is for a store that several balancers share. It is called once the store works
-	// again after a write of new tasks has failed. These were refused, but the store may have
-	// them, and another balancer may have acknowledged them since. So they stay there, and
-	// Adopt must be called for each journal of this balancer. The same holds if Adopt has
-	// skipped a task that a client was repeating. Reload must neither block nor call the
-	// Dispatcher. Default: refused tasks are deleted.
-	Reload func()
+	// Peers are the other balancers that use Store. Default: this one has the store to itself.
+	Peers Peers
 	// Blobs gives access to payloads and results in the blob store. Default: tasks with such
 	// payloads, which an earlier run of the balancer may have accepted, are not assigned.
 	Blobs Blobs
@@ -90,9 +79,6 @@ type Options struct {
 	// ExpiryGrace is how much time a durable task gets after a restart if its deadline
 	// passed while no balancer ran. Default 1 minute; negative: none.
 	ExpiryGrace time.Duration
-	// OthersSince returns since when other balancers of the store had been running at the start of this
-	// one; zero if none was. It must neither block nor call the Dispatcher. Default: none was.
-	OthersSince func() time.Time
 	// StoreLimit is how long one write to the store, or one lookup of a task, may take
 	// before the store counts as failing. It is also how long Close waits for a running
 	// write. Default 5 s.

@@ -47,7 +47,7 @@ func (s *session) Output(all []Output) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, o := range all {
-		if len(o.Items) == 0 || s.relayOutput(o) {
+		if len(o.Items) == 0 || s.passToOwner(o) {
 			continue
 		}
 		if from, ok := s.acceptOutput(o.Token); ok {
@@ -59,8 +59,8 @@ func (s *session) Output(all []Output) {
 	d.settle()
 }
 
-// relayOutput passes output on if it is of a foreign task, and reports that. The caller holds d.mu.
-func (s *session) relayOutput(o Output) bool {
+// passToOwner passes output on if it is of a foreign task, and reports that. The caller holds d.mu.
+func (s *session) passToOwner(o Output) bool {
 	to := s.d.state.ForeignOutput(s.core, o.Token)
 	w, ok := to.Receiver.(OutputWaiter)
 	if ok {
@@ -89,7 +89,7 @@ func (s *session) keepProgress(token uint64, p Progress) {
 
 // endOutput is like Dispatcher.endOutput, also for foreign tasks.
 func (s *session) endOutput(r *Result) {
-	if r.OutputItems > 0 && !s.relayOutput(Output{r.Token, []output.Item{{Position: output.Position{Number: r.OutputItems}}}}) {
+	if r.OutputItems > 0 && !s.passToOwner(Output{r.Token, []output.Item{{Position: output.Position{Number: r.OutputItems}}}}) {
 		s.d.endOutput(r)
 	}
 }

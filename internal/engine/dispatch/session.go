@@ -225,7 +225,7 @@ func (s *session) Results(results []Result) {
 		if s.d.trails != nil {
 			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure})
 		}
-		foreign := s.d.opt.Forward != nil && s.d.state.Unknown(s.core, r)
+		foreign := s.d.shared() && s.d.state.Unknown(s.core, r)
 		s.endOutput(r)
 		if s.d.state.Result(now, s.core, r) {
 			s.d.skipOvertakenOutput(r)

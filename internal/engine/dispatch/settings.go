@@ -18,7 +18,7 @@ func (d *Dispatcher) PauseFunction(ctx context.Context, name string, paused bool
 	d.settle()
 	// With a shared store, was may be out of date. Then the change must be written although
 	// it seems to have no effect here.
-	if d.opt.Store == nil || was == paused && d.opt.Forward == nil {
+	if d.opt.Store == nil || was == paused && !d.shared() {
 		d.mu.Unlock()
 		return was, nil
 	}

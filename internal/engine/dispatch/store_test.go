@@ -118,7 +118,7 @@ func TestWaitTask_WriteFails_ReturnsNotFound(t *testing.T) {
 func TestEnqueue_SharedStoreFailsAfterCommit_TaskStaysAndRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, reload := newStore(), make(chan struct{}, 1)
-		d := open(t, Options{Store: store, Reload: func() { reload <- struct{}{} }})
+		d := open(t, Options{Store: store, Peers: idlePeers{reload: reload}})
 		defer d.Close()
 		failWrites(store, true)
 		if e := enqueue(d, durableTask("t", "x")); e.Err == nil {
@@ -140,7 +140,7 @@ func TestEnqueue_SharedStoreFailsAfterCommit_TaskStaysAndRuns(t *testing.T) {
 func TestAdopt_TaskIsEnqueuedAgainMeanwhile_IsLoadedAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, reload := newStore(), make(chan struct{}, 1)
-		d := open(t, Options{Store: store, Reload: func() { reload <- struct{}{} }})
+		d := open(t, Options{Store: store, Peers: idlePeers{reload: reload}})
 		defer d.Close()
 		first := open(t, Options{Store: store})
 		if e := enqueue(first, durableTask("t", "x")); e.Err != nil {

@@ -83,11 +83,11 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now, homes := d.now(), d.Homes()
-	d.relay.requests++
+	d.promoter.requests++
 	for i := range batch {
 		b := &batch[i]
 		if _, has := homes[b.Task.Function]; has && b.Task.Foreign == 0 {
-			d.relayTask(w, b)
+			d.promoter.submit(w, b)
 			continue
 		}
 		b.Task.Deadline = d.deadline(b.Task.Deadline)
@@ -153,8 +153,8 @@ func (d *Dispatcher) Abandon(w Waiter, tickets ...Ticket) {
 
 // abandon removes one waiter from a task. The caller holds d.mu.
 func (d *Dispatcher) abandon(now time.Time, w Waiter, t Ticket, reason string) {
-	if t.Task == relayedTicket {
-		d.relay.abandon(relayWaiter{w, t.Number}, false)
+	if t.Task == promotedTicket {
+		d.promoter.abandon(submitter{w, t.Number}, false)
 		return
 	}
 	at := d.state.Waiter(t.ref())

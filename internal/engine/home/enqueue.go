@@ -137,7 +137,7 @@ func (r *Router) forward(ctx, limited context.Context, journal uint32, tasks []*
 		}
 		p.tasks[i], p.bytes = t, p.bytes+sent.Bytes()
 	}
-	r.outbox.add(journal, p)
+	r.parcels.add(journal, p)
 	err := errNoAnswer
 	select {
 	case <-p.done:

@@ -49,12 +49,12 @@ type Options struct {
 
 // Router takes tasks to their homes. All methods may be called concurrently.
 type Router struct {
-	local  *dispatch.Dispatcher
-	peers  Peers
-	opt    Options
-	outbox outbox
-	stale  atomic.Bool   // the homes must be read again
-	ready  chan struct{} // wakes Run
+	local   *dispatch.Dispatcher
+	peers   Peers
+	opt     Options
+	parcels parcels
+	stale   atomic.Bool   // the homes must be read again
+	ready   chan struct{} // wakes Run
 
 	reading lock                 // held by Read, so that no older result replaces a newer one
 	tending lock                 // held by tend; guards missing
@@ -65,7 +65,7 @@ type Router struct {
 func New(d *dispatch.Dispatcher, p Peers, o Options) *Router {
 	return &Router{
 		local: d, peers: p, opt: o, ready: make(chan struct{}, 1), reading: make(lock, 1), tending: make(lock, 1),
-		outbox: outbox{queues: map[uint32][]*parcel{}, ready: make(chan struct{}, 1)},
+		parcels: parcels{queues: map[uint32][]*parcel{}, ready: make(chan struct{}, 1)},
 	}
 }
 
@@ -74,7 +74,7 @@ func New(d *dispatch.Dispatcher, p Peers, o Options) *Router {
 func (r *Router) Run(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	sending.Go(func() { r.runOutbox(ctx) })
+	sending.Go(func() { r.runSenders(ctx) })
 	for {
 		select {
 		case <-ctx.Done():

@@ -23,7 +23,7 @@ type foreign struct {
 	number   uint64 // in Link.running; 0: it has ended
 	ticket   dispatch.Ticket
 	progress dispatch.Progress // as the owner knows it
-	relay    *output.Relay     // nil until it has output
+	transit  *output.Transit   // nil until it has output
 
 	// How it has ended; result and lost are nil if it was returned.
 	result *linkpb.Result // points to answer
@@ -137,8 +137,8 @@ func (f *foreign) end(r *linkpb.Result) {
 	f.share.running--
 	if f.result = r; r != nil {
 		r.Attempt, r.Token, r.Offer = f.attempt, f.token, f.share.offer.Id
-		if f.relay != nil {
-			r.OutputItems = f.relay.Last()
+		if f.transit != nil {
+			r.OutputItems = f.transit.Last()
 		}
 	}
 	f.owner.ended = append(f.owner.ended, f)
@@ -175,7 +175,7 @@ func (l *Link) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out, finished := l.outcomes.take()
-	l.relay(out)
+	l.keepOutput(out)
 	for i := range finished {
 		if f := l.running.Find(finished[i].Number); f != nil {
 			(*f).finish(&finished[i].Outcome)

@@ -31,18 +31,18 @@ func (o *outcomes) Output(number uint64, out dispatch.Output, worker output.Acke
 	loop.Wake(o.ready)
 }
 
-// relay keeps output until the owners acknowledge it. The caller holds l.mu.
-func (l *Link) relay(all []emitted) {
+// keepOutput keeps output until the owners acknowledge it. The caller holds l.mu.
+func (l *Link) keepOutput(all []emitted) {
 	for _, e := range all {
 		found := l.running.Find(e.number)
 		if found == nil {
 			continue
 		}
 		f := *found
-		if f.relay == nil {
-			f.relay = l.backend.Outputs().NewRelay()
+		if f.transit == nil {
+			f.transit = l.backend.Outputs().NewTransit()
 		}
-		f.relay.Add(e.worker, e.Token, e.Items)
+		f.transit.Add(e.worker, e.Token, e.Items)
 		f.queueOutput()
 	}
 }
@@ -57,17 +57,17 @@ func (f *foreign) queueOutput() {
 
 // resendOutput sends all output again that was not acknowledged.
 func (f *foreign) resendOutput() {
-	if f.relay != nil {
-		f.relay.Rewind()
+	if f.transit != nil {
+		f.transit.Rewind()
 		f.queueOutput()
 	}
 }
 
 // dropOutput frees the output of a task that is deleted.
 func (f *foreign) dropOutput() {
-	if f.relay != nil {
-		f.relay.Close()
-		f.relay = nil
+	if f.transit != nil {
+		f.transit.Close()
+		f.transit = nil
 	}
 }
 
@@ -83,7 +83,7 @@ func (o *owner) sendOutput() bool {
 		}
 		o.sent++
 		for _, out := range m.Output {
-			o.tasks[out.Token].relay.Sent(len(out.Items))
+			o.tasks[out.Token].transit.Sent(len(out.Items))
 		}
 	}
 	return true
@@ -94,13 +94,13 @@ func (o *owner) fillOutput(m *linkpb.Results) {
 	items, size := 0, 0
 	for token := range o.emitting {
 		f := o.tasks[token]
-		if f == nil || f.relay == nil || len(f.relay.Unsent()) == 0 {
+		if f == nil || f.transit == nil || len(f.transit.Unsent()) == 0 {
 			delete(o.emitting, token)
 			continue
 		}
 		out := &linkpb.Output{Token: token, Offer: f.share.offer.Id}
 		m.Output = append(m.Output, out)
-		for _, it := range f.relay.Unsent() {
+		for _, it := range f.transit.Unsent() {
 			out.Items = append(out.Items, &linkpb.OutputItem{Number: it.Number, Kind: uint32(it.Kind), Body: it.Body})
 			if items, size = items+1, size+len(it.Body); items == maxMessageItems || size >= dispatch.MaxFrameBytes {
 				return
@@ -112,8 +112,8 @@ func (o *owner) fillOutput(m *linkpb.Results) {
 // outputAcknowledged passes acknowledgements of the owner on to the workers.
 func (o *owner) outputAcknowledged(acks []*linkpb.OutputAck) {
 	for _, a := range acks {
-		if f := o.tasks[a.Token]; f != nil && f.relay != nil {
-			f.relay.Ack(a.Number)
+		if f := o.tasks[a.Token]; f != nil && f.transit != nil {
+			f.transit.Ack(a.Number)
 		}
 	}
 }

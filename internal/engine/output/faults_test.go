@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
 	"reparto/internal/store/memory"
@@ -158,7 +159,11 @@ func (c *counting) Notes(ctx context.Context, q task.NoteQuery) (map[string][]ta
 // elsewhere starts a balancer that shares a store, and holds no task.
 func elsewhere(t *testing.T, store dispatch.Store) *dispatch.Dispatcher {
 	t.Helper()
-	return open(t, dispatch.Options{Store: store, Forward: func(context.Context, []dispatch.LateResult) error { return nil }})
+	peers, err := cluster.New(memory.New(), cluster.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return open(t, dispatch.Options{Store: store, Peers: peers})
 }
 
 func TestPoll_ManyFollowersAtAnotherBalancer_ShareOneQuery(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 // its number.
 func startMember(t *testing.T, store *memory.Store, number int32, top *atomic.Int32) *node {
 	c := must(cluster.New(store, cluster.Options{}))
-	n := &node{t: t, d: must(dispatch.Open(dispatch.Options{Store: store, Forward: c.Forward, Heartbeat: 24 * time.Hour}))}
+	n := &node{t: t, d: must(dispatch.Open(dispatch.Options{Store: store, Peers: c, Heartbeat: 24 * time.Hour}))}
 	serves := func(function string) bool { return len(n.d.Workers(function, "", 1)) > 0 }
 	n.Scheduler = New(c.Join(n.d), makeTask, Options{
 		Serves: serves,

@@ -9,87 +9,87 @@ import (
 	"reparto/internal/wire/loop"
 )
 
-// followRelayed answers the client of a relayed task, and cancels a task that nobody waits for.
-func (d *Dispatcher) followRelayed(c *relayed) {
+// follow answers the client of a promoted task, and cancels a task that nobody waits for.
+func (p *promoter) follow(c *promoted) {
 	answer := Finished{Number: c.client.number, TaskID: c.id}
 	select {
 	case <-c.enqueued:
 		if answer.Err = c.Err; c.Err == nil {
-			answer.Outcome, answer.Err = d.awaitRelayed(c)
+			answer.Outcome, answer.Err = p.await(c)
 		} else if c.ctx.Err() != nil {
 			answer.Outcome, answer.Err = c.interrupted(nil), nil
 		}
 	case <-c.ctx.Done():
 		answer.Outcome = c.interrupted(nil)
 	}
-	d.mu.Lock()
-	if d.relay.waiting[c.client] == c { // else the client has left, and may use its number again
-		d.relay.remove(c.client)
+	p.mu.Lock()
+	if p.waiting[c.client] == c { // else the client has left, and may use its number again
+		p.remove(c.client)
 		c.client.Done([]Finished{answer})
 	}
-	d.mu.Unlock()
+	p.mu.Unlock()
 	<-c.enqueued
 	outlives := c.retried && errors.Is(context.Cause(c.ctx), context.DeadlineExceeded)
 	if c.sent && (errors.Is(context.Cause(c.ctx), errAbandoned) || outlives || answer.Err != nil && !c.joinable) {
-		d.cancelRelayed(c)
+		p.cancel(c)
 	}
 }
 
-// cancelRelayed cancels a task that may be in the store. If that fails, it ends at its deadline.
-func (d *Dispatcher) cancelRelayed(c *relayed) {
+// cancel cancels a task that may be in the store. If that fails, it ends at its deadline.
+func (p *promoter) cancel(c *promoted) {
 	if c.Err != nil { // the ID may be that of another client's task
-		if r, err := d.Task(d.reader.ctx, c.id); err != nil || !sameTask(r, &c.Task) {
+		if r, err := p.store.Task(p.life, c.id); err != nil || !sameTask(r, &c.Task) {
 			return
 		}
 	}
 	if c.joinable {
-		if r, err := d.Task(d.reader.ctx, c.id); err == nil && !r.Durable.Submitted {
+		if r, err := p.store.Task(p.life, c.id); err == nil && !r.Durable.Submitted {
 			return // a call of Enqueue has been answered with it
 		}
 	}
-	_, _ = d.relay.route.CancelTask(d.reader.ctx, c.id)
+	_, _ = p.store.allTasks().CancelTask(p.life, c.id)
 }
 
-// awaitRelayed returns the outcome of a task that is enqueued. While the balancer drains, it waits
+// await returns the outcome of a task that is enqueued. While the balancer drains, it waits
 // only for a task that runs. The client submits any other again, so that one is cancelled, unless
 // the client will join it.
-func (d *Dispatcher) awaitRelayed(c *relayed) (task.Outcome, error) {
-	if err := d.rerun(c); err != nil {
+func (p *promoter) await(c *promoted) (task.Outcome, error) {
+	if err := p.rerun(c); err != nil {
 		return task.Outcome{}, err
 	}
 	for withdrawn := false; ; {
-		r, err := d.waitOnce(c)
-		if err == nil && !r.State.Terminal() && r.State != task.Running && d.relay.serving.Err() != nil && c.ctx.Err() == nil {
+		r, err := p.waitOnce(c)
+		if err == nil && !r.State.Terminal() && r.State != task.Running && p.serving.Err() != nil && c.ctx.Err() == nil {
 			if c.joinable {
 				return shutdown(0), nil
 			}
 			withdrawn = true
-			r, err = d.relay.route.CancelWaiting(c.ctx, c.id)
+			r, err = p.store.allTasks().CancelWaiting(c.ctx, c.id)
 		}
 		switch {
 		case err == nil && withdrawn && r.State == task.Cancelled && r.Outcome.Failure == nil:
 			return shutdown(r.Outcome.Attempt), nil
 		case err == nil && r.State.Terminal():
-			return d.relayedOutcome(c, r), nil
+			return p.outcome(c, r), nil
 		case c.ctx.Err() != nil:
 			return c.interrupted(r), nil
 		case errors.Is(err, ErrTaskNotFound):
 			return task.Outcome{}, err
 		case err != nil:
-			loop.Sleep(c.ctx, relayPause)
+			loop.Sleep(c.ctx, promotePause)
 		}
 	}
 }
 
-// rerun queues the task again if it was relayed before, and ended because its client left or ran
+// rerun queues the task again if it was promoted before, and ended because its client left or ran
 // out of time. A client that submits such a task again expects it to run, as with other functions.
-func (d *Dispatcher) rerun(c *relayed) error {
+func (p *promoter) rerun(c *promoted) error {
 	if !c.joinable || !c.Existed || c.State != task.Cancelled && c.State != task.Expired {
 		return nil
 	}
-	r, err := d.Task(c.ctx, c.id)
+	r, err := p.store.Task(c.ctx, c.id)
 	if err == nil && r.Outcome.Failure == nil && r.Durable.Retention == c.Task.Durable.Retention {
-		_, err = d.relay.route.RetryTask(c.ctx, c.id)
+		_, err = p.store.allTasks().RetryTask(c.ctx, c.id)
 		c.sent, c.retried = err == nil, err == nil
 	}
 	if errors.Is(err, ErrNotFinished) || c.ctx.Err() != nil {
@@ -99,32 +99,32 @@ func (d *Dispatcher) rerun(c *relayed) error {
 }
 
 // waitOnce waits for a task until the drain begins, and from then on for a short time.
-func (d *Dispatcher) waitOnce(c *relayed) (*task.Record, error) {
+func (p *promoter) waitOnce(c *promoted) (*task.Record, error) {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
-	if d.relay.serving.Err() == nil {
-		defer context.AfterFunc(d.relay.serving, cancel)()
+	if p.serving.Err() == nil {
+		defer context.AfterFunc(p.serving, cancel)()
 	} else {
-		defer time.AfterFunc(relayPause, cancel).Stop()
+		defer time.AfterFunc(promotePause, cancel).Stop()
 	}
-	return d.relay.route.WaitTask(ctx, c.id)
+	return p.store.allTasks().WaitTask(ctx, c.id)
 }
 
-// relayedOutcome returns the outcome of a finished task, with a result in the form that its client
+// outcome returns the outcome of a finished task, with a result in the form that its client
 // can take. If that fails, the result stays in the blob store, and the border reports it.
-func (d *Dispatcher) relayedOutcome(c *relayed, r *task.Record) task.Outcome {
+func (p *promoter) outcome(c *promoted, r *task.Record) task.Outcome {
 	o := r.Outcome
 	o.State = r.State
-	if o.Blob == nil || c.Task.TakesBlob || d.opt.Blobs == nil || o.Blob.Size > int64(d.opt.MaxPayload) {
+	if o.Blob == nil || c.Task.TakesBlob || p.opt.Blobs == nil || o.Blob.Size > int64(p.opt.MaxPayload) {
 		return o
 	}
 	select {
-	case d.relay.copies <- struct{}{}:
-		defer func() { <-d.relay.copies }()
+	case p.copies <- struct{}{}:
+		defer func() { <-p.copies }()
 	case <-c.ctx.Done():
 		return c.interrupted(r)
 	}
-	if result, err := d.opt.Blobs.Read(c.ctx, o.Blob); err == nil {
+	if result, err := p.opt.Blobs.Read(c.ctx, o.Blob); err == nil {
 		o.Result, o.Blob = result, nil
 	}
 	return o
@@ -132,7 +132,7 @@ func (d *Dispatcher) relayedOutcome(c *relayed, r *task.Record) task.Outcome {
 
 // interrupted returns the outcome for a client after c.ctx has ended. last is the task as it was
 // last read, or nil.
-func (c *relayed) interrupted(last *task.Record) task.Outcome {
+func (c *promoted) interrupted(last *task.Record) task.Outcome {
 	switch {
 	case errors.Is(c.ctx.Err(), context.DeadlineExceeded):
 		return task.Outcome{State: task.Expired, WasRunning: last != nil && last.State == task.Running}
@@ -147,12 +147,12 @@ func shutdown(attempts int) task.Outcome {
 	return task.Outcome{State: task.Cancelled, Attempt: attempts, Failure: &task.Failure{Reason: task.CancelShutdown, Message: ErrDraining.Error()}}
 }
 
-// awaitRelay returns when the relay has no task left, or with ctx's error.
-func (d *Dispatcher) awaitRelay(ctx context.Context) error {
+// awaitIdle returns when the promoter has no task left, or with ctx's error.
+func (p *promoter) awaitIdle(ctx context.Context) error {
 	for {
-		d.mu.Lock()
-		idle := d.relay.tasks == 0
-		d.mu.Unlock()
+		p.mu.Lock()
+		idle := p.tasks == 0
+		p.mu.Unlock()
 		if idle {
 			return nil
 		}

@@ -8,10 +8,10 @@ import (
 	"reparto/internal/wire/loop"
 )
 
-// outbox holds tasks for other balancers. One message to each journal is under way at a time. The
+// parcels holds tasks for other balancers. One message to each journal is under way at a time. The
 // tasks that arrive meanwhile share the next one, so the cost of a message falls as the load rises.
-type outbox struct {
-	ready chan struct{} // wakes runOutbox: idle is not empty
+type parcels struct {
+	ready chan struct{} // wakes runSenders: idle is not empty
 
 	mu     sync.Mutex           // guards what follows
 	queues map[uint32][]*parcel // by journal; present while a sender runs or is due
@@ -32,50 +32,50 @@ type parcel struct {
 // messageBytes is the size of tasks from which a message takes no further parcel.
 const messageBytes = 4 << 20
 
-func (o *outbox) add(journal uint32, p *parcel) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	queue, sending := o.queues[journal]
-	if o.queues[journal] = append(queue, p); !sending {
-		o.idle = append(o.idle, journal)
-		loop.Wake(o.ready)
+func (s *parcels) add(journal uint32, p *parcel) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	queue, sending := s.queues[journal]
+	if s.queues[journal] = append(queue, p); !sending {
+		s.idle = append(s.idle, journal)
+		loop.Wake(s.ready)
 	}
 }
 
 // take returns the parcels for the next message. If there are none, the sender must end.
-func (o *outbox) take(journal uint32) []*parcel {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	queue, n := slices.DeleteFunc(o.queues[journal], func(p *parcel) bool { return p.ctx.Err() != nil }), 0
+func (s *parcels) take(journal uint32) []*parcel {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	queue, n := slices.DeleteFunc(s.queues[journal], func(p *parcel) bool { return p.ctx.Err() != nil }), 0
 	for bytes := 0; n < len(queue) && bytes < messageBytes; n++ {
 		bytes += queue[n].bytes
 	}
-	if o.queues[journal] = slices.Clone(queue[n:]); n == 0 {
-		delete(o.queues, journal)
+	if s.queues[journal] = slices.Clone(queue[n:]); n == 0 {
+		delete(s.queues, journal)
 	}
 	return queue[:n]
 }
 
-func (o *outbox) takeIdle() (journals []uint32) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	journals, o.idle = o.idle, nil
+func (s *parcels) takeIdle() (journals []uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	journals, s.idle = s.idle, nil
 	return journals
 }
 
-// runOutbox starts a sender for each journal that has parcels, until ctx ends.
-func (r *Router) runOutbox(ctx context.Context) {
+// runSenders starts a sender for each journal that has parcels, until ctx ends.
+func (r *Router) runSenders(ctx context.Context) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.outbox.ready:
+		case <-r.parcels.ready:
 		}
-		for _, journal := range r.outbox.takeIdle() {
+		for _, journal := range r.parcels.takeIdle() {
 			senders.Go(func() {
-				for all := r.outbox.take(journal); len(all) > 0; all = r.outbox.take(journal) {
+				for all := r.parcels.take(journal); len(all) > 0; all = r.parcels.take(journal) {
 					r.send(ctx, journal, all)
 				}
 			})

@@ -11,20 +11,20 @@ import (
 	"reparto/internal/store/memory"
 )
 
-// relayClient is a Waiter that submits tasks of a function with strict order.
-type relayClient struct {
+// promoterClient is a Waiter that submits tasks of a function with strict order.
+type promoterClient struct {
 	t        *testing.T
 	d        *Dispatcher
 	finished chan Finished
 }
 
-func (c *relayClient) Done(all []Finished) {
+func (c *promoterClient) Done(all []Finished) {
 	for _, f := range all {
 		c.finished <- f
 	}
 }
 
-func withRelay(t *testing.T, limits balance.Options, test func(t *testing.T, c *relayClient)) {
+func withPromoter(t *testing.T, limits balance.Options, test func(t *testing.T, c *promoterClient)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		d, err := Open(Options{Store: memory.New(), Balance: limits, FileLimits: map[string]task.FunctionLimits{
@@ -34,12 +34,12 @@ func withRelay(t *testing.T, limits balance.Options, test func(t *testing.T, c *
 			t.Fatal(err)
 		}
 		defer d.Close()
-		test(t, &relayClient{t, d, make(chan Finished, 10)})
+		test(t, &promoterClient{t, d, make(chan Finished, 10)})
 	})
 }
 
 // submit submits a task whose ID the client has chosen.
-func (c *relayClient) submit(number uint64, id string, change ...func(*task.Task)) Submission {
+func (c *promoterClient) submit(number uint64, id string, change ...func(*task.Task)) Submission {
 	one := task.Task{ID: id, OwnID: true, Function: "f", Deadline: time.Now().Add(time.Minute), MaxAttempts: 1}
 	for _, f := range change {
 		f(&one)
@@ -51,7 +51,7 @@ func (c *relayClient) submit(number uint64, id string, change ...func(*task.Task
 	return batch[0]
 }
 
-func (c *relayClient) expect(id string, want task.State) {
+func (c *promoterClient) expect(id string, want task.State) {
 	c.t.Helper()
 	synctest.Wait()
 	if r, err := c.d.Task(c.t.Context(), id); err != nil || r.State != want {
@@ -59,8 +59,8 @@ func (c *relayClient) expect(id string, want task.State) {
 	}
 }
 
-func TestRelay_OneBalancer_StoresOnlyTasksInLines(t *testing.T) {
-	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+func TestPromoter_OneBalancer_StoresOnlyTasksInLines(t *testing.T) {
+	withPromoter(t, balance.Options{}, func(t *testing.T, c *promoterClient) {
 		c.submit(1, "lined")
 		c.submit(2, "limited", func(t *task.Task) { t.Function = "g" })
 		if !c.d.Holds("lined") || c.d.Holds("limited") {
@@ -69,8 +69,8 @@ func TestRelay_OneBalancer_StoresOnlyTasksInLines(t *testing.T) {
 	})
 }
 
-func TestRelay_TimeLimitPasses_ReportsExpired(t *testing.T) {
-	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+func TestPromoter_TimeLimitPasses_ReportsExpired(t *testing.T) {
+	withPromoter(t, balance.Options{}, func(t *testing.T, c *promoterClient) {
 		began := time.Now()
 		c.submit(7, "t")
 		if f := <-c.finished; f.Number != 7 || f.TaskID != "t" || f.Outcome.State != task.Expired || time.Since(began) != time.Minute {
@@ -79,8 +79,8 @@ func TestRelay_TimeLimitPasses_ReportsExpired(t *testing.T) {
 	})
 }
 
-func TestRelay_ClientLeaves_CancelsUntilItSubmitsAgain(t *testing.T) {
-	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+func TestPromoter_ClientLeaves_CancelsUntilItSubmitsAgain(t *testing.T) {
+	withPromoter(t, balance.Options{}, func(t *testing.T, c *promoterClient) {
 		c.d.Abandon(c, c.submit(1, "t").Ticket)
 		c.expect("t", task.Cancelled)
 		c.submit(1, "t")
@@ -90,8 +90,8 @@ func TestRelay_ClientLeaves_CancelsUntilItSubmitsAgain(t *testing.T) {
 	})
 }
 
-func TestRelay_OthersMayStillWait_TaskGoesOn(t *testing.T) {
-	withRelay(t, balance.Options{}, func(_ *testing.T, c *relayClient) {
+func TestPromoter_OthersMayStillWait_TaskGoesOn(t *testing.T) {
+	withPromoter(t, balance.Options{}, func(_ *testing.T, c *promoterClient) {
 		c.d.Linger(c, time.Second, c.submit(1, "lingers").Ticket)
 		c.expect("lingers", task.Queued)
 		keyed := func(t *task.Task) { t.Key = "k" }
@@ -102,8 +102,8 @@ func TestRelay_OthersMayStillWait_TaskGoesOn(t *testing.T) {
 	})
 }
 
-func TestRelay_Refused_ReportsWhy(t *testing.T) {
-	withRelay(t, balance.Options{MaxQueuedTasks: 2}, func(t *testing.T, c *relayClient) {
+func TestPromoter_Refused_ReportsWhy(t *testing.T) {
+	withPromoter(t, balance.Options{MaxQueuedTasks: 2}, func(t *testing.T, c *promoterClient) {
 		c.submit(1, "t")
 		c.submit(2, "t", func(t *task.Task) { t.Owner = "another" })
 		if f := <-c.finished; f.Number != 2 || !errors.Is(f.Err, ErrIDConflict) {
@@ -116,13 +116,13 @@ func TestRelay_Refused_ReportsWhy(t *testing.T) {
 		}
 		c.submit(4, "second")
 		if _, full := errors.AsType[*QueueFullError](c.submit(5, "third").Err); !full {
-			t.Error("the relay takes more tasks than may be queued")
+			t.Error("the promoter takes more tasks than may be queued")
 		}
 	})
 }
 
-func TestRelay_Drain_LeavesATaskThatItsClientWillJoin(t *testing.T) {
-	withRelay(t, balance.Options{}, func(t *testing.T, c *relayClient) {
+func TestPromoter_Drain_LeavesATaskThatItsClientWillJoin(t *testing.T) {
+	withPromoter(t, balance.Options{}, func(t *testing.T, c *promoterClient) {
 		c.submit(1, "t")
 		if err := c.d.Drain(t.Context()); err != nil {
 			t.Fatal(err)

@@ -1,0 +1,46 @@
+package dispatch
+
+import (
+	"context"
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Peers is all that a Dispatcher needs of the other balancers of a shared store. Package cluster
+// implements it. Its methods may be called concurrently.
+type Peers interface {
+	// Forward delivers results to the balancers that hold their tasks. It returns nil if the workers
+	// need not keep them.
+	Forward(ctx context.Context, results []LateResult) error
+	// Reload requests a call of Adopt for each journal of this balancer, because the store may have
+	// tasks that the Dispatcher lacks: a failed write may have stored them, and another balancer may
+	// have acknowledged them since; or Adopt has skipped one that a client was repeating. It must
+	// neither block nor call the Dispatcher.
+	Reload()
+	// RunningSince returns since when other balancers had been running at the start of this one; zero
+	// if none was. It must neither block nor call the Dispatcher.
+	RunningSince() time.Time
+	// Tasks returns the tasks of all balancers. It may block until Open has returned.
+	Tasks() Tasks
+}
+
+// Tasks has the calls of a Dispatcher that reach a durable task at whichever balancer holds it.
+type Tasks interface {
+	Enqueue(ctx context.Context, batch []Enqueuing)
+	WaitTask(ctx context.Context, id string) (*task.Record, error)
+	CancelTask(ctx context.Context, id string) (*task.Record, error)
+	CancelWaiting(ctx context.Context, id string) (*task.Record, error)
+	RetryTask(ctx context.Context, id string) (*task.Record, error)
+}
+
+// shared reports whether other balancers may use the store.
+func (d *Dispatcher) shared() bool { return d.opt.Peers != nil }
+
+// allTasks returns the tasks of the whole store.
+func (d *Dispatcher) allTasks() Tasks {
+	if d.shared() {
+		return d.opt.Peers.Tasks()
+	}
+	return d
+}

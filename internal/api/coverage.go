@@ -2,18 +2,18 @@ package api
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/engine/cluster"
+	"reparto/internal/engine/mail"
 )
 
 // Cluster is the other balancers of a shared store; see cluster.Cluster.
 type Cluster interface {
-	Serve(topic string, handle func(ctx context.Context, question []byte) ([]byte, error))
-	AskOthers(ctx context.Context, topic string, question []byte) []cluster.Reply
+	Mail() *mail.Box
 	CutOff() bool
 	WhileLeased(ctx context.Context) (_ context.Context, stop func())
 }
@@ -70,17 +70,7 @@ type answer[Response any] struct {
 }
 
 func (r clusterCall[Request, Response]) serve(s *Admin) {
-	s.opt.Cluster.Serve(r.topic, func(_ context.Context, question []byte) ([]byte, error) {
-		req, err := decode[Request](question)
-		if err != nil {
-			return nil, err
-		}
-		resp, err := r.own(s, req)
-		if err != nil {
-			return nil, err
-		}
-		return proto.Marshal(resp)
-	})
+	mail.NewTopic[Request, Response](r.topic).Serve(s.opt.Cluster.Mail(), func(_ context.Context, req Request) (Response, error) { return r.own(s, req) })
 }
 
 // gather returns the response of this balancer, and if all is true those of the others after it.
@@ -94,27 +84,17 @@ func (r clusterCall[Request, Response]) gather(ctx context.Context, s *Admin, re
 	if !all || c == nil || s.opt.Cluster == nil {
 		return answers, c, nil
 	}
-	question, err := proto.Marshal(req)
-	if err != nil {
-		return nil, nil, failed(ctx, s.log.log, err)
-	}
 	c.UnaskedNodes = nil
-	for _, reply := range s.opt.Cluster.AskOthers(ctx, r.topic, question) {
-		resp, err := decode[Response](reply.Answer)
+	for _, reply := range mail.NewTopic[Request, Response](r.topic).AskOthers(ctx, s.opt.Cluster.Mail(), req) {
 		switch {
-		case reply.TooOld:
+		case errors.Is(reply.Err, mail.ErrTooOld):
 			c.OutdatedNodes = append(c.OutdatedNodes, reply.Balancer)
-		case reply.Err != nil || err != nil:
+		case reply.Err != nil:
 			c.SilentNodes = append(c.SilentNodes, reply.Balancer)
 		default:
-			c.Nodes, answers = append(c.Nodes, reply.Balancer), append(answers, answer[Response]{reply.Balancer, resp})
+			c.Nodes, answers = append(c.Nodes, reply.Balancer), append(answers, answer[Response]{reply.Balancer, reply.Answer})
 		}
 	}
 	slices.Sort(c.Nodes)
 	return answers, c, nil
-}
-
-func decode[M proto.Message](encoded []byte) (m M, err error) {
-	m, _ = m.ProtoReflect().New().Interface().(M)
-	return m, proto.Unmarshal(encoded, m)
 }

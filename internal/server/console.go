@@ -25,7 +25,7 @@ func (s *Server) newConsole() *console.Console {
 		},
 	}
 	if s.cluster != nil {
-		o.Others, o.Sessions = s.cluster, s.dispatch
+		o.Others, o.Sessions = s.cluster.Mail(), s.dispatch
 	}
 	return console.New(o)
 }

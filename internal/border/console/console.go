@@ -26,6 +26,7 @@ import (
 	"reparto/internal/border/console/session"
 	"reparto/internal/border/console/survey"
 	"reparto/internal/core/parse"
+	"reparto/internal/engine/mail"
 )
 
 // Options configures a Console.
@@ -49,7 +50,7 @@ type Options struct {
 	// Health is what other balancers show of this one. It is called concurrently. Default: no problem.
 	Health func() Health
 	// Others are the balancers that share the store, for their charts, slots and health. Default: none.
-	Others Others
+	Others mail.Carrier
 	// Sessions is their store, so that a sign-in is valid at all of them. Default: it is valid here.
 	Sessions session.Store
 	// Interval is the time between two updates of an open page. Default: 1 s.
@@ -89,7 +90,7 @@ func New(o Options) *Console {
 	c := &Console{o: o, routes: http.NewServeMux(), assets: readAssets(), closed: make(chan struct{})}
 	c.sessions, c.attempts.byAddress = session.New(o.Sessions), map[string]int{}
 	if o.Others != nil {
-		o.Others.Serve(recentTopic, c.answerRecent)
+		recentTopic.Serve(o.Others, c.answerRecent)
 	}
 	functions := template.FuncMap{"asset": func(name string) string { return c.assets[name].path }, "segment": parse.Segment}
 	c.templates = template.Must(template.New("").Funcs(functions).Option("missingkey=error").ParseFS(templates, "templates/*.html"))

@@ -22,8 +22,8 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
-	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 	"reparto/internal/store/memory"
 	"reparto/internal/store/storetest"
 )
@@ -170,14 +170,17 @@ func TestProblems_QueuesWorkersAndSchedules_AreNamedIfInTrouble(t *testing.T) {
 }
 
 // neighbours are balancers with fixed replies.
-type neighbours []cluster.Reply
+type neighbours []mail.Reply[json.RawMessage]
 
-func (neighbours) Serve(string, func(context.Context, []byte) ([]byte, error)) {}
+func (neighbours) Serve(string, mail.Handler) {}
 
-func (n neighbours) AskOthers(context.Context, string, []byte) []cluster.Reply { return n }
+func (n neighbours) AskOthers(context.Context, mail.Question) []mail.Reply[json.RawMessage] { return n }
 
 func TestProblems_OtherBalancers_AreIncludedOrNamed(t *testing.T) {
 	answer, err := json.Marshal(recent{Health: Health{StoreError: "disk full", LinkError: "refused"}, Tallies: map[string]tally{"sum": {Failed: 4}}})
+	if err == nil {
+		answer, err = json.Marshal(answer) // as base64
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

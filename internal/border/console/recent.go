@@ -2,16 +2,16 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/engine/mail"
 )
 
 // recentTopic asks a balancer for its recent numbers.
-const recentTopic = "console.recent"
+var recentTopic = mail.ReleasedTopic[recentQuestion, recent]("console.recent", mail.JSON)
 
 // recentQuestion selects the points of a function, or of all for "".
 type recentQuestion struct {
@@ -55,19 +55,15 @@ func (c *Console) ownRecent(q recentQuestion) recent {
 	return r
 }
 
-func (c *Console) answerRecent(_ context.Context, question []byte) ([]byte, error) {
-	var q recentQuestion
-	if err := json.Unmarshal(question, &q); err != nil {
-		return nil, err
-	}
+func (c *Console) answerRecent(_ context.Context, q recentQuestion) (recent, error) {
 	if q.Range < 0 || int(q.Range) >= len(timeRanges) {
-		return nil, fmt.Errorf("this balancer has no range %d", q.Range)
+		return recent{}, fmt.Errorf("this balancer has no range %d", q.Range)
 	}
 	r := c.ownRecent(q)
 	if c.o.Health != nil {
 		r.Health = c.o.Health()
 	}
-	return json.Marshal(r)
+	return r, nil
 }
 
 // recents returns the recent numbers of the balancers that the page covers, this one first, and the
@@ -77,12 +73,12 @@ func (p *page) recents(q recentQuestion, covered *pb.Coverage) (all []recent, la
 	if all[0].balancer = covered.GetNode(); len(covered.GetNodes()) < 2 || p.c.o.Others == nil {
 		return all, nil
 	}
-	question, _ := json.Marshal(q) // never fails with a string and a number
-	for _, reply := range p.c.o.Others.AskOthers(p.r.Context(), recentTopic, question) {
-		r := recent{balancer: reply.Balancer}
+	for _, reply := range recentTopic.AskOthers(p.r.Context(), p.c.o.Others, q) {
+		r := reply.Answer
+		r.balancer = reply.Balancer
 		switch {
 		case !slices.Contains(covered.GetNodes(), reply.Balancer): // the page names it already
-		case reply.Err != nil || json.Unmarshal(reply.Answer, &r) != nil:
+		case reply.Err != nil:
 			lacking = append(lacking, reply.Balancer)
 		default:
 			all = append(all, r)

@@ -1,19 +1,11 @@
 package console
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/engine/cluster"
 )
-
-// Others are the other balancers of a shared store; see cluster.Cluster.
-type Others interface {
-	Serve(topic string, handle func(ctx context.Context, question []byte) ([]byte, error))
-	AskOthers(ctx context.Context, topic string, question []byte) []cluster.Reply
-}
 
 // scope says for which balancers a page speaks. Its exported fields are for templates.
 type scope struct {

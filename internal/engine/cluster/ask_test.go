@@ -7,13 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"reparto/internal/engine/mail"
 	"reparto/internal/store/memory"
 )
 
-const halve = topic[int, int]("halve")
+var halve = mail.ReleasedTopic[int, int]("halve", mail.InlineJSON)
 
 func serveHalve(c *Cluster) {
-	halve.serve(c, func(_ context.Context, n int) (int, error) {
+	halve.Serve(c.mail, func(_ context.Context, n int) (int, error) {
 		if n%2 != 0 {
 			return 0, errors.New("odd")
 		}
@@ -26,13 +27,13 @@ func TestAsk_OneBalancer_ReturnsItsAnswerOrWhyThereIsNone(t *testing.T) {
 		s := memory.New()
 		a, b, without := startBalancer(t, s, Options{}), startBalancer(t, s.Share(), Options{}, serveHalve), startBalancer(t, s.Share(), Options{})
 		time.Sleep(3 * time.Second)
-		if n, err := halve.ask(t.Context(), a.c, b.c.ownJournal(), 8); n != 4 || err != nil {
+		if n, err := halve.Ask(t.Context(), a.c.mail, b.c.ownJournal(), 8); n != 4 || err != nil {
 			t.Errorf("8: %d, %v", n, err)
 		}
-		if _, err := halve.ask(t.Context(), a.c, b.c.ownJournal(), 7); err == nil || err.Error() != "odd" {
+		if _, err := halve.Ask(t.Context(), a.c.mail, b.c.ownJournal(), 7); err == nil || err.Error() != "odd" {
 			t.Errorf("7: %v", err)
 		}
-		if _, err := halve.ask(t.Context(), a.c, without.c.ownJournal(), 8); !errors.Is(err, errTooOld) {
+		if _, err := halve.Ask(t.Context(), a.c.mail, without.c.ownJournal(), 8); !errors.Is(err, mail.ErrTooOld) {
 			t.Errorf("without a handler: %v", err)
 		}
 	})
@@ -45,10 +46,10 @@ func TestAskOthers_OneHangs_HasAReplyForEach(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		hung.end()
 		var answers, missing int
-		for _, r := range halve.askOthers(t.Context(), a.c, 8) {
+		for _, r := range halve.AskOthers(t.Context(), a.c.mail, 8) {
 			if r.Err == nil && r.Answer == 4 {
 				answers++
-			} else if errors.Is(r.Err, errNoAnswer) {
+			} else if errors.Is(r.Err, mail.ErrNoAnswer) {
 				missing++
 			}
 		}

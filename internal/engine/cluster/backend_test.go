@@ -12,6 +12,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 	"reparto/internal/store/memory"
 )
 
@@ -48,7 +49,7 @@ func TestWaitTask_HeldByAnother_ReturnsTheStateWhenItsContextEnds(t *testing.T) 
 		if r, err := b.WaitTask(ctx, "t"); err != nil || r.State != task.Queued {
 			t.Errorf("%+v, %v, want a queued task", r, err)
 		}
-		if n := len(b.c.waits.tasks); n != 0 {
+		if n := b.c.watcher.Len(); n != 0 {
 			t.Errorf("%d tasks are still awaited", n)
 		}
 	})
@@ -285,7 +286,7 @@ func TestResult_OfATaskOfAnother_IsForwardedBeforeItIsAcknowledged(t *testing.T)
 func TestRun_DamagedMessages_AreDiscarded(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *balancer) {
 		var damaged []task.Message
-		for kind := range answerLoad + 10 { // some are of a later version
+		for kind := range mail.AnswerLoad + 10 { // some are of a later version
 			for _, body := range []string{"", "x", "{}", `{"Answer":{},"Load":{}}`} {
 				damaged = append(damaged, task.Message{Journal: b.c.ownJournal(), Kind: kind, Body: []byte(body)})
 			}

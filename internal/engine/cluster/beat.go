@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/home"
+	"reparto/internal/engine/stall"
 	"reparto/internal/wire/loop"
 )
 
@@ -77,13 +81,13 @@ func (c *Cluster) beat(ctx context.Context) (next time.Time, err error) {
 	first := c.own == 0
 	c.seen(journals)
 	adopt, next := c.rule.observe(time.Now(), journals)
+	beat := home.Beat{Began: began, Own: c.own, Journals: journals, Unrenewed: c.rule.unrenewed(time.Now())}
 	c.mu.Unlock()
 	c.lease.renew(ctx, began.Add(c.opt.Lease))
 	if first {
 		c.local.SetJournals(c.Journals())
 	}
-	c.homes.Beaten()
-	c.reviewHomes()
+	c.homes.Beaten(beat)
 	loop.Wake(c.features.beat)
 	if c.local.Info().Draining { // adopted tasks would wait here until it has ended
 		return time.Time{}, nil
@@ -171,7 +175,7 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 			if n := c.expectedTasks(id); n > 0 && failed[id] == nil {
 				c.local.MakeRoom(n)
 			}
-			tasks, err := c.loadJournal(ctx, id)
+			tasks, err := c.homes.Adopt(ctx, id)
 			if err == nil {
 				delete(failed, id)
 				c.reportAdoptions(failed)
@@ -193,6 +197,21 @@ func (c *Cluster) runAdoptions(ctx context.Context) error {
 			loop.Wake(c.loader.ready)
 		}
 	}
+}
+
+// reportAdoptions reports the journals that can't be loaded, with their errors.
+func (c *Cluster) reportAdoptions(failed map[uint32]error) {
+	var all []stall.Stall
+	for _, id := range slices.Sorted(maps.Keys(failed)) {
+		s := stall.Stall{
+			Problem: fmt.Sprintf("the tasks of journal %d can't be adopted: %v", id, failed[id]), Remedy: "repair the store; the balancer tries again by itself",
+		}
+		if _, shared := errors.AsType[*dispatch.SharedIDError](failed[id]); shared {
+			s.Remedy = "wait for the submitted tasks, or end their calls"
+		}
+		all = append(all, s)
+	}
+	c.local.Stalls().Set(stall.Adoption, all...)
 }
 
 // toLoad returns the journals that have yet to be loaded.
@@ -229,7 +248,7 @@ func (c *Cluster) loaded(journal uint32, tasks int, took time.Duration) {
 	from, adopted := c.previous[journal]
 	delete(c.previous, journal)
 	c.mu.Unlock()
-	c.waits.recheck(journal)
+	c.watcher.Loaded(journal)
 	name := cmp.Or(from.HolderName, from.Name)
 	if !adopted {
 		c.log.Info("loaded the durable tasks that were missing here", "journal", journal, "tasks", tasks, "took", took)

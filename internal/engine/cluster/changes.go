@@ -7,17 +7,18 @@ import (
 	"time"
 
 	"reparto/internal/engine/cluster/feed"
+	"reparto/internal/engine/mail"
 )
 
 // changesOf asks a balancer for the changes of its tasks.
-const changesOf = topic[feed.Question, feed.Batch]("changes")
+var changesOf = mail.ReleasedTopic[feed.Question, feed.Batch]("changes", mail.InlineJSON)
 
 // feedSources implements feed.Sources.
 type feedSources struct{ c *Cluster }
 
 func (s feedSources) Ask(ctx context.Context, q feed.Question) (batches []feed.Batch, complete bool) {
 	complete = true
-	for _, r := range changesOf.askOthers(ctx, s.c, q) {
+	for _, r := range changesOf.AskOthers(ctx, s.c.mail, q) {
 		if r.Err == nil {
 			batches = append(batches, r.Answer)
 		} else {

@@ -85,7 +85,7 @@ func TestFollowAll_TasksOfBothBalancers_AllOutcomesArrive(t *testing.T) {
 }
 
 func TestFollowAll_BatchesAreMissing_OutcomesComeFromTheStore(t *testing.T) {
-	tooOld := func(c *Cluster) { delete(c.questions.handlers, string(changesOf)) }
+	tooOld := func(c *Cluster) { c.mail.Serve(changesOf.Name, nil) }
 	for name, c := range map[string]struct {
 		tasks      int
 		result     string

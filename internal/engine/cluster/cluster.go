@@ -23,6 +23,8 @@ import (
 	"reparto/internal/engine/cluster/feed"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/home"
+	"reparto/internal/engine/mail"
+	"reparto/internal/engine/watch"
 	"reparto/internal/wire/feature"
 	"reparto/internal/wire/loop"
 )
@@ -39,21 +41,10 @@ type Journals interface {
 	Release(ctx context.Context) error
 }
 
-// Mail carries messages between balancers.
-type Mail interface {
-	// Send stores messages for the holders of journals.
-	Send(ctx context.Context, messages []task.Message) error
-	// Receive returns the messages for the journals that this balancer holds. It blocks
-	// until there is a message or another event.
-	Receive(ctx context.Context) (task.Inbox, error)
-	// Done deletes messages. Receive returns a message until then.
-	Done(ctx context.Context, ids []uint64) error
-}
-
 // Store is a store that several balancers share.
 type Store interface {
 	Journals
-	Mail
+	mail.Store
 	// GetMany is described in dispatch.StoredTasks.
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
 }
@@ -96,14 +87,15 @@ type Cluster struct {
 	health    health
 	lease     lease
 	feed      *feed.Feed // set by Join
-	waits     waits
+	mail      *mail.Box
+	watcher   *watch.Watcher
+	reads     chan struct{} // holds a value for each call that reads an awaited task
 	watches   watches
 	follows   follows
-	questions questions
+	questions mail.Pending[*message]
 	features  features
 	ranks     ranks
 	loader    loader
-	silent    silentHomes
 	newcomer  chan struct{} // wakes runBeats
 
 	mu       sync.Mutex // guards what follows
@@ -138,18 +130,21 @@ func New(s Store, o Options) (*Cluster, error) {
 	if o.Lease < time.Second || o.AnswerLimit < 0 {
 		return nil, fmt.Errorf("lease %v, answer limit %v: want at least 1s and 0", o.Lease, o.AnswerLimit)
 	}
-	return &Cluster{
+	c := &Cluster{
 		opt: o, store: s, log: o.Log, rule: newAdoptionRule(o.Lease), held: map[uint32]bool{}, previous: map[uint32]task.JournalInfo{},
-		joined:    make(chan struct{}),
-		newcomer:  make(chan struct{}, 1),
-		loader:    loader{ready: make(chan struct{}, 1)},
-		waits:     waits{tasks: map[string]*wait{}, ready: make(chan struct{}, 1), reads: make(chan struct{}, maxReads)},
-		watches:   watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
-		follows:   follows{tasks: map[string]*followed{}, ready: make(chan struct{}, 1)},
-		questions: questions{handlers: map[string]handler{}, open: map[uint64]chan<- *message{}},
-		ranks:     ranks{told: map[string]*scheduledWorkers{}},
-		features:  features{beat: make(chan struct{}, 1)},
-	}, nil
+		joined:   make(chan struct{}),
+		newcomer: make(chan struct{}, 1),
+		loader:   loader{ready: make(chan struct{}, 1)},
+		reads:    make(chan struct{}, maxReads),
+		watches:  watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
+		ranks:    ranks{told: map[string]*scheduledWorkers{}},
+		features: features{beat: make(chan struct{}, 1)},
+	}
+	c.mail = mail.NewBox(s, roster{c}, o.AnswerLimit, o.Log)
+	c.watcher = watch.New(s, c.mail, func(id string) bool { return c.local.Holds(id) }, o.Log)
+	c.follows = follows{watcher: c.watcher, tasks: map[string]*followed{}, ready: make(chan struct{}, 1)}
+	c.serveMail()
+	return c, nil
 }
 
 // RenewDuring renews the journals of this balancer while load runs, and returns its error.
@@ -171,13 +166,9 @@ func (c *Cluster) RenewDuring(ctx context.Context, load func() error) error {
 // the Backend for clients. Call it once, before Run.
 func (c *Cluster) Join(d *dispatch.Dispatcher) *Backend {
 	c.local = d
-	d.Waits().SetPeers(dependencyHolders{c})
 	c.feed = feed.New(d, feedSources{c}, c.opt.Lease)
-	holdTasks.serve(c, c.holdForPeer)
-	tellWorkers.serve(c, c.ranks.receive)
-	changesOf.serve(c, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
-	c.joinHomes()
-	c.backend = &Backend{d, c}
+	c.homes = home.New(d, c.mail, home.Options{AnswerLimit: c.opt.AnswerLimit, BeatInterval: c.rule.interval(), Log: c.log})
+	c.backend = &Backend{c.homes, c}
 	close(c.joined)
 	return c.backend
 }
@@ -189,7 +180,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
-		c.runBeats, c.runAdoptions, c.runMail, c.runWaits, c.runWatches, c.runFollows, c.runFeatures, c.runHomes, c.runRanks, c.feed.Run,
+		c.runBeats, c.runAdoptions, c.runWatches, c.runFeatures, c.runRanks, c.feed.Run,
+		func(ctx context.Context) error { return c.mail.Run(ctx, c.settingsChanged) },
 	} {
 		running.Go(func() {
 			if err := run(ctx); errors.Is(err, task.ErrFenced) {
@@ -197,6 +189,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 			}
 		})
 	}
+	running.Go(func() { c.homes.Run(ctx) })
+	running.Go(func() { c.watcher.Run(ctx) })
+	running.Go(func() { c.follows.run(ctx, c.local) })
 	running.Wait()
 	defer stop(nil)
 	if err := context.Cause(ctx); errors.Is(err, task.ErrFenced) {

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/home"
 	taskwaits "reparto/internal/engine/waits"
 	"reparto/internal/store/memory"
 )
@@ -76,7 +77,7 @@ func TestAfter_ReportsAreLost_OneQueryPerThousandTasksFindsTheOutcomes(t *testin
 			t.Fatal(err)
 		}
 		defer silent.Close()
-		a, b := &balancer{Backend: &Backend{Dispatcher: silent}}, startBalancer(t, store, Options{})
+		a, b := &balancer{Backend: &Backend{Router: &home.Router{Dispatcher: silent}}}, startBalancer(t, store, Options{})
 		batch, ids := make([]dispatch.Enqueuing, 2000), make([]string, 2000)
 		for i := range batch {
 			ids[i] = fmt.Sprint("t", i)

@@ -3,46 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
-	"sync"
 	"time"
 
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 )
-
-// questions holds the calls that wait for answers of other balancers.
-type questions struct {
-	handlers map[string]handler // by topic; fixed before Run
-
-	mu   sync.Mutex
-	open map[uint64]chan<- *message
-}
-
-// ask returns a number for a question, and the channel for its answers. More answers than
-// expected are dropped. The caller must call end.
-func (q *questions) ask(expected int) (number uint64, answers <-chan *message) {
-	c := make(chan *message, expected)
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	number = rand.Uint64()
-	q.open[number] = c
-	return number, c
-}
-
-func (q *questions) deliver(m *message) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	select {
-	case q.open[m.Question] <- m:
-	default:
-	}
-}
-
-func (q *questions) end(number uint64) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	delete(q.open, number)
-}
 
 // explanation is a dispatch.Explanation in a message: with the cause of StoreDown as text,
 // and without the payload, which the asker can read from the store.
@@ -59,7 +24,7 @@ func (x *explanation) restore() *dispatch.Explanation {
 }
 
 // explainTo explains a task of this balancer to another one.
-func (c *Cluster) explainTo(ctx context.Context, m *message) error {
+func (c *Cluster) explainTo(ctx context.Context, _ uint32, m *message) error {
 	x, err := c.local.ExplainTask(ctx, m.ID)
 	if err != nil {
 		return nil // the asker reads the record
@@ -70,7 +35,7 @@ func (c *Cluster) explainTo(ctx context.Context, m *message) error {
 	}
 	a.Record = a.Record.Clone()
 	a.Record.Payload, a.Record.Metadata, a.Record.Outcome.Result = nil, nil, nil
-	return c.send(ctx, m.From, answerExplanation, message{Question: m.Question, Answer: a})
+	return c.send(ctx, m.From, mail.AnswerExplanation, message{Question: m.Question, Answer: a})
 }
 
 // ExplainTask asks the balancer that holds the task. If that does not answer in time, the
@@ -84,14 +49,14 @@ func (b *Backend) ExplainTask(ctx context.Context, id string) (*dispatch.Explana
 		return x, err
 	}
 	journal, c := x.Record.Journal.ID, b.c
-	number, answers := c.questions.ask(1)
-	defer c.questions.end(number)
+	number, answers := c.questions.Open(1)
+	defer c.questions.Close(number)
 	if held, loaded := c.journalState(journal); x.Unread || held && !loaded { // its mail would wait too
 		x.Unread = true
 		return x, nil
 	}
 	x.Holder = c.holderName(journal)
-	if c.send(ctx, journal, askExplanation, message{ID: id, From: c.ownJournal(), Question: number}) != nil {
+	if c.send(ctx, journal, mail.AskExplanation, message{ID: id, From: c.ownJournal(), Question: number}) != nil {
 		return x, nil
 	}
 	limit := time.NewTimer(c.opt.AnswerLimit)

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"maps"
-	"sync"
 	"sync/atomic"
 
 	"reparto/internal/wire/feature"
@@ -14,13 +13,6 @@ import (
 type features struct {
 	lacking atomic.Uint64 // a feature.Set: what at least one live balancer lacks
 	beat    chan struct{} // wakes runFeatures
-	silent  sync.Map      // the live holders that discard questions about topics
-}
-
-// ignoresTopics reports whether a holder is known to be too old for any question about a topic.
-func (f *features) ignoresTopics(holder string) bool {
-	_, found := f.silent.Load(holder)
-	return found
 }
 
 // Features returns the features that all live balancers have. A balancer counts from its first
@@ -41,7 +33,7 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 		live := c.liveHolders()
 		maps.DeleteFunc(answered, func(holder string, _ feature.Set) bool {
 			if live[holder] == 0 {
-				c.features.silent.Delete(holder)
+				c.mail.SetTooOld(holder, false)
 			}
 			return live[holder] == 0
 		})
@@ -52,9 +44,8 @@ func (c *Cluster) runFeatures(ctx context.Context) error {
 			}
 		}
 		c.askLoads(ctx, asked, message{}, func(holder string, l *load) {
-			if answered[holder] = l.features(); !l.Topics {
-				c.features.silent.Store(holder, nil)
-			}
+			answered[holder] = l.features()
+			c.mail.SetTooOld(holder, !l.Topics)
 		})
 		var lacking feature.Set
 		for _, has := range answered {

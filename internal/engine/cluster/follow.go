@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"sync"
-	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
 
@@ -30,31 +30,51 @@ func (b *Backend) Follow(f dispatch.Follower, which dispatch.Followed) (stop fun
 
 // follows holds the named tasks that clients follow, wherever they are.
 type follows struct {
-	ready chan struct{} // wakes runFollows: due is not empty
+	watcher *watch.Watcher
+	ready   chan struct{} // wakes run: due is not empty
 
-	mu    sync.Mutex
+	mu    sync.Mutex // guards what follows, and the fields of each task
 	tasks map[string]*followed
-	due   []string // tasks that were added or reported since the last query for such
+	due   []*followed
 }
 
 type followed struct {
-	by    map[dispatch.Follower]struct{}
-	last  task.Record // as a query last returned it; the zero Record if none has
-	asked string      // the holder that was asked to report the outcome
+	id           string
+	by           map[dispatch.Follower]struct{}
+	subscription *watch.Subscription // stopped once the outcome was passed on
+	last         progress            // as the followers have it; zero if they have nothing
+	due          bool                // it has changed since, and is in follows.due
+}
+
+// progress is the part of a task whose changes are passed on.
+type progress struct {
+	owner        string
+	state        task.State
+	due          int64
+	failed, lost int
+}
+
+func progressOf(r *task.Record) progress {
+	if r == nil {
+		return progress{}
+	}
+	return progress{r.Owner, r.State, r.Due.UnixMicro(), r.FailedAttempts, r.LostAttempts}
 }
 
 func (s *follows) add(f dispatch.Follower, ids []string) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range ids {
-		if s.tasks[id] == nil {
-			s.tasks[id] = &followed{by: map[dispatch.Follower]struct{}{}}
+		t := s.tasks[id]
+		if t == nil {
+			t = &followed{id: id, by: map[dispatch.Follower]struct{}{}}
+			s.tasks[id] = t
 		}
-		s.tasks[id].by[f] = struct{}{}
-		s.tasks[id].last = task.Record{} // a task that had finished may have been retried since
+		was := t.subscription
+		t.by[f], t.last = struct{}{}, progress{} // a task that had finished may have been retried since
+		t.subscription = s.watcher.Subscribe(id, nil, watch.Foreground, func(e watch.Event) { s.notify(t, e) })
+		was.Stop()
 	}
-	s.due = append(s.due, ids...)
-	loop.Wake(s.ready)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -64,153 +84,71 @@ func (s *follows) add(f dispatch.Follower, ids []string) (stop func()) {
 				continue // it was named twice
 			}
 			if delete(t.by, f); len(t.by) == 0 {
+				t.subscription.Stop()
 				delete(s.tasks, id)
 			}
 		}
 	}
 }
 
-// reported handles the report of a holder that these tasks have finished.
-func (s *follows) reported(ids []string) {
+func (s *follows) notify(t *followed, e watch.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, id := range ids {
-		if t := s.tasks[id]; t != nil {
-			t.asked, s.due = "", append(s.due, id)
+	switch e.Kind {
+	case watch.Reported:
+		t.subscription.Refresh()
+	case watch.Found, watch.Missing:
+		if !t.due && progressOf(e.Record) != t.last {
+			t.due, s.due = true, append(s.due, t)
 			loop.Wake(s.ready)
 		}
+	case watch.Here, watch.Unreadable:
 	}
 }
 
-func (s *follows) takeDue() (ids []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ids, s.due = s.due, nil
-	return ids
-}
-
-// ask is like waits.ask.
-func (s *follows) ask(ids []string, holders map[uint32]string) map[uint32][]string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	asked := map[uint32][]string{}
-	for _, id := range ids {
-		t := s.tasks[id]
-		if t == nil || t.last.State == task.None || t.last.State.Terminal() {
-			continue
-		}
-		journal := t.last.Journal.ID
-		if holder := holders[journal]; holder != "" && t.asked != holder {
-			t.asked = holder
-			asked[journal] = append(asked[journal], id)
-		}
-	}
-	return asked
-}
-
-// deleted returns a record without a state for each of these tasks that a query found before, and
-// that is not among those found now.
-func (s *follows) deleted(ids []string, found []task.Record) (gone []*task.Record) {
-	exists := make(map[string]bool, len(found))
-	for i := range found {
-		exists[found[i].ID] = true
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, id := range ids {
-		if t := s.tasks[id]; t != nil && !exists[id] && t.last.State != task.None && !t.last.State.Terminal() {
-			gone = append(gone, &task.Record{Task: task.Task{ID: id, Owner: t.last.Owner}})
-			t.last = task.Record{}
-		}
-	}
-	return gone
-}
-
-// unfinished returns the tasks that are not known to have finished.
-func (s *follows) unfinished() (ids []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, t := range s.tasks {
-		if !t.last.State.Terminal() {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// changed reports whether a query has found a new state.
-func (s *follows) changed(r *task.Record) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t := s.tasks[r.ID]
-	if t == nil {
-		return false
-	}
-	l := &t.last
-	same := l.State == r.State && l.Due.Equal(r.Due) && l.FailedAttempts == r.FailedAttempts && l.LostAttempts == r.LostAttempts
-	t.last = *r
-	return !same
-}
-
-// pass passes a record to the followers of its task.
-func (s *follows) pass(r *task.Record, since time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if t := s.tasks[r.ID]; t != nil {
-		for f := range t.by {
-			f.Changed(r, since)
-		}
-	}
-}
-
-// runFollows queries the store for followed tasks of other balancers, until ctx ends.
-func (c *Cluster) runFollows(ctx context.Context) error {
-	query := func(ids []string) {
-		for part := range slices.Chunk(slices.DeleteFunc(ids, c.local.Holds), maxIDs) {
-			c.queryFollowed(ctx, part)
-			c.askHolders(ctx, part, c.follows.ask)
-		}
-	}
-	timer := time.NewTimer(minPoll)
-	defer timer.Stop()
+// run passes on the tasks that have changed, until ctx ends.
+func (s *follows) run(ctx context.Context, d *dispatch.Dispatcher) {
 	for {
 		select {
 		case <-ctx.Done():
-			return nil
-		case <-c.follows.ready:
-			query(c.follows.takeDue())
-			loop.Sleep(ctx, addedPause)
-		case <-timer.C:
-			began := time.Now()
-			query(c.follows.unfinished())
-			timer.Reset(min(max(idleToBusy*time.Since(began), minPoll), maxPoll))
+			return
+		case <-s.ready:
+		}
+		s.mu.Lock()
+		due := s.due
+		s.due = nil
+		s.mu.Unlock()
+		for _, t := range due {
+			s.pass(ctx, d, t)
 		}
 	}
 }
 
-// queryFollowed passes on what has changed about these tasks. After an error, the next
-// query does.
-func (c *Cluster) queryFollowed(ctx context.Context, ids []string) {
-	limited, cancel := context.WithTimeout(ctx, maxPoll)
-	defer cancel()
-	records, err := c.store.GetMany(limited, ids)
-	if err != nil {
+// pass reads a task with its attempts and its result, and passes it to its followers. After an error,
+// the next poll finds the change again.
+func (s *follows) pass(ctx context.Context, d *dispatch.Dispatcher, t *followed) {
+	s.mu.Lock()
+	subscription := t.subscription
+	t.due = false
+	s.mu.Unlock()
+	since := d.Position()
+	r, err := d.Task(ctx, t.id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	was, now := t.last, progressOf(r)
+	if err != nil && !errors.Is(err, dispatch.ErrTaskNotFound) || now == was || was.state.Terminal() {
 		return
 	}
-	since := c.local.Position()
-	for _, r := range c.follows.deleted(ids, records) {
-		c.follows.pass(r, since)
+	if t.subscription == subscription { // else the read may be older than the newest follower
+		if t.last = now; now.state.Terminal() {
+			subscription.Stop()
+		}
 	}
-	for i := range records {
-		if !c.follows.changed(&records[i]) {
-			continue
-		}
-		r, err := c.local.Task(ctx, records[i].ID) // with its attempts and its result
-		if err != nil {
-			c.follows.changed(&task.Record{Task: task.Task{ID: records[i].ID}})
-			continue
-		}
-		r.Payload, r.Metadata = nil, nil
-		c.follows.pass(r, since)
+	if r == nil {
+		r = &task.Record{Task: task.Task{ID: t.id, Owner: was.owner}}
+	}
+	r.Payload, r.Metadata = nil, nil
+	for f := range t.by {
+		f.Changed(r, since)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/watch"
 )
 
 // follower records the states that it receives.
@@ -46,15 +47,15 @@ func TestFollow_HeldByAnother_OutcomeArrives(t *testing.T) {
 		assignment := <-w.assigned
 		time.Sleep(5 * time.Second)
 		f.want(t, task.Running)
-		time.Sleep(minPoll / 10)
+		time.Sleep(watch.Interval / 10)
 		w.answer(assignment, "y")
-		time.Sleep(minPoll / 10) // before the next query
+		time.Sleep(watch.Interval / 10) // before the next query
 		f.want(t, task.Running, task.Succeeded)
 		if f.result != "y" {
 			t.Errorf("the result is %q", f.result)
 		}
 		stop()
-		if n := len(b.c.follows.tasks); n != 0 {
+		if n := len(b.c.follows.tasks) + b.c.watcher.Len(); n != 0 {
 			t.Errorf("%d tasks are still followed", n)
 		}
 	})

@@ -105,20 +105,3 @@ func (b *Backend) Task(ctx context.Context, id string) (*task.Record, error) {
 	}
 	return b.Dispatcher.Task(ctx, id)
 }
-
-// waitHeld waits for a task of this balancer, but not beyond the lease.
-func (b *Backend) waitHeld(ctx context.Context, id string) (*task.Record, error) {
-	leased, stop := b.c.WhileLeased(ctx)
-	defer stop()
-	r, err := b.Dispatcher.WaitTask(leased, id)
-	if err != nil || r.State.Terminal() {
-		return r, err
-	}
-	if ctx.Err() == nil && leased.Err() != nil {
-		return nil, errCutOff
-	}
-	if err := b.doubt(context.WithoutCancel(ctx), id); err != nil {
-		return nil, err
-	}
-	return r, nil
-}

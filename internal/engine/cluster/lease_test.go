@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/mail"
 )
 
 func TestLease_BalancerIsCutOff_ReportsNoStateOfItsTasks(t *testing.T) {
@@ -66,7 +67,7 @@ func TestLease_BeatsFailForAWhile_AnswersWhileTheStoreAgreesAndAfterwards(t *tes
 
 func TestAskOthers_BalancerHasJustStarted_IsAsked(t *testing.T) {
 	pair(t, func(t *testing.T, a, _ *balancer) {
-		if replies := a.c.AskOthers(t.Context(), "unknown", nil); len(replies) != 1 || !replies[0].TooOld {
+		if replies := halve.AskOthers(t.Context(), a.c.mail, 2); len(replies) != 1 || !errors.Is(replies[0].Err, mail.ErrTooOld) {
 			t.Errorf("%+v", replies)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 	"reparto/internal/engine/stall"
 )
 
@@ -33,6 +34,12 @@ func (c *Cluster) load(after string, limit int) *load {
 	return l
 }
 
+// reportLoad answers the question of askLoads.
+func (c *Cluster) reportLoad(ctx context.Context, journal uint32, m *message) error {
+	c.heardOf(m.Holder)
+	return c.send(ctx, m.From, mail.AnswerLoad, message{From: journal, Question: m.Question, Load: c.load(m.After, m.Limit)})
+}
+
 // Load asks all balancers for their numbers, and adds them up. It returns at most limit
 // functions in the order of their names, starting after the given name. It waits for no
 // longer than Options.AnswerLimit.
@@ -53,14 +60,14 @@ func (c *Cluster) Load(ctx context.Context, after string, limit int) dispatch.Cl
 // got, with the journal's value in asked, and deletes the journal there. It waits for no longer
 // than Options.AnswerLimit.
 func (c *Cluster) askLoads(ctx context.Context, asked map[uint32]string, question message, got func(string, *load)) {
-	number, answers := c.questions.ask(len(asked))
-	defer c.questions.end(number)
+	number, answers := c.questions.Open(len(asked))
+	defer c.questions.Close(number)
 	ctx, cancel := context.WithTimeout(ctx, c.opt.AnswerLimit)
 	defer cancel()
 	question.From, question.Question = c.ownJournal(), number
 	question.Holder = c.holder(question.From).Holder
 	for journal := range asked {
-		_ = c.send(ctx, journal, askLoad, question) // else it stays in asked
+		_ = c.send(ctx, journal, mail.AskLoad, question) // else it stays in asked
 	}
 	for len(asked) > 0 && ctx.Err() == nil {
 		select {

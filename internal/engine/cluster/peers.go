@@ -5,8 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
+	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
 
@@ -17,6 +18,9 @@ func (c *Cluster) Tasks() dispatch.Tasks {
 	<-c.joined
 	return c.backend
 }
+
+// Watcher implements dispatch.Peers.
+func (c *Cluster) Watcher() *watch.Watcher { return c.watcher }
 
 // RunningSince implements dispatch.Peers, with what FindRunning has found.
 func (c *Cluster) RunningSince() time.Time { return c.witnesses.since() }
@@ -45,7 +49,7 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 	if err != nil {
 		return err
 	}
-	var messages []task.Message
+	var letters []mail.Letter
 	for i := range records {
 		r := &records[i]
 		if r.State.Terminal() {
@@ -58,15 +62,22 @@ func (c *Cluster) Forward(ctx context.Context, results []dispatch.LateResult) er
 			continue // it has left the dispatcher since
 		}
 		for _, result := range byID[r.ID] {
-			m, err := newMessage(r.Journal.ID, lateResult, message{Result: result})
-			if err != nil {
-				return err
-			}
-			messages = append(messages, m)
+			letters = append(letters, mail.Letter{To: r.Journal.ID, Body: message{Result: result}})
 		}
 	}
-	if len(messages) == 0 {
+	return c.mail.Send(ctx, mail.LateResult, letters...)
+}
+
+// takeResult accepts a result that another balancer has forwarded.
+func (c *Cluster) takeResult(ctx context.Context, _ uint32, m *message) error {
+	if m.Result == nil {
+		c.log.Error("a message of another balancer can't be read and is discarded", "kind", mail.LateResult, "error", "it has no result")
 		return nil
 	}
-	return c.store.Send(ctx, messages)
+	results := []dispatch.LateResult{*m.Result}
+	c.local.LateResults(ctx, results)
+	if _, refused := errors.AsType[*dispatch.RefusedError](results[0].Err); refused {
+		return nil
+	}
+	return results[0].Err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/mail"
 	"reparto/internal/wire/loop"
 )
 
@@ -20,7 +21,7 @@ import (
 // store still accepts each tick only once.
 
 // tellWorkers has no answer but that it has arrived.
-const tellWorkers = topic[scheduledWorkers, struct{}]("scheduled-workers")
+var tellWorkers = mail.ReleasedTopic[scheduledWorkers, struct{}]("scheduled-workers", mail.InlineJSON)
 
 // scheduledWorkers names the functions of schedules for which a balancer has a worker.
 type scheduledWorkers struct {
@@ -124,8 +125,8 @@ func (c *Cluster) tell(ctx context.Context, own scheduledWorkers, live map[strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, rankInterval)
 	defer cancel()
-	for i, r := range tellWorkers.askEach(ctx, c, to, own, true) {
-		if r.Err == nil || errors.Is(r.Err, errTooOld) {
+	for i, r := range tellWorkers.AskEach(ctx, c.mail, to, own) {
+		if r.Err == nil || errors.Is(r.Err, mail.ErrTooOld) {
 			delivered[to[i].Holder] = own.Version
 		}
 	}

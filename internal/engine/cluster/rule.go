@@ -75,6 +75,16 @@ func (r *adoptionRule) observe(now time.Time, journals []task.JournalInfo) (adop
 	return adopt, next
 }
 
+// unrenewed returns the journals whose holders don't count as live.
+func (r *adoptionRule) unrenewed(now time.Time) (ids []uint32) {
+	for id, b := range r.beats {
+		if now.Sub(b.seen) > r.liveTimeout() {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // due returns when a journal may be adopted, if nothing changes until then.
 func (r *adoptionRule) due(j *task.JournalInfo) time.Time {
 	since := r.beats[j.ID].seen

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
+	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
 
@@ -17,6 +18,13 @@ type watches struct {
 	mu       sync.Mutex          // guards what follows
 	askers   map[string][]uint32 // the journals of those that wait for a task
 	finished map[uint32][]string // what to report to each
+}
+
+// watchForPeer handles the request of another balancer's watch.Watcher.
+func (c *Cluster) watchForPeer(ctx context.Context, _ uint32, m *watch.Message) error {
+	c.local.Recall(ctx, m.IDs...)
+	c.watches.add(c.local, m.IDs, m.From)
+	return nil
 }
 
 // add reports to a journal when the tasks finish; at once for those that the dispatcher
@@ -76,18 +84,7 @@ func (c *Cluster) runWatches(ctx context.Context) error {
 			return nil
 		case <-c.watches.ready:
 		}
-		var messages []task.Message
-		for asker, all := range c.watches.take() {
-			for part := range slices.Chunk(all, maxIDs) {
-				if m, err := newMessage(asker, finished, message{IDs: part}); err == nil {
-					messages = append(messages, m)
-				}
-			}
-		}
-		if len(messages) == 0 {
-			continue
-		}
-		if err := c.store.Send(ctx, messages); err != nil && ctx.Err() == nil {
+		if err := c.mail.Send(ctx, mail.Finished, watch.Letters(0, c.watches.take())...); err != nil && ctx.Err() == nil {
 			c.log.Debug("outcomes can't be reported; the others find them in the store", "error", err)
 		}
 	}

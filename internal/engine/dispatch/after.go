@@ -142,9 +142,6 @@ func (d *Dispatcher) await(e *balance.Effect) {
 	}
 }
 
-// Waits returns the tracker of dependencies, for a cluster to connect it to other balancers.
-func (d *Dispatcher) Waits() *waits.Tracker { return d.waits }
-
 // Dependencies returns the dependencies of a stored task, in their order, with the outcomes that
 // it has copied. The error is ErrTaskNotFound or a *StoreError.
 func (d *Dispatcher) Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error) {
@@ -208,7 +205,15 @@ func (h holder) Overtakers(keys []uint64) []uint64 {
 	return slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !h.d.state.Overtakes((Ticket{Task: key}).ref()) })
 }
 
-func (h holder) Ahead(id string) string {
+func (h holder) Ahead(ctx context.Context, id string, stored *task.Record) string {
+	if stored != nil && stored.State == task.Scheduled && h.d.shared() {
+		if lined, _ := h.d.Lined(stored.Function); lined {
+			if x, err := h.d.allTasks().ExplainTask(ctx, id); err == nil {
+				return x.Line.ID
+			}
+		}
+		return ""
+	}
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
 	return h.d.state.FirstBefore(id)

@@ -28,6 +28,7 @@ import (
 	"reparto/internal/engine/output"
 	"reparto/internal/engine/stall"
 	"reparto/internal/engine/waits"
+	"reparto/internal/engine/watch"
 )
 
 // Errors of the core, for the API layers, which do not import it.
@@ -106,7 +107,11 @@ func Open(o Options) (*Dispatcher, error) {
 
 		notices: newNotices(),
 	}
-	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, o.Log)
+	var watcher *watch.Watcher
+	if d.shared() {
+		watcher = o.Peers.Watcher()
+	}
+	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, watcher, o.Log)
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
 	d.promoter = newPromoter(d.reader.ctx, d, &d.mu, &d.opt)

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
 
@@ -219,4 +220,5 @@ type idlePeers struct {
 func (idlePeers) Forward(context.Context, []LateResult) error { return nil }
 func (p idlePeers) Reload()                                   { loop.Wake(p.reload) }
 func (p idlePeers) RunningSince() time.Time                   { return p.since }
+func (idlePeers) Watcher() *watch.Watcher                     { return nil }
 func (idlePeers) Tasks() Tasks                                { return nil }

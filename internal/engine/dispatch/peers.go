@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/watch"
 )
 
 // Peers is all that a Dispatcher needs of the other balancers of a shared store. Package cluster
@@ -23,6 +24,8 @@ type Peers interface {
 	RunningSince() time.Time
 	// Tasks returns the tasks of all balancers. It may block until Open has returned.
 	Tasks() Tasks
+	// Watcher returns what waits for the tasks of other balancers.
+	Watcher() *watch.Watcher
 }
 
 // Tasks has the calls of a Dispatcher that reach a durable task at whichever balancer holds it.
@@ -31,6 +34,7 @@ type Tasks interface {
 	WaitTask(ctx context.Context, id string) (*task.Record, error)
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	CancelWaiting(ctx context.Context, id string) (*task.Record, error)
+	ExplainTask(ctx context.Context, id string) (*Explanation, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
 }
 

@@ -185,7 +185,7 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 	if !d.state.Knows(id) { // otherwise another call was faster
 		now := d.now()
 		d.state.SetJournal(d.state.Revive(now, r), home.Journal)
-		d.waits.Reported([]string{id})
+		d.waits.Recheck([]string{id})
 		if d.trails != nil {
 			d.trails.follow(&r.Task, time.Now())
 		}

@@ -30,14 +30,14 @@ func (r *Router) tend(ctx context.Context) error {
 	}
 	defer r.tending.unlock()
 	if r.stale.Load() {
-		if err := r.Read(ctx); err != nil {
+		if err := r.read(ctx); err != nil {
 			return err
 		}
 	}
-	if len(r.moves()) == 0 || r.local.Info().Draining {
+	if len(r.moves()) == 0 || r.Info().Draining {
 		return nil
 	}
-	if err := r.local.RefreshSettings(ctx); err != nil { // the limits may be older than the homes
+	if err := r.RefreshSettings(ctx); err != nil { // the limits may be older than the homes
 		return err
 	}
 	for began, turn := time.Now(), 0; turn <= lastTurn; turn++ {
@@ -53,7 +53,7 @@ func (r *Router) tend(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := r.Read(ctx); err != nil {
+		if err := r.read(ctx); err != nil {
 			return err
 		}
 	}
@@ -64,7 +64,7 @@ const lastTurn = 2
 
 // turn returns how many head starts this balancer gives to others.
 func (r *Router) turn(function string) int {
-	switch tasks, workers := r.local.Presence(function); {
+	switch tasks, workers := r.Presence(function); {
 	case tasks > 0:
 		return 0
 	case workers > 0:
@@ -75,12 +75,12 @@ func (r *Router) turn(function string) int {
 
 // moves returns what this balancer should change. The caller holds r.tending.
 func (r *Router) moves() (all []move) {
-	beat := r.peers.LastBeat()
+	beat := r.beat.Load()
 	if beat.Own == 0 {
 		return nil
 	}
 	missing := map[uint32]time.Time{}
-	for function, h := range r.local.Homes() {
+	for function, h := range r.Homes() {
 		// A journal is gone if an older version has deleted it. But a beat can only show that if it
 		// began after the home was read.
 		gone := false
@@ -105,7 +105,7 @@ func (r *Router) moves() (all []move) {
 // apply stores a move, unless another balancer was first.
 func (r *Router) apply(ctx context.Context, m move) error {
 	r.stale.Store(true) // also an error may leave the home changed
-	err := r.local.SwapSetting(ctx, &task.Swap{Kind: task.Home, Name: m.function, From: task.HomeBody(m.from), To: task.HomeBody(m.to), Announce: true})
+	err := r.SwapSetting(ctx, &task.Swap{Kind: task.Home, Name: m.function, From: task.HomeBody(m.from), To: task.HomeBody(m.to), Announce: true})
 	switch {
 	case errors.Is(err, dispatch.ErrChanged):
 	case err != nil:

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 	"reparto/internal/engine/waits"
 	"reparto/internal/wire/loop"
 )
@@ -23,7 +24,7 @@ const retryPause = 25 * time.Millisecond
 //
 // A task is sent only once those of its dependencies are stored that may go to another balancer.
 func (r *Router) Enqueue(ctx context.Context, batch []dispatch.Enqueuing) {
-	homes := r.local.Homes()
+	homes := r.Homes()
 	var graph []waits.Edges
 	if len(homes) > 0 {
 		graph = waits.Graph(len(batch), func(i int) *task.Task { return &batch[i].Task })
@@ -48,13 +49,13 @@ func mayPart(homes map[string]dispatch.Home, a, b *task.Task) bool {
 // enqueuePart enqueues the tasks of a batch from an index on. Those before it have their results.
 func (r *Router) enqueuePart(ctx context.Context, batch []dispatch.Enqueuing, graph []waits.Edges, from int) {
 	if from > 0 {
-		r.local.RefuseSuccessors(batch, graph, from)
+		r.RefuseSuccessors(batch, graph, from)
 		batch = batch[from:]
 	}
-	homes := r.local.Homes()
+	homes := r.Homes()
 	local := !slices.ContainsFunc(batch, func(b dispatch.Enqueuing) bool { return !isLocal(homes, b.Task.Function) })
 	if local {
-		r.local.Enqueue(ctx, batch)
+		r.Dispatcher.Enqueue(ctx, batch)
 	}
 	var open []*dispatch.Enqueuing
 	for i := range batch {
@@ -90,7 +91,7 @@ func isLocal(homes map[string]dispatch.Home, function string) bool {
 // distribute enqueues tasks at all their homes at once. It waits for other balancers until limited
 // ends, and for this one until ctx does.
 func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqueuing) {
-	homes := r.local.Homes()
+	homes := r.Homes()
 	var local []*dispatch.Enqueuing
 	foreign := map[uint32][]*dispatch.Enqueuing{}
 	for _, b := range tasks {
@@ -98,7 +99,7 @@ func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqu
 		switch journal := homes[b.Task.Function].Journal; {
 		case isLocal(homes, b.Task.Function):
 			local = append(local, b)
-		case journal == 0 || r.peers.LastBeat().Own == 0: // without a journal, no answer could arrive
+		case journal == 0 || r.beat.Load().Own == 0: // without a journal, no answer could arrive
 			b.Err = dispatch.ErrNotHome
 		default:
 			foreign[journal] = append(foreign[journal], b)
@@ -116,7 +117,7 @@ func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqu
 	for i, b := range local {
 		batch[i] = *b
 	}
-	r.local.Enqueue(ctx, batch)
+	r.Dispatcher.Enqueue(ctx, batch)
 	for i, b := range local {
 		*b = batch[i]
 	}
@@ -138,7 +139,7 @@ func (r *Router) forward(ctx, limited context.Context, journal uint32, tasks []*
 		p.tasks[i], p.bytes = t, p.bytes+sent.Bytes()
 	}
 	r.parcels.add(journal, p)
-	err := errNoAnswer
+	err := mail.ErrNoAnswer
 	select {
 	case <-p.done:
 		err = p.err
@@ -154,15 +155,13 @@ func (r *Router) forward(ctx, limited context.Context, journal uint32, tasks []*
 	}
 }
 
-var errNoAnswer = errors.New("it has not answered in time")
-
 // unanswered returns the error for a call that the home of a function has not answered.
 func (r *Router) unanswered(ctx context.Context, function string, journal uint32, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	holder := fmt.Sprintf("the holder of journal %d", journal)
-	for _, j := range r.peers.LastBeat().Journals {
+	for _, j := range r.beat.Load().Journals {
 		if j.ID == journal {
 			holder = "balancer " + j.HolderName
 		}
@@ -174,7 +173,7 @@ func (r *Router) unanswered(ctx context.Context, function string, journal uint32
 // it returns the error for the call.
 func (r *Router) awaitChange(ctx, limited context.Context) error {
 	r.Changed()
-	switch info := r.local.Info(); {
+	switch info := r.Info(); {
 	case info.Draining:
 		return dispatch.ErrDraining
 	case info.StoreError != nil:

@@ -1,21 +1,21 @@
 package home
 
 import (
-	"bytes"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 	"reparto/internal/engine/waits"
 )
 
-// Requests and answers are encoded by gob, which keeps strings that are not UTF-8, such as
+// requests and their answers are encoded by gob, which keeps strings that are not UTF-8, such as
 // fingerprints. It matches fields by their names, between different versions: so only add fields
 // to the types here and in wire.go.
+var requests = mail.ReleasedTopic[request, []verdict]("home", mail.Gob)
 
 // request is a message to a home. One field is set.
 type request struct {
@@ -40,29 +40,24 @@ type verdict struct {
 	Refusal *refusal
 }
 
-// Handle carries out the request of another balancer, and returns the answer. It sends no task on:
+// handle carries out the request of another balancer, and returns the answer. It sends no task on:
 // if a home has moved, the sender looks for it.
-func (r *Router) Handle(ctx context.Context, encoded []byte) ([]byte, error) {
-	var q request
-	if err := gob.NewDecoder(bytes.NewReader(encoded)).Decode(&q); err != nil {
-		return nil, fmt.Errorf("it can't read the request: %w", err)
-	}
-	var verdicts []verdict
+func (r *Router) handle(ctx context.Context, q request) (verdicts []verdict, _ error) {
 	switch {
 	case q.Refresh:
 		if err := r.refresh(ctx); err != nil {
 			return nil, err
 		}
 	case q.Retry != "":
-		_, err := r.local.RetryTask(ctx, q.Retry)
+		_, err := r.Dispatcher.RetryTask(ctx, q.Retry)
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	case q.Cancel != "":
-		_, err := r.local.CancelWaiting(ctx, q.Cancel)
+		_, err := r.Dispatcher.CancelWaiting(ctx, q.Cancel)
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	default:
 		verdicts = r.enqueueForPeer(ctx, q.Tasks)
 	}
-	return encode(verdicts)
+	return verdicts, nil
 }
 
 func (r *Router) enqueueForPeer(ctx context.Context, tasks []newTask) []verdict {
@@ -74,7 +69,7 @@ func (r *Router) enqueueForPeer(ctx context.Context, tasks []newTask) []verdict 
 		}
 		batch[i] = dispatch.Enqueuing{Task: t.Task.task(), Swap: t.Swap.swap(), Request: number}
 	}
-	r.local.Enqueue(ctx, batch)
+	r.Dispatcher.Enqueue(ctx, batch)
 	verdicts := make([]verdict, len(batch))
 	for i := range batch {
 		b := &batch[i]
@@ -85,23 +80,15 @@ func (r *Router) enqueueForPeer(ctx context.Context, tasks []newTask) []verdict 
 
 // ask sends a request whose answer has so many verdicts.
 func (r *Router) ask(ctx context.Context, journal uint32, q request, expected int) (verdicts []verdict, err error) {
-	message, err := encode(q)
-	if err == nil {
-		message, err = r.peers.Ask(ctx, journal, message)
-	}
-	if err == nil {
-		err = gob.NewDecoder(bytes.NewReader(message)).Decode(&verdicts)
+	holder := r.box.Journal(journal).Holder
+	verdicts, err = requests.Ask(ctx, r.box, journal, q)
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		r.silent.note(journal, holder, !errors.Is(err, mail.ErrNoAnswer))
 	}
 	if err == nil && len(verdicts) != expected {
 		err = fmt.Errorf("it has answered for %d tasks of %d", len(verdicts), expected)
 	}
 	return verdicts, err
-}
-
-func encode(v any) ([]byte, error) {
-	var b bytes.Buffer
-	err := gob.NewEncoder(&b).Encode(v)
-	return b.Bytes(), err
 }
 
 // refusal is an error of the dispatcher in a message. If only Text is set, it is that of a

@@ -13,7 +13,7 @@ func (r *Router) RetryTask(ctx context.Context, id string) (*task.Record, error)
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
 	defer cancel()
 	for {
-		t, err := r.local.RetryTask(ctx, id)
+		t, err := r.Dispatcher.RetryTask(ctx, id)
 		if errors.Is(err, dispatch.ErrNotHome) {
 			t, err = r.retryElsewhere(ctx, limited, id)
 		}
@@ -27,12 +27,12 @@ func (r *Router) RetryTask(ctx context.Context, id string) (*task.Record, error)
 }
 
 func (r *Router) retryElsewhere(ctx, limited context.Context, id string) (*task.Record, error) {
-	t, err := r.local.Task(ctx, id)
+	t, err := r.Task(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	journal := r.local.Homes()[t.Function].Journal
-	if journal == 0 || r.peers.LastBeat().Own == 0 {
+	journal := r.Homes()[t.Function].Journal
+	if journal == 0 || r.beat.Load().Own == 0 {
 		return nil, dispatch.ErrNotHome
 	}
 	return r.change(ctx, limited, journal, t, request{Retry: id})
@@ -40,7 +40,7 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, id string) (*task.
 
 // CancelWaiting is like the dispatcher's, but also for a task of another balancer.
 func (r *Router) CancelWaiting(ctx context.Context, id string) (*task.Record, error) {
-	t, err := r.local.CancelWaiting(ctx, id)
+	t, err := r.Dispatcher.CancelWaiting(ctx, id)
 	if err != nil || t.State.Terminal() || t.State == task.Running {
 		return t, err
 	}
@@ -57,5 +57,5 @@ func (r *Router) change(ctx, limited context.Context, journal uint32, t *task.Re
 	if err := verdicts[0].Refusal.err(); err != nil {
 		return nil, err
 	}
-	return r.local.Task(ctx, t.ID)
+	return r.Task(ctx, t.ID)
 }

@@ -43,7 +43,7 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 // breakCycle fails the first open dependency of a task that leads back to it.
 func (t *Tracker) breakCycle(ctx context.Context, key uint64) {
 	t.mu.Lock()
-	w, peers := t.waiters[key], t.peers
+	w := t.waiters[key]
 	var open []*dependency
 	if w != nil {
 		open = slices.Clone(w.open)
@@ -63,7 +63,7 @@ func (t *Tracker) breakCycle(ctx context.Context, key uint64) {
 		seen, err := t.holder.Look(ctx, part)
 		for i := 0; i < len(seen) && err == nil; i++ {
 			var awaited []string
-			awaited, err = t.awaitedBy(ctx, peers, part[i], seen[i])
+			awaited, err = t.awaitedBy(ctx, part[i], seen[i])
 			index := origin[part[i]]
 			if slices.Contains(awaited, w.ID) {
 				t.giveUp(subscriber{w, index}, open[index])
@@ -82,15 +82,10 @@ func (t *Tracker) breakCycle(ctx context.Context, key uint64) {
 }
 
 // awaitedBy returns the tasks that must end before one can start.
-func (t *Tracker) awaitedBy(ctx context.Context, peers Peers, id string, s Sighting) (ids []string, _ error) {
-	after, first := s.Waiting, t.holder.Ahead(id)
-	if r := s.Stored; r != nil && r.State == task.Scheduled {
-		if r.Waiting() {
-			after = r.After()
-		}
-		if peers != nil {
-			first = peers.Ahead(ctx, r)
-		}
+func (t *Tracker) awaitedBy(ctx context.Context, id string, s Sighting) (ids []string, _ error) {
+	after, first := s.Waiting, t.holder.Ahead(ctx, id, s.Stored)
+	if r := s.Stored; r != nil && r.State == task.Scheduled && r.Waiting() {
+		after = r.After()
 	}
 	if first != "" {
 		ids = append(ids, first)

@@ -10,29 +10,12 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/watch"
 )
 
-// Peers are the other balancers of a shared store.
-type Peers interface {
-	// Holders identifies the process that holds each journal, except this one.
-	Holders() map[uint32]string
-	// Ask asks the holders of journals to report when tasks finish; see Tracker.Reported. The
-	// request may be lost.
-	Ask(ctx context.Context, ids map[uint32][]string)
-	// Ahead is Holder.Ahead for a task of another balancer; empty if that does not answer.
-	Ahead(ctx context.Context, r *task.Record) string
-}
-
-// SetPeers makes the Tracker ask other balancers for the outcomes of their tasks.
-func (t *Tracker) SetPeers(p Peers) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.peers = p
-}
-
-// A sweep reads all dependencies again. The pause before the next one is idleToBusy times as long
-// as it took, so that many waits use little processor time. It is at least sharedPause, or
-// lonePause if the store is not shared and works.
+// A sweep reads the dependencies again that the watcher does not poll. The pause before the next one
+// is idleToBusy times as long as it took, so that many waits use little processor time. It is at least
+// sharedPause, or lonePause if the store is not shared and works.
 const (
 	idleToBusy  = 20
 	sharedPause = time.Second
@@ -58,19 +41,13 @@ func (t *Tracker) Run(ctx context.Context) {
 			r.readDue(ctx)
 		case <-timer.C:
 			pause := sharedPause
-			if r.failed || t.shared() || time.Since(rested) >= lonePause {
+			if r.failed || t.watcher != nil || time.Since(rested) >= lonePause {
 				pause = max(pause, idleToBusy*r.sweep(ctx))
 				rested = time.Now()
 			}
 			timer.Reset(pause)
 		}
 	}
-}
-
-func (t *Tracker) shared() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.peers != nil
 }
 
 // reading is the state of Run.
@@ -81,13 +58,13 @@ type reading struct {
 	logged time.Time
 }
 
-// sweep repeats the reads that have failed, and reads all dependencies. Urgent reads go on
+// sweep repeats the reads that have failed, and reads the dependencies. Urgent reads go on
 // meanwhile. It returns how long its successful reads took.
 func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
 	began := time.Now()
 	r.mu.Lock()
 	r.unread, r.again, r.failed = append(r.unread, r.again...), nil, false
-	all := slices.Collect(maps.Values(r.dependencies))
+	all := slices.DeleteFunc(slices.Collect(maps.Values(r.dependencies)), func(d *dependency) bool { return d.foreign != nil })
 	r.mu.Unlock()
 	busy = time.Since(began)
 	r.readDue(ctx)
@@ -195,13 +172,13 @@ func (r *reading) readNotes(ctx context.Context, waiters []*waiter) error {
 	return nil
 }
 
-// readDependencies resolves those of the dependencies that have ended, and asks other balancers to
-// report the end of theirs.
+// readDependencies resolves those of the dependencies that have ended, and watches those of other
+// balancers.
 func (r *reading) readDependencies(ctx context.Context, all []*dependency) error {
 	r.mu.Lock()
 	all = slices.DeleteFunc(slices.Clone(all), func(d *dependency) bool { return d.live == 0 })
 	r.reads++
-	read, peers := r.reads, r.peers
+	read := r.reads
 	r.mu.Unlock()
 	ids := make([]string, len(all))
 	for i, d := range all {
@@ -226,19 +203,32 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		if resolved = r.end(resolved, d, f); d.live > 0 && f.outcome != nil && f.outcome.State == task.Succeeded {
 			succeeded = append(succeeded, d)
 		}
+		r.watch(d, s.Stored)
 		if s.InLine {
 			resolved = d.ifBlocked(resolved)
 		}
 	}
 	r.mu.Unlock()
 	r.resolve(resolved)
-	if peers != nil {
-		askPeers(ctx, peers, all, seen)
-	}
 	if err := r.readResults(ctx, succeeded, read); err != nil {
 		r.fail(ctx, err) // smaller parts would not help
 	}
 	return nil
+}
+
+// watch leaves d to the watcher while another balancer holds it. The caller holds t.mu.
+func (t *Tracker) watch(d *dependency, stored *task.Record) {
+	if t.watcher == nil || d.live == 0 || stored == nil || !t.watcher.Foreign(stored) {
+		d.foreign.Stop()
+		d.foreign = nil
+	} else if d.foreign == nil {
+		owner := stored.Owner
+		d.foreign = t.watcher.Subscribe(d.id, stored, watch.Background, func(e watch.Event) {
+			if !e.Unfinished() || e.Record.Owner != owner {
+				t.Recheck([]string{d.id})
+			}
+		})
+	}
 }
 
 // ifBlocked appends a conditional resolution for each task that waits for d. The subscriptions stay.
@@ -255,21 +245,6 @@ func (d *dependency) ifBlocked(resolved []Resolution) []Resolution {
 func (r *reading) resolve(resolved []Resolution) {
 	if len(resolved) > 0 {
 		r.holder.Resolve(resolved)
-	}
-}
-
-// askPeers asks each holder once for the outcome of each of its tasks.
-func askPeers(ctx context.Context, peers Peers, all []*dependency, seen []Sighting) {
-	holders, ids := peers.Holders(), map[uint32][]string{}
-	for i, d := range all {
-		if r := seen[i].Stored; r != nil && !r.State.Terminal() {
-			if holder := holders[r.Journal.ID]; holder != "" && holder != d.asked {
-				d.asked, ids[r.Journal.ID] = holder, append(ids[r.Journal.ID], d.id)
-			}
-		}
-	}
-	if len(ids) > 0 {
-		peers.Ask(ctx, ids)
 	}
 }
 

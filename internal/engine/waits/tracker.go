@@ -2,11 +2,10 @@
 //
 // The balancer that holds a waiting task does all the work; a dependency knows nothing of its
 // dependents. A Tracker first subscribes to the dependencies and then reads them, so no outcome
-// falls in between. From time to time it reads those again that are not in this balancer's
-// memory, so a lost message only delays a task. It stores nothing: after a restart or an
-// adoption, the same tasks are added again.
+// falls in between. Package watch says when to read those of other balancers again. A Tracker stores
+// nothing: after a restart or an adoption, the same tasks are added again.
 //
-//	t := waits.New(holder, log)
+//	t := waits.New(holder, watcher, log)
 //	go t.Run(ctx)
 //	t.Add(waits.Task{…})             // once the task is on disk
 //	resolved := t.Written(changes)   // after each write of this balancer
@@ -22,6 +21,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
 
@@ -42,8 +42,9 @@ type Holder interface {
 	Resolve(resolved []Resolution)
 	// Overtakers returns those of the waiting tasks that are first in a line with an older task.
 	Overtakers(keys []uint64) []uint64
-	// Ahead returns the ID of the first task in the line of one in the Holder's memory, unless it is that.
-	Ahead(id string) string
+	// Ahead returns the ID of the first task in the line of another; empty if there is none, or if the
+	// balancer that holds them does not answer. stored is Sighting.Stored.
+	Ahead(ctx context.Context, id string, stored *task.Record) string
 }
 
 // Sighting is what is known of a task.
@@ -81,10 +82,11 @@ type Resolution struct {
 // Tracker holds the subscriptions of one balancer. Its methods may be called concurrently, and
 // only Run blocks.
 type Tracker struct {
-	holder Holder
-	log    *slog.Logger
-	ready  chan struct{} // wakes Run
-	active atomic.Bool   // dependencies is not empty
+	holder  Holder
+	watcher *watch.Watcher // nil unless the store is shared
+	log     *slog.Logger
+	ready   chan struct{} // wakes Run
+	active  atomic.Bool   // dependencies is not empty
 
 	mu           sync.Mutex // guards what follows
 	waiters      map[uint64]*waiter
@@ -92,7 +94,6 @@ type Tracker struct {
 	unread       []*waiter     // their notes must be read
 	due          []*dependency // must be read soon
 	reads        uint64        // counts the reads of dependencies that have begun
-	peers        Peers
 }
 
 // waiter is a waiting task with its subscriptions.
@@ -109,8 +110,8 @@ type dependency struct {
 	id          string
 	subscribers []subscriber // some may have ended; see subscriber.live
 	live        int
-	due         bool   // it is in Tracker.due
-	asked       string // the balancer that was asked to report the outcome
+	due         bool                // it is in Tracker.due
+	foreign     *watch.Subscription // nil unless another balancer holds it
 }
 
 type subscriber struct {
@@ -120,9 +121,9 @@ type subscriber struct {
 
 func (s subscriber) live() bool { return s.waiter.open[s.index] != nil }
 
-// New returns a Tracker without tasks. Call Run.
-func New(h Holder, log *slog.Logger) *Tracker {
-	return &Tracker{holder: h, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
+// New returns a Tracker without tasks. w is nil unless the store is shared. Call Run.
+func New(h Holder, w *watch.Watcher, log *slog.Logger) *Tracker {
+	return &Tracker{holder: h, watcher: w, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
 }
 
 // Add begins to look for the outcomes of a task's open dependencies. It ignores a known Key.
@@ -205,6 +206,7 @@ func (t *Tracker) tidy(d *dependency) {
 	switch {
 	case d.live == 0:
 		d.subscribers = nil
+		d.foreign.Stop()
 		delete(t.dependencies, d.id)
 		t.active.Store(len(t.dependencies) > 0)
 	case d.live < len(d.subscribers)/2:
@@ -230,9 +232,8 @@ func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
 	return resolved
 }
 
-// Reported makes the Tracker read these tasks soon: another balancer says that they have finished,
-// or they were retried.
-func (t *Tracker) Reported(ids []string) {
+// Recheck makes the Tracker read these tasks soon: they may have finished, or were retried.
+func (t *Tracker) Recheck(ids []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range ids {

@@ -15,12 +15,19 @@ import (
 var freeze = flag.Bool("freeze-mail", false, "record today's fields of messages as released")
 
 // WantReleasedFields fails the test if the messages lack a field that testdata/released-mail.txt
-// lists, or give it another kind. With -freeze-mail it writes that file first.
+// lists, or give it another kind. With -freeze-mail it writes that file first. A message with
+// several forms is a []any.
 func WantReleasedFields(t *testing.T, messages map[string]any) {
 	t.Helper()
 	var today []string
 	for name, v := range messages {
-		today = append(today, paths(name, reflect.TypeOf(v))...)
+		forms, several := v.([]any)
+		if !several {
+			forms = []any{v}
+		}
+		for _, form := range forms {
+			today = append(today, paths(name, reflect.TypeOf(form))...)
+		}
 	}
 	slices.Sort(today)
 	const file = "testdata/released-mail.txt"

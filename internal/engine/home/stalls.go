@@ -1,7 +1,6 @@
-package cluster
+package home
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -47,26 +46,23 @@ func (s *silentHomes) has(journal uint32, holder string) bool {
 	return known && e.holder == holder && time.Since(e.at) <= silenceKept
 }
 
-// reviewHomes reports the homes that accept no tasks. Call it after each beat.
-func (c *Cluster) reviewHomes() {
+// reportStalls reports the homes that accept no tasks.
+func (r *Router) reportStalls() {
 	var all []stall.Stall
-	homes := c.local.Homes()
+	homes := r.Homes()
 	for _, function := range slices.Sorted(maps.Keys(homes)) {
-		if problem, remedy := c.homeProblem(homes[function]); problem != "" {
+		if problem, remedy := r.problem(homes[function]); problem != "" {
 			all = append(all, stall.Stall{
-				Function: function, Problem: "the home of function " + function + " " + problem, Remedy: remedy, Patience: c.rule.interval(),
+				Function: function, Problem: "the home of function " + function + " " + problem, Remedy: remedy, Patience: r.opt.BeatInterval,
 			})
 		}
 	}
-	c.local.Stalls().Set(stall.Home, all...)
+	r.Stalls().Set(stall.Home, all...)
 }
 
-// homeProblem returns why a home accepts no tasks, or "".
-func (c *Cluster) homeProblem(h dispatch.Home) (problem, remedy string) {
-	j := c.holder(h.Journal)
-	c.mu.Lock()
-	unrenewed := time.Since(c.rule.beats[j.ID].seen) > c.rule.liveTimeout()
-	c.mu.Unlock()
+// problem returns why a home accepts no tasks, or "".
+func (r *Router) problem(h dispatch.Home) (problem, remedy string) {
+	j := r.box.Journal(h.Journal)
 	switch {
 	case h.Here:
 		return "", ""
@@ -74,25 +70,10 @@ func (c *Cluster) homeProblem(h dispatch.Home) (problem, remedy string) {
 		return "is held by no balancer", "see the log; a balancer takes it unless it is stopping or can't write to the store"
 	case j.Mine:
 		return "is still being loaded", "wait for the adoption"
-	case unrenewed:
+	case slices.Contains(r.beat.Load().Unrenewed, j.ID):
 		return fmt.Sprintf("is at balancer %s, which does not renew it", j.HolderName), "restart that balancer, or wait until another one adopts its tasks after --lease"
-	case c.silent.has(j.ID, j.Holder):
+	case r.silent.has(j.ID, j.Holder):
 		return fmt.Sprintf("is at balancer %s, which has not answered", j.HolderName), "see the log of that balancer"
 	}
 	return "", ""
-}
-
-// reportAdoptions reports the journals that can't be loaded, with their errors.
-func (c *Cluster) reportAdoptions(failed map[uint32]error) {
-	var all []stall.Stall
-	for _, id := range slices.Sorted(maps.Keys(failed)) {
-		s := stall.Stall{
-			Problem: fmt.Sprintf("the tasks of journal %d can't be adopted: %v", id, failed[id]), Remedy: "repair the store; the balancer tries again by itself",
-		}
-		if _, shared := errors.AsType[*dispatch.SharedIDError](failed[id]); shared {
-			s.Remedy = "wait for the submitted tasks, or end their calls"
-		}
-		all = append(all, s)
-	}
-	c.local.Stalls().Set(stall.Adoption, all...)
 }

@@ -9,41 +9,11 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/engine/mail"
 )
 
-// dependencyHolders implements waits.Peers: the holders of dependencies report their outcomes like
-// those that a client waits for.
-type dependencyHolders struct{ c *Cluster }
-
-func (h dependencyHolders) Holders() map[uint32]string {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
-	holders := make(map[uint32]string, len(h.c.journals))
-	for _, j := range h.c.journals {
-		if !j.Mine {
-			holders[j.ID] = j.Holder
-		}
-	}
-	return holders
-}
-
-func (h dependencyHolders) Ask(ctx context.Context, ids map[uint32][]string) {
-	h.c.askHolders(ctx, nil, func([]string, map[uint32]string) map[uint32][]string { return ids })
-}
-
-func (h dependencyHolders) Ahead(ctx context.Context, r *task.Record) string {
-	if lined, _ := h.c.local.Lined(r.Function); !lined {
-		return ""
-	}
-	x, err := (&Backend{h.c.local, h.c}).ExplainTask(ctx, r.ID)
-	if err != nil {
-		return ""
-	}
-	return x.Line.ID
-}
-
 // holdTasks asks a balancer to hold the tasks with these IDs; see dispatch.Dispatcher.HoldTasks.
-const holdTasks topic[[]string, bool] = "hold-tasks"
+var holdTasks = mail.ReleasedTopic[[]string, bool]("hold-tasks", mail.InlineJSON)
 
 func (c *Cluster) holdForPeer(ctx context.Context, ids []string) (bool, error) {
 	tasks := make([]task.Record, len(ids))
@@ -63,7 +33,7 @@ func (b *Backend) HoldTasks(ctx context.Context, tasks []task.Record) error {
 		}
 	}
 	for _, journal := range slices.Sorted(maps.Keys(ids)) {
-		if _, err := holdTasks.ask(ctx, b.c, journal, ids[journal]); err != nil && !errors.Is(err, errTooOld) {
+		if _, err := holdTasks.Ask(ctx, b.c.mail, journal, ids[journal]); err != nil && !errors.Is(err, mail.ErrTooOld) {
 			return &dispatch.StoreError{Cause: fmt.Errorf("balancer %s holds some of the tasks: %w; ask again", b.c.holderName(journal), err)}
 		}
 	}

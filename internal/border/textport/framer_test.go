@@ -92,17 +92,3 @@ func FuzzFraming(f *testing.F) {
 		}
 	})
 }
-
-func BenchmarkFramer(b *testing.B) {
-	f := framer{max: 1 << 20}
-	segment := []byte("TASK|task_0000cafe|1,2,3,4,5\nTASK|task_0000cafe|1,2,3,4,5\nTASK|task_")
-	end := []byte("0000cafe|1,2,3,4,5\n")
-	b.ReportAllocs()
-	for b.Loop() {
-		for _, s := range [][]byte{segment, end} {
-			f.filled(copy(f.space(), s))
-			for _, ok, _ := f.line(); ok; _, ok, _ = f.line() {
-			}
-		}
-	}
-}

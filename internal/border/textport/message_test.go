@@ -94,13 +94,3 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
-
-func BenchmarkParse(b *testing.B) {
-	line := []byte("TASK|task_0000cafe|1,2,3,4,5\r")
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := parse(line); err != nil {
-			b.Fatal(err)
-		}
-	}
-}

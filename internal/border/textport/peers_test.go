@@ -154,44 +154,6 @@ func TestPeers_TenThousand_AreKept(t *testing.T) {
 	}
 }
 
-// BenchmarkCountATask measures the cost of counting a task for its peer.
-func BenchmarkCountATask(b *testing.B) {
-	p, _ := newTable(1)
-	e := p.from("10.0.0.1")
-	b.RunParallel(func(pb *testing.PB) {
-		for pb.Next() {
-			e.tasks.Add(1)
-		}
-	})
-}
-
-// BenchmarkConnect measures the cost of a connection from a new address while the table
-// is full.
-func BenchmarkConnect(b *testing.B) {
-	for _, c := range []struct {
-		name string
-		open bool
-	}{{"others idle", false}, {"others open", true}} {
-		b.Run(c.name, func(b *testing.B) {
-			p, _ := newTable(10_000)
-			for i := range 10_000 {
-				e := p.enter(report.Client, &net.TCPAddr{IP: net.IPv4(10, 1, byte(i>>8), byte(i))}, tablePort)
-				if !c.open {
-					p.leave(e)
-				}
-			}
-			i := 0
-			for b.Loop() {
-				i++
-				e := p.enter(report.Client, &net.TCPAddr{IP: net.IPv4(byte(11+i>>24), byte(i>>16), byte(i>>8), byte(i))}, tablePort)
-				if !c.open {
-					p.leave(e)
-				}
-			}
-		})
-	}
-}
-
 // The balancer accepts only IP addresses and short names of ports in a report.
 func TestPeers_UnixSocket_IsReportedAsThisMachine(t *testing.T) {
 	t.Parallel()

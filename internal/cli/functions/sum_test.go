@@ -190,13 +190,3 @@ func FuzzSum(f *testing.F) {
 		}
 	})
 }
-
-func BenchmarkSum(b *testing.B) {
-	task := worker.Task{Payload: []byte("1,2,3,4,5")}
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := Sum(b.Context(), task); err != nil {
-			b.Fatal(err)
-		}
-	}
-}

@@ -26,11 +26,3 @@ func TestTokens_LeadBack(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkTokens(b *testing.B) {
-	k := newTokens([16]byte{1})
-	n := uint64(0)
-	for b.Loop() {
-		n = k.open(k.seal(n)) + 1
-	}
-}

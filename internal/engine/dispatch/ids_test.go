@@ -39,15 +39,3 @@ func TestMadeAt_OtherIDs_HaveNoTime(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkNames(b *testing.B) {
-	var n idGenerator
-	batch := make([]Submission, 64)
-	b.ReportAllocs()
-	for range b.N / len(batch) {
-		for i := range batch {
-			batch[i].Task.ID = ""
-		}
-		n.assignIDs(batch, time.Now())
-	}
-}

@@ -327,31 +327,3 @@ func TestWrite_Repeated_AllocatesNothing(t *testing.T) {
 	c.Close()
 	read.Wait()
 }
-
-// BenchmarkWrite compares a write with one on an ordinary connection. Run it with -cpu 2:
-// the difference lies in the threads that are woken.
-func BenchmarkWrite(b *testing.B) {
-	for _, kept := range []bool{false, true} {
-		name := "usual"
-		if kept {
-			name = "kept"
-		}
-		b.Run(name, func(b *testing.B) {
-			c, peer := pair(b)
-			var w io.Writer = c
-			if !kept {
-				w = c.TCPConn
-			}
-			var read sync.WaitGroup
-			read.Go(func() { _, _ = io.Copy(io.Discard, peer) })
-			frame := make([]byte, 8<<10)
-			for b.Loop() {
-				if _, err := w.Write(frame); err != nil {
-					b.Fatal(err)
-				}
-			}
-			c.Close()
-			read.Wait()
-		})
-	}
-}

@@ -14,8 +14,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
-	"reparto/internal/core/task"
-	"reparto/internal/engine/dispatch"
 	"reparto/internal/server"
 	"reparto/internal/server/trace"
 	"reparto/worker"
@@ -33,56 +31,6 @@ func provider(b *testing.B, part float64) *sdk.TracerProvider {
 	p := sdk.NewTracerProvider(sdk.WithBatcher(nowhere{}), sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(part))))
 	b.Cleanup(func() { _ = p.Shutdown(context.Background()) })
 	return p
-}
-
-type counter struct{}
-
-func (counter) Done([]dispatch.Finished) {}
-
-// BenchmarkDispatch measures the cost of the balancer's spans while the dispatcher's
-// mutex is held: from submission to outcome, in batches of 64 tasks.
-func BenchmarkDispatch(b *testing.B) {
-	const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-0"
-	for _, c := range []struct {
-		name, header string
-		on           bool
-	}{{"off", parent + "1", false}, {"not sampled", parent + "0", true}, {"sampled", parent + "1", true}} {
-		b.Run(c.name, func(b *testing.B) {
-			var o dispatch.Options
-			if c.on {
-				o.Tracer = trace.NewBalancer(provider(b, 1))
-			}
-			d, err := dispatch.Open(o)
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer d.Close()
-			ses, err := d.Attach(dispatch.Registration{WorkerID: "w", Slots: 64, Functions: []string{"f"}})
-			if err != nil {
-				b.Fatal(err)
-			}
-			batch, results := make([]dispatch.Submission, 64), make([]dispatch.Result, 0, 64)
-			metadata := map[string]string{"traceparent": c.header}
-			var f dispatch.Frame
-			b.ReportAllocs()
-			for b.Loop() {
-				for i := range batch {
-					batch[i] = dispatch.Submission{Task: task.Task{
-						Function: "f", Metadata: metadata, Deadline: time.Now().Add(time.Minute), MaxAttempts: 3}}
-				}
-				d.Submit(counter{}, batch)
-				if err := ses.Next(&f); err != nil {
-					b.Fatal(err)
-				}
-				results = results[:0]
-				for i := range f.Assign {
-					results = append(results, dispatch.Result{TaskID: f.Assign[i].TaskID, Attempt: f.Assign[i].Attempt, Token: f.Assign[i].Token})
-				}
-				ses.Results(results)
-			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/64, "ns/task")
-		})
-	}
 }
 
 // BenchmarkTasks measures client, balancer and worker in one process, over loopback, with

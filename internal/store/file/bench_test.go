@@ -3,7 +3,6 @@ package file
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"testing"
 	"time"
 
@@ -24,104 +23,6 @@ func tasksOf(first, n, size int) []task.Change {
 		changes[i] = storetest.New(r)
 	}
 	return changes
-}
-
-// BenchmarkWrite stores new tasks on the disk of the temporary directory. One operation
-// is one task.
-func BenchmarkWrite(b *testing.B) {
-	for _, batch := range []int{1, 64, 500} {
-		for _, size := range []int{9, 1024} {
-			b.Run(fmt.Sprintf("batch=%d/payload=%d", batch, size), func(b *testing.B) {
-				s := open(b, b.TempDir(), nil)
-				changes := tasksOf(0, batch, size)
-				b.ReportAllocs()
-				b.ResetTimer()
-				for n := 0; n < b.N; n += batch {
-					for i := range changes {
-						changes[i].Record.ID = fmt.Sprintf("0197a2c4-5e10-7000-8000-%012d", n+i)
-					}
-					storetest.Write(b, s, changes...)
-				}
-				b.StopTimer()
-			})
-		}
-	}
-}
-
-// BenchmarkLife stores, runs, finishes and deletes tasks, 500 in each write. One
-// operation is one task.
-func BenchmarkLife(b *testing.B) {
-	const batch = 500
-	s := open(b, b.TempDir(), nil)
-	b.ReportAllocs()
-	for n := 0; n < b.N; n += batch {
-		changes := tasksOf(n, batch, 9)
-		storetest.Write(b, s, changes...)
-		for _, step := range [][2]task.State{{task.Queued, task.Running}, {task.Running, task.Succeeded}} {
-			for i := range changes {
-				r := storetest.Small(changes[i].Record.ID, step[1])
-				r.Payload = nil
-				changes[i] = task.Change{Record: r, Was: step[0]}
-			}
-			storetest.Write(b, s, changes...)
-		}
-		for i := range changes {
-			changes[i] = task.Change{Forget: changes[i].Record.ID}
-		}
-		storetest.Write(b, s, changes...)
-	}
-	b.StopTimer()
-}
-
-// BenchmarkLoad reads unfinished tasks of 1 KiB each after a start. One operation is
-// one task; use -benchtime 1000000x for a million.
-func BenchmarkLoad(b *testing.B) {
-	dir := b.TempDir()
-	s := open(b, dir, nil)
-	for n := 0; n < b.N; n += 500 {
-		storetest.Write(b, s, tasksOf(n, 500, 1024)...)
-	}
-	if err := s.Close(); err != nil {
-		b.Fatal(err)
-	}
-	s = open(b, dir, nil)
-	kept := make([][]task.Record, 0, b.N/5000+1)
-	b.ReportAllocs()
-	b.ResetTimer()
-	loaded := 0
-	for p := (task.Page{Limit: 5000}); ; {
-		page, next, err := s.Load(b.Context(), p)
-		if err != nil {
-			b.Fatal(err)
-		}
-		kept, loaded = append(kept, page), loaded+len(page)
-		if p.After = next; next == "" {
-			break
-		}
-	}
-	b.StopTimer()
-	runtime.KeepAlive(kept)
-	if loaded < b.N {
-		b.Fatalf("loaded %d of %d", loaded, b.N)
-	}
-}
-
-// BenchmarkGet reads a queued task, and one that does not exist.
-func BenchmarkGet(b *testing.B) {
-	s := open(b, b.TempDir(), nil)
-	for n := 0; n < 100_000; n += 500 {
-		storetest.Write(b, s, tasksOf(n, 500, 100)...)
-	}
-	for _, id := range []string{"0197a2c4-5e10-7000-8000-000000050000", "0197a2c4-5e10-7000-8000-not-there"} {
-		b.Run(id[24:], func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := s.Get(b.Context(), id); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
 }
 
 // BenchmarkDiskUse measures the disk space of a finished task with a result of 100

@@ -87,45 +87,6 @@ func (c *comparison) reportRates(b *testing.B, tasks int) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// BenchmarkWrite stores groups of new tasks.
-func BenchmarkWrite(b *testing.B) {
-	for _, group := range []int{1, 64, 256, 1000} {
-		b.Run(fmt.Sprint("group=", group), func(b *testing.B) {
-			s, bare, c := openBeside(b)
-			for b.Loop() {
-				changes, same := newTasks(group), columnsOf(newTasks(group))
-				c.measure(b, false, func() { storetest.Write(b, s, changes...) })
-				c.measure(b, true, func() { insertBare(b, bare, same) })
-			}
-			c.report(b, group)
-		})
-	}
-}
-
-// BenchmarkLife stores groups of new tasks, and then their outcomes.
-func BenchmarkLife(b *testing.B) {
-	for _, group := range []int{256, 1000} {
-		b.Run(fmt.Sprint("group=", group), func(b *testing.B) {
-			s, bare, c := openBeside(b)
-			for b.Loop() {
-				changes := newTasks(group)
-				ends := outcomesOf(changes)
-				c.measure(b, false, func() {
-					storetest.Write(b, s, changes...)
-					storetest.Write(b, s, ends...)
-				})
-				changes = newTasks(group)
-				same, e := columnsOf(changes), columnsOf(outcomesOf(changes))
-				c.measure(b, true, func() {
-					insertBare(b, bare, same)
-					finishBare(b, bare, e)
-				})
-			}
-			c.report(b, group)
-		})
-	}
-}
-
 // BenchmarkSnapshot is the life of tasks while another session holds a snapshot, which
 // prevents vacuum, compared with that in a database without one. Run it for a minute.
 func BenchmarkSnapshot(b *testing.B) {
@@ -162,43 +123,6 @@ func BenchmarkSnapshot(b *testing.B) {
 	// The last tenth counts, when most dead rows are there.
 	c.inStore, c.inBare = c.inStore[len(c.inStore)*9/10:], c.inBare[len(c.inBare)*9/10:]
 	c.report(b, group)
-}
-
-// BenchmarkLoad loads all tasks in the pages of an adoption. The bare program selects the
-// same columns at once.
-func BenchmarkLoad(b *testing.B) {
-	const tasks, group = 500_000, 5000
-	s, bare, c := openBeside(b)
-	for range tasks / group {
-		storetest.Write(b, s, newTasks(group)...)
-	}
-	load := func() {
-		loaded := 0
-		for p := (task.Page{Limit: group, Journal: s.own}); ; {
-			page, next, err := s.Load(b.Context(), p)
-			if err != nil {
-				b.Fatal(err)
-			}
-			loaded += len(page)
-			if p.After, p.Reuse = next, page; next == "" {
-				break
-			}
-		}
-		if loaded != tasks {
-			b.Fatalf("%d tasks were loaded", loaded)
-		}
-	}
-	load() // the server marks rows as committed when it first reads them
-	var pid uint32
-	if err := s.reads.QueryRow(b.Context(), "SELECT pg_backend_pid()").Scan(&pid); err != nil {
-		b.Fatal(err)
-	}
-	c.pids[0] = pid
-	for b.Loop() {
-		c.measure(b, false, load)
-		c.measure(b, true, func() { selectBare(b, bare, s.own, tasks) })
-	}
-	c.report(b, tasks)
 }
 
 const (

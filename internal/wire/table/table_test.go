@@ -70,21 +70,3 @@ func TestTable_EmptyAfterPeak_FreesMemory(t *testing.T) {
 		t.Errorf("%d places are left of a peak", len(table.slots))
 	}
 }
-
-func BenchmarkTable(b *testing.B) {
-	for name, step := range map[string]uint64{"dense": 1, "in one place": 1 << 32, "anywhere": 0x9e3779b97f4a7c15} {
-		b.Run(name, func(b *testing.B) {
-			var t Of[*int]
-			n := uint64(0)
-			for ; n < 1024; n++ {
-				t.Add(n * step)
-			}
-			for b.Loop() {
-				t.Add(n * step)
-				t.Find((n - 512) * step)
-				t.Remove((n - 1024) * step)
-				n++
-			}
-		})
-	}
-}

@@ -1,4 +1,4 @@
-// Package river compares Reparto with River on the same PostgreSQL server:
+// Package river compares bulk calls and the outbox with River's, on the same PostgreSQL server:
 //
 //	go test -bench . -benchtime 10x
 //
@@ -176,33 +176,6 @@ func compare(b *testing.B, tasks int, reparto, river func()) {
 	b.ReportMetric(rates[1], "river-tasks/s")
 	b.ReportMetric(rates[0]/rates[1], "ratio")
 	b.ReportMetric(0, "ns/op")
-}
-
-// BenchmarkEnqueue has 1,024 callers, each of which enqueues some tasks one after another.
-func BenchmarkEnqueue(b *testing.B) {
-	p := start(b, false)
-	const callers, each = 1024, 4
-	all := func(enqueue func() error) {
-		var running sync.WaitGroup
-		for range callers {
-			running.Go(func() {
-				for range each {
-					if err := enqueue(); err != nil {
-						b.Error(err)
-					}
-				}
-			})
-		}
-		running.Wait()
-	}
-	compare(b, callers*each, func() {
-		all(func() error {
-			_, err := p.reparto.Enqueue(b.Context(), client.DurableTask{Function: "echo", Payload: []byte(payload)})
-			return err
-		})
-	}, func() {
-		all(func() error { _, err := p.river.Insert(b.Context(), job{payload}, nil); return err })
-	})
 }
 
 func (p *pair) enqueueMany(b *testing.B, n int) (ids []string) {

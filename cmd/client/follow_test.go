@@ -13,7 +13,6 @@ import (
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
-	"reparto/internal/cli/conformance/standin"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
@@ -100,7 +99,7 @@ func TestFollow_OlderBalancer_IsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, served := grpc.NewServer(), make(chan error)
-	pb.RegisterAdminServiceServer(s, standin.Admin{Features: []string{"keys"}})
+	pb.RegisterAdminServiceServer(s, keysOnlyAdmin{})
 	go func() { served <- s.Serve(l) }()
 	defer func() { s.Stop(); <-served }()
 	(&balancer{address: l.Addr().String()}).want(t, cli.Failed, `.*too old for --follow.*`, "run", "--follow", "f", "x")
@@ -127,4 +126,13 @@ func TestOutputPrinter_Terminal_GetsNoControlCharactersAndKeepsData(t *testing.T
 	if screen() != want {
 		t.Errorf("got  %q\nwant %q", screen(), want)
 	}
+}
+
+// keysOnlyAdmin is the AdminService of a balancer with one feature.
+type keysOnlyAdmin struct {
+	pb.UnimplementedAdminServiceServer
+}
+
+func (keysOnlyAdmin) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
+	return &pb.GetServerInfoResponse{Features: []string{"keys"}}, nil
 }

@@ -15,7 +15,6 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/conformance"
 	"reparto/internal/cli/conformance/godriver"
-	"reparto/internal/cli/conformance/report"
 	"reparto/internal/host/textfile"
 )
 
@@ -98,7 +97,7 @@ func (f *flags) check() ([]conformance.Row, error) {
 }
 
 func (f *flags) examine(ctx context.Context, rows []conformance.Row, out io.Writer) error {
-	var reports []report.Report
+	var reports []conformance.Report
 	failed := 0
 	for _, driver := range f.drivers {
 		command := strings.Fields(driver)
@@ -116,10 +115,10 @@ func (f *flags) examine(ctx context.Context, rows []conformance.Row, out io.Writ
 		if _, err := io.WriteString(out, exam.Text()); err != nil {
 			return err
 		}
-		reports, failed = append(reports, exam), failed+exam.Count(report.Failed)
+		reports, failed = append(reports, exam), failed+exam.Count(conformance.Failed)
 	}
 	if f.markdown != "" {
-		if err := os.WriteFile(f.markdown, []byte(report.Markdown(reports)), 0o644); err != nil {
+		if err := os.WriteFile(f.markdown, []byte(conformance.Markdown(reports)), 0o644); err != nil {
 			return fmt.Errorf("--markdown: %w", err)
 		}
 	}

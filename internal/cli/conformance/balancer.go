@@ -18,7 +18,6 @@ import (
 
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/cli/conformance/standin"
 )
 
 // balancer is the scripted server. It answers nothing by itself: streams and calls wait in
@@ -61,16 +60,16 @@ func (x *scene) listen() {
 	pb.RegisterTaskServiceServer(server, services{x: x})
 	pb.RegisterPayloadServiceServer(server, services{x: x})
 	if x.balancer.features != nil {
-		pb.RegisterAdminServiceServer(server, standin.Admin{Features: x.balancer.features})
+		pb.RegisterAdminServiceServer(server, featureAdmin{Features: x.balancer.features})
 	}
-	healthpb.RegisterHealthServer(server, standin.Health{OnCheck: func() {
+	healthpb.RegisterHealthServer(server, servingHealth{OnCheck: func() {
 		x.post(func() {
 			x.note("sdk", "checks the health")
 			x.balancer.checks++
 		})
 	}})
 	b := &x.balancer
-	l = standin.Listener{
+	l = cuttableListener{
 		Listener: l, Down: &b.down,
 		OnAccept: func(c net.Conn) { x.post(func() { b.conns = append(b.conns, c) }) },
 		OnReject: func() { x.post(func() { b.rejected++ }) },
@@ -171,7 +170,7 @@ type unary[Q, A any] struct {
 }
 
 func serveUnary[Q, A any](ctx context.Context, x *scene, queue *[]*unary[Q, A], request *Q) (*A, error) {
-	u := &unary[Q, A]{responder: responder[A]{x, standin.Authorization(ctx), make(chan reply[A], 1)}, request: request}
+	u := &unary[Q, A]{responder: responder[A]{x, authorizationOf(ctx), make(chan reply[A], 1)}, request: request}
 	if p, ok := peer.FromContext(ctx); ok {
 		u.from = p.Addr.String()
 	}
@@ -200,7 +199,7 @@ type stream[Q, A any] struct {
 
 func serveStream[Q, A any](x *scene, queue *[]*stream[Q, A], call grpc.BidiStreamingServer[Q, A]) error {
 	ctx := call.Context()
-	s := &stream[Q, A]{responder: responder[A]{x, standin.Authorization(ctx), make(chan reply[A], 16*queued)}, call: call, reading: make(chan struct{})}
+	s := &stream[Q, A]{responder: responder[A]{x, authorizationOf(ctx), make(chan reply[A], 16*queued)}, call: call, reading: make(chan struct{})}
 	x.post(func() {
 		x.note("sdk", "opens a stream")
 		*queue = append(*queue, s)

@@ -16,8 +16,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"reparto/internal/cli/conformance/report"
 )
 
 // Row is one behaviour of an SDK, with the scenario that checks it.
@@ -82,12 +80,12 @@ type Options struct {
 // Run examines the SDK behind a driver command, and blocks until all rows and their
 // processes have ended. Failed rows are in the report; an error means that ctx ended, or that
 // the driver did not start with a valid hello.
-func Run(ctx context.Context, command []string, rows []Row, o Options) (report.Report, error) {
+func Run(ctx context.Context, command []string, rows []Row, o Options) (Report, error) {
 	if len(command) == 0 {
-		return report.Report{}, errors.New("the driver's command is empty: give a program and its arguments")
+		return Report{}, errors.New("the driver's command is empty: give a program and its arguments")
 	}
 	o.Timeout = cmp.Or(o.Timeout, time.Minute)
-	var all report.Report
+	var all Report
 	var skips map[string]string
 	err := newScene(ctx, o.Timeout, 1).play(command, func(x *scene) {
 		all.SDK, skips = x.driver.hello.SDK, x.driver.hello.Skips
@@ -98,14 +96,14 @@ func Run(ctx context.Context, command []string, rows []Row, o Options) (report.R
 		}
 	})
 	if err != nil {
-		return report.Report{}, fmt.Errorf("driver %q: %w", command, err)
+		return Report{}, fmt.Errorf("driver %q: %w", command, err)
 	}
-	all.Results = make([]report.Result, len(rows))
+	all.Results = make([]Result, len(rows))
 	var running errgroup.Group
 	running.SetLimit(cmp.Or(o.Parallel, 4))
 	for i, r := range rows {
 		if why, skipped := skips[r.Name]; skipped {
-			all.Results[i] = report.Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: report.Skipped, Detail: why}
+			all.Results[i] = Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: Skipped, Detail: why}
 			continue
 		}
 		running.Go(func() error {
@@ -116,7 +114,7 @@ func Run(ctx context.Context, command []string, rows []Row, o Options) (report.R
 	return all, running.Wait()
 }
 
-func (r Row) run(ctx context.Context, command []string, o Options) report.Result {
+func (r Row) run(ctx context.Context, command []string, o Options) Result {
 	began := time.Now()
 	var err error
 	for _, stretch := range []int64{1, 3, 7} {
@@ -124,15 +122,15 @@ func (r Row) run(ctx context.Context, command []string, o Options) report.Result
 			break
 		}
 	}
-	result := report.Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: report.Passed, Took: time.Since(began)}
+	result := Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: Passed, Took: time.Since(began)}
 	known := slices.ContainsFunc(o.Known, func(k Row) bool { return k.Name == r.Name })
 	switch {
 	case err != nil && known:
-		result.Verdict = report.Known
+		result.Verdict = Known
 	case err != nil:
-		result.Verdict, result.Detail = report.Failed, err.Error()
+		result.Verdict, result.Detail = Failed, err.Error()
 	case known:
-		result.Verdict, result.Detail = report.Failed, "the row passes: remove it from the known failures"
+		result.Verdict, result.Detail = Failed, "the row passes: remove it from the known failures"
 	}
 	return result
 }

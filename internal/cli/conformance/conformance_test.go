@@ -14,7 +14,6 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/conformance/godriver"
-	"reparto/internal/cli/conformance/report"
 	"reparto/internal/test/testkit"
 )
 
@@ -42,7 +41,7 @@ func printing(lines ...string) []string { return append([]string{os.Args[0], "pr
 func TestExam_GoSDK_PassesEveryRowButOne(t *testing.T) {
 	testkit.Slow(t)
 	exam, err := Run(t.Context(), []string{os.Args[0], "driver"}, allRows, Options{Parallel: 8})
-	if err != nil || exam.Count(report.Passed) != len(allRows)-1 || exam.Count(report.Skipped) != 1 {
+	if err != nil || exam.Count(Passed) != len(allRows)-1 || exam.Count(Skipped) != 1 {
 		t.Fatalf("%v\n%s", err, exam.Text())
 	}
 }
@@ -77,12 +76,12 @@ func TestRun_EachKindOfRow_GetsItsVerdict(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []report.Verdict{report.Failed, report.Passed, report.Failed, report.Skipped, report.Known, report.Failed} {
+	for i, want := range []Verdict{Failed, Passed, Failed, Skipped, Known, Failed} {
 		if got := exam.Results[i]; got.Verdict != want {
 			t.Errorf("%s: got %s, want %s", got.Name, got.Verdict, want)
 		}
 	}
-	output := exam.Text() + report.Markdown([]report.Report{exam})
+	output := exam.Text() + Markdown([]Report{exam})
 	for _, want := range []string{"waited 1ms for a Work stream", `"ev":"hello"`, "| `waits` | must |  | FAIL |", "- X, `enqueue/batch`: one per call"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("%q is not in\n%s", want, output)

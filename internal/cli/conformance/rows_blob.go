@@ -13,7 +13,6 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
-	"reparto/internal/cli/conformance/standin"
 )
 
 var blobRows = []Row{
@@ -34,7 +33,7 @@ var blobRows = []Row{
 		sum := sha256.Sum256(payload)
 		for i, path := range []string{"/intact", "/damaged", "/missing"} {
 			tasks[i].Payload = nil
-			tasks[i].PayloadDownload = &pb.Download{Url: url + path, Headers: standin.Signature, SizeBytes: int64(len(payload)), Sha256: sum[:]}
+			tasks[i].PayloadDownload = &pb.Download{Url: url + path, Headers: blobSignature, SizeBytes: int64(len(payload)), Sha256: sum[:]}
 		}
 		s.assign(tasks...)
 		s.succeeded(tasks[0])
@@ -59,7 +58,7 @@ var blobRows = []Row{
 		x.check(q.Result && q.TaskId == t.TaskId && q.Function == function && q.SizeBytes == size && bytes.Equal(q.Sha256, sum[:]),
 			"PrepareUpload does not describe the result: {%v}", q)
 		upload.send(&pb.PrepareUploadResponse{Ref: "ref", TaskId: t.TaskId, Parts: []*pb.UploadPart{
-			{Url: url + "/result", Headers: standin.Signature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
+			{Url: url + "/result", Headers: blobSignature, SizeBytes: size, ExpireTime: timestamppb.New(time.Now().Add(time.Hour))},
 		}})
 		completion := next(x, "CompleteUpload", &x.balancer.completions)
 		equal(x, "the completed ref", completion.request.Ref, "ref")
@@ -73,7 +72,7 @@ var blobRows = []Row{
 func (x *scene) blobStore(serve http.HandlerFunc) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	x.ok(err)
-	server := standin.BlobStore(serve)
+	server := signedBlobServer(serve)
 	x.running.Go(func() { _ = server.Serve(l) }) // it ends by Close
 	x.cleanup(func() { _ = server.Close() })
 	return "http://" + l.Addr().String()

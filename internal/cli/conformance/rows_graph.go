@@ -14,7 +14,6 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
-	"reparto/internal/cli/conformance/standin"
 )
 
 var echoInputs = script.Action{Do: "echo_inputs"}
@@ -38,7 +37,7 @@ var graphRows = []Row{
 		})
 		sum := sha256.Sum256([]byte("right"))
 		for i, content := range []string{"right", "wrong"} {
-			from := &pb.Download{Url: url + "/" + content, Headers: standin.Signature, SizeBytes: 5, Sha256: sum[:]}
+			from := &pb.Download{Url: url + "/" + content, Headers: blobSignature, SizeBytes: 5, Sha256: sum[:]}
 			tasks[i].Inputs = []*pb.Input{{TaskId: "a", State: pb.TaskState_TASK_STATE_SUCCEEDED, ResultDownload: from}}
 		}
 		s.assign(tasks...)

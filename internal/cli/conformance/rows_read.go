@@ -10,7 +10,6 @@ import (
 	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli/conformance/script"
-	"reparto/internal/cli/conformance/standin"
 )
 
 var readRows = []Row{
@@ -59,7 +58,7 @@ func (s services) ReadOutput(q *pb.ReadOutputRequest, call pb.TaskService_ReadOu
 	if !slices.Contains(x.balancer.features, "output") {
 		return status.Error(codes.Unimplemented, "unknown method ReadOutput for service reparto.v1.TaskService")
 	}
-	r := &outputRead{responder[pb.ReadOutputResponse]{x, standin.Authorization(ctx), make(chan reply[pb.ReadOutputResponse], queued)}, q}
+	r := &outputRead{responder[pb.ReadOutputResponse]{x, authorizationOf(ctx), make(chan reply[pb.ReadOutputResponse], queued)}, q}
 	x.post(func() {
 		x.note("sdk", q)
 		x.balancer.reads = append(x.balancer.reads, r)

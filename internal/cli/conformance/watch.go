@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/cli/conformance/standin"
 )
 
 // watch is a call of WatchTasks.
@@ -22,7 +21,7 @@ func (s services) WatchTasks(q *pb.WatchTasksRequest, call pb.TaskService_WatchT
 	if !x.balancer.hasWatches {
 		return status.Error(codes.Unimplemented, "unknown method WatchTasks for service reparto.v1.TaskService")
 	}
-	w := &watch{responder: responder[pb.WatchTasksResponse]{x, standin.Authorization(ctx), make(chan reply[pb.WatchTasksResponse], queued)}, ids: q.TaskIds}
+	w := &watch{responder: responder[pb.WatchTasksResponse]{x, authorizationOf(ctx), make(chan reply[pb.WatchTasksResponse], queued)}, ids: q.TaskIds}
 	x.post(func() {
 		x.note("sdk", q)
 		x.balancer.watches = append(x.balancer.watches, w)

@@ -1,6 +1,4 @@
-// Package standin has the parts of the exam's balancer that no row scripts: its listener, health
-// and features, and its blob store.
-package standin
+package conformance
 
 import (
 	"context"
@@ -16,9 +14,11 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-// Listener reports its connections, so that a row can cut them. While Down is set, it closes new
+// These are the parts of the exam's balancer that no row scripts.
+
+// cuttableListener reports its connections, so that a row can cut them. While Down is set, it closes new
 // ones at once.
-type Listener struct {
+type cuttableListener struct {
 	net.Listener
 	Down     *atomic.Bool
 	OnAccept func(net.Conn)
@@ -26,7 +26,7 @@ type Listener struct {
 }
 
 // Accept implements net.Listener.
-func (l Listener) Accept() (net.Conn, error) {
+func (l cuttableListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
@@ -41,36 +41,36 @@ func (l Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Health answers every check with SERVING, as a proxy does that has another balancer.
-type Health struct {
+// servingHealth answers every check with SERVING, as a proxy does that has another balancer.
+type servingHealth struct {
 	healthpb.UnimplementedHealthServer
 	OnCheck func()
 }
 
 // Check calls OnCheck and answers.
-func (h Health) Check(context.Context, *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+func (h servingHealth) Check(context.Context, *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
 	h.OnCheck()
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
 }
 
-// Admin is the AdminService of a balancer with features.
-type Admin struct {
+// featureAdmin is the AdminService of a balancer with features.
+type featureAdmin struct {
 	pb.UnimplementedAdminServiceServer
 	Features []string
 }
 
 // GetServerInfo announces the features.
-func (a Admin) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
+func (a featureAdmin) GetServerInfo(context.Context, *pb.GetServerInfoRequest) (*pb.GetServerInfoResponse, error) {
 	return &pb.GetServerInfoResponse{Features: a.Features}, nil
 }
 
-// Signature has the headers that BlobStore demands.
-var Signature = map[string]string{"X-Signature": "signed"}
+// blobSignature has the headers that signedBlobServer demands.
+var blobSignature = map[string]string{"X-Signature": "signed"}
 
-// BlobStore returns a server that passes signed requests to serve.
-func BlobStore(serve http.HandlerFunc) *http.Server {
+// signedBlobServer returns a server that passes signed requests to serve.
+func signedBlobServer(serve http.HandlerFunc) *http.Server {
 	return &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Signature") != Signature["X-Signature"] {
+		if r.Header.Get("X-Signature") != blobSignature["X-Signature"] {
 			http.Error(w, "the signed headers are missing", http.StatusForbidden)
 			return
 		}
@@ -78,7 +78,7 @@ func BlobStore(serve http.HandlerFunc) *http.Server {
 	})}
 }
 
-// Authorization returns that header of a call.
-func Authorization(ctx context.Context) string {
+// authorizationOf returns that header of a call.
+func authorizationOf(ctx context.Context) string {
 	return strings.Join(metadata.ValueFromIncomingContext(ctx, "authorization"), ",")
 }

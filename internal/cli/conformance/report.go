@@ -1,5 +1,4 @@
-// Package report has the results of the exam for SDKs, and formats them.
-package report
+package conformance
 
 import (
 	"fmt"

@@ -137,6 +137,7 @@ build_releases() {
     git diff --exit-code --stat --no-renames --diff-filter=a "$release" -- internal/store/postgres/schema internal/border/outbox/schema internal/test/compat/testdata ||
       die "these migration steps or fixtures have changed since the release $release: restore them, and add new ones"
     [ -x "$released/$release/worker" ] || .ci/programs "$release" "$released/$release"
+    [ -x "$released/$release/outbox" ] || [ -z "$(git ls-tree "$release" cmd/outbox)" ] || .ci/programs "$release" "$released/$release" outbox
   done
   export REPARTO_TEST_RELEASES=$released
 }
@@ -150,7 +151,7 @@ need() {
 # install_peers installs the servers, proxies and tools that the Go tests talk to.
 install_peers() {
   debian netcat-openbsd curl haproxy nginx caddy prometheus pgbouncer postgresql rabbitmq-server systemd \
-    python3-{grpcio,protobuf,pika,psycopg,psycopg2} protobuf-compiler{,-grpc} libprotobuf-dev
+    python3-{grpcio,protobuf,pika,psycopg,psycopg2,asyncpg,sqlalchemy} protobuf-compiler{,-grpc} libprotobuf-dev
   go_program . github.com/fullstorydev/grpcurl/cmd/grpcurl
   go_program . github.com/grpc-ecosystem/grpc-health-probe
   go_program . github.com/bufbuild/buf/cmd/buf

@@ -27,18 +27,25 @@ const maxDependencies = 10_000
 // The error is that of the first task that was rejected, as from Enqueue. The tasks before it are
 // stored, and run.
 func (c *Client) Chain(ctx context.Context, tasks ...DurableTask) (id string, err error) {
+	if id, tasks, err = chain(tasks); err != nil {
+		return id, err
+	}
+	return id, c.enqueueGraph(ctx, tasks)
+}
+
+func chain(tasks []DurableTask) (id string, graph []DurableTask, err error) {
 	if len(tasks) == 0 {
-		return "", errGraph("", "the chain has no task; give at least one")
+		return "", nil, errGraph("", "the chain has no task; give at least one")
 	}
 	tasks = slices.Clone(tasks)
 	id = nameTasks(tasks)
 	for i := 1; i < len(tasks); i++ {
 		if !tasks[i].After.IsZero() {
-			return id, errGraph(id, fmt.Sprintf("task %d of the chain has an After; leave it out, or use EnqueueAll", i+1))
+			return id, nil, errGraph(id, fmt.Sprintf("task %d of the chain has an After; leave it out, or use EnqueueAll", i+1))
 		}
 		tasks[i].After = After{IDs: []string{tasks[i-1].ID}, Pipe: len(tasks[i].Payload) == 0}
 	}
-	return id, c.enqueueGraph(ctx, tasks)
+	return id, tasks, nil
 }
 
 // MapJoin enqueues a copy of each for every payload, at most 10,000, and then join, which waits
@@ -48,11 +55,19 @@ func (c *Client) Chain(ctx context.Context, tasks ...DurableTask) (id string, er
 // join.After may set Always and OmitResults, and IDs of further tasks, whose outcomes come last.
 // The copies are named after join: ID.1, ID.2 and so on. Repeats and errors are as for Chain.
 func (c *Client) MapJoin(ctx context.Context, each DurableTask, payloads [][]byte, join DurableTask) (id string, err error) {
+	id, tasks, err := mapJoin(each, payloads, join)
+	if err != nil {
+		return id, err
+	}
+	return id, c.enqueueGraph(ctx, tasks)
+}
+
+func mapJoin(each DurableTask, payloads [][]byte, join DurableTask) (id string, graph []DurableTask, err error) {
 	switch n := len(payloads) + len(join.After.IDs); {
 	case n > maxDependencies:
-		return join.ID, errGraph(join.ID, fmt.Sprintf("the join would wait for %d tasks, and at most %d are allowed; join groups of them, and then the groups", n, maxDependencies))
+		return join.ID, nil, errGraph(join.ID, fmt.Sprintf("the join would wait for %d tasks, and at most %d are allowed; join groups of them, and then the groups", n, maxDependencies))
 	case each.ID != "" || len(each.Payload) > 0:
-		return join.ID, errGraph(join.ID, "the task for each payload has an ID or a Payload of its own; leave them out")
+		return join.ID, nil, errGraph(join.ID, "the task for each payload has an ID or a Payload of its own; leave them out")
 	case n == 0:
 		join.After = After{}
 	}
@@ -68,7 +83,7 @@ func (c *Client) MapJoin(ctx context.Context, each DurableTask, payloads [][]byt
 		ids[i] = tasks[i].ID
 	}
 	tasks[len(payloads)].After.IDs = append(ids, join.After.IDs...)
-	return id, c.enqueueGraph(ctx, tasks)
+	return id, tasks, nil
 }
 
 // nameTasks gives each task an ID, and returns that of the last.

@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -21,7 +23,7 @@ const maxOutboxPayload = 3 << 20
 
 // Row is a task for OutboxSQL.
 type Row struct {
-	// ID is the task's ID. The balancer knows it a moment after the commit.
+	// ID is the task's ID. The balancer knows it a moment after the commit: see Client.WaitForArrival.
 	ID string
 
 	function, options string
@@ -65,4 +67,51 @@ func OutboxRow(ctx context.Context, t DurableTask) (Row, error) {
 	}
 	row.options = string(options)
 	return row, nil
+}
+
+// OutboxChain encodes the tasks of Client.Chain. Execute OutboxSQL for each row, in their order and
+// in one transaction. The last row has the ID to wait for.
+func OutboxChain(ctx context.Context, tasks ...DurableTask) ([]Row, error) {
+	_, tasks, err := chain(tasks)
+	if err != nil {
+		return nil, err
+	}
+	return outboxRows(ctx, tasks)
+}
+
+// OutboxMapJoin is like OutboxChain, for the tasks of Client.MapJoin.
+func OutboxMapJoin(ctx context.Context, each DurableTask, payloads [][]byte, join DurableTask) ([]Row, error) {
+	_, tasks, err := mapJoin(each, payloads, join)
+	if err != nil {
+		return nil, err
+	}
+	return outboxRows(ctx, tasks)
+}
+
+func outboxRows(ctx context.Context, tasks []DurableTask) (rows []Row, err error) {
+	rows = make([]Row, len(tasks))
+	for i, t := range tasks {
+		if rows[i], err = OutboxRow(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+// WaitForArrival is like Get, for a task that may still be on its way, such as one that was just
+// committed to the outbox. After it, all calls find the task. The error has the reason
+// TASK_NOT_FOUND if the task has not arrived within timeout; it may still do so later.
+func (c *Client) WaitForArrival(ctx context.Context, id string, timeout time.Duration) (TaskInfo, error) {
+	for began := time.Now(); ; {
+		info, err := c.Get(ctx, id)
+		waited := time.Since(began)
+		if e, ok := errors.AsType[*Error](err); !ok || e.Reason != string(reason.TaskNotFound) || waited >= timeout {
+			return info, err
+		}
+		select { // if ctx or the client has ended, Get reports that
+		case <-time.After(min(10*time.Millisecond+waited/4, time.Second, timeout-waited)):
+		case <-ctx.Done():
+		case <-c.life.Done():
+		}
+	}
 }

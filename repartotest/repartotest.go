@@ -37,8 +37,8 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// Balancer is a running balancer. Its methods may be called concurrently. But Client and
-// Work can end the test, so call them only from the test's own goroutine.
+// Balancer is a running balancer. Its methods may be called concurrently. But all except
+// Address can end the test, so call them only from the test's own goroutine.
 type Balancer struct {
 	t    TB
 	addr string

@@ -14,7 +14,7 @@ func TestTask_EveryField_ComesBack(t *testing.T) {
 		t.Error(line)
 	}
 	// Each run has its own ID and times, and the payload is part of the schedule.
-	if unset := testkit.UnsetFields(wire, "task_id", "after", "fresh_id", "run_at", "delay", "expire_time", "text", "payload_ref"); unset != nil {
+	if unset := testkit.UnsetFields(wire, "task_id", "after", "fresh_id", "age", "run_at", "delay", "expire_time", "text", "payload_ref"); unset != nil {
 		t.Errorf("a schedule's task can't have %v", unset)
 	}
 }

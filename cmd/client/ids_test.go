@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"reparto/internal/cli"
@@ -54,6 +55,15 @@ func TestWaitUnordered_FailedAndUnfinishedTasks_ExitWithFailure(t *testing.T) {
 	b.want(t, cli.OK, `later\n`, "enqueue", "--id", "later", "--delay", "1h", "sum", "1")
 	b.want(t, cli.Failed, `bad ERROR: invalid.*\n`, "wait", "--unordered", "bad")
 	b.want(t, cli.Failed, `later: the task is still SCHEDULED after 10ms; .*\n`, "wait", "--unordered", "--timeout", "10ms", "later")
+}
+
+func TestWait_Arrival_FindsATaskThatComesLater(t *testing.T) {
+	b := startBalancer(t, nil)
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() { b.want(t, cli.OK, `3\n`, "wait", "--arrival", "1m", "later") })
+	b.want(t, cli.Failed, `.*no such task.*`, "wait", "--arrival", "30ms", "later")
+	b.want(t, cli.OK, `later\n`, "enqueue", "--id", "later", "sum", "1,2")
 }
 
 func TestTaskCommands_DashBesideIDs_IsWrongUsage(t *testing.T) {

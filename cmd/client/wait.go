@@ -33,7 +33,7 @@ end, each after its id.
 ` + idsFromStdin
 
 func newWait() *cobra.Command {
-	var timeout time.Duration
+	var timeout, arrival time.Duration
 	var unordered bool
 	var file string
 	c := &caller{}
@@ -43,12 +43,16 @@ func newWait() *cobra.Command {
 	}
 	c.addFlags(cmd.Flags())
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "how long to wait for each, or with --unordered for all (default for ever)")
+	cmd.Flags().DurationVar(&arrival, "arrival", 0, "first wait this long for tasks that don't exist yet, such as those in an outbox")
 	cmd.Flags().BoolVar(&unordered, "unordered", false, "print outcomes as the tasks end, each after its id")
 	cmd.Flags().StringVarP(&file, "output-file", "o", "", "write the result of a single task to this `FILE`, unchanged and of any size; - is standard output")
 	cmd.ValidArgsFunction = complete(&c.balancer, taskIDsIn())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if timeout < 0 {
 			return cli.Usagef("--timeout is %v; give more than 0", timeout)
+		}
+		if arrival < 0 {
+			return cli.Usagef("--arrival is %v; give more than 0", arrival)
 		}
 		ids, err := taskIDs(cmd.Context(), args, cmd.InOrStdin())
 		if err != nil {
@@ -59,6 +63,7 @@ func newWait() *cobra.Command {
 		}
 		failed := false
 		err = c.with(cmd, func(ctx context.Context) error {
+			c.awaitArrival(ctx, ids, arrival)
 			defer inBackground(ctx, func(ctx context.Context) { c.hints().queued(ctx, hintAfter, ids) })()
 			if file != "" {
 				waiting, cancel := within(ctx, timeout)
@@ -82,6 +87,16 @@ func newWait() *cobra.Command {
 		return err
 	}
 	return cmd
+}
+
+// awaitArrival returns when all tasks exist, or after the timeout.
+func (c *caller) awaitArrival(ctx context.Context, ids []string, timeout time.Duration) {
+	end := time.Now().Add(timeout)
+	for _, id := range ids {
+		if left := time.Until(end); left > 0 {
+			_, _ = c.client.WaitForArrival(ctx, id, left) // the wait for its outcome reports any error
+		}
+	}
 }
 
 // waitFor waits for a task, prints its outcome, and reports whether the task succeeded. A

@@ -16,6 +16,7 @@ import (
 	"reparto/internal/cli/clitest"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
+	"reparto/repartotest"
 )
 
 var binaries = testkit.Binaries{Programs: []string{"balancer", "outbox"}}
@@ -61,8 +62,14 @@ type shop struct {
 }
 
 func newShop(t *testing.T) *shop {
-	s := &shop{t: t, url: servers.SharedPostgres(t).Database(t)}
+	s := emptyShop(t)
 	command(t, cli.OK, "installed", "install", s.url)
+	return s
+}
+
+// emptyShop returns a shop without an outbox.
+func emptyShop(t *testing.T) *shop {
+	s := &shop{t: t, url: servers.SharedPostgres(t).Database(t)}
 	s.db = s.connect()
 	return s
 }
@@ -75,6 +82,12 @@ func (s *shop) connect() *pgx.Conn {
 
 func (s *shop) startBalancer(args ...string) *shop {
 	_, s.address = testkit.StartBalancer(s.t, binaries.Path(s.t, "balancer"), args...)
+	return s.dial()
+}
+
+// inProcess starts a balancer that needs no flags.
+func (s *shop) inProcess() *shop {
+	s.address = repartotest.Start(s.t).Address()
 	return s.dial()
 }
 

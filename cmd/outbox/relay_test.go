@@ -71,7 +71,7 @@ func TestRelay_RefusedForGood_KeepsTheRowAndContinues(t *testing.T) {
 	s := newShop(t).startBalancer("--auth", authFile(t), "--max-payload", "64KiB", "--max-message", "1200KiB").dial(client.WithToken("secret"))
 	s.enqueue("f", `{"task_id":"taken"}`)
 	s.enqueue("g", `{"task_id":"taken"}`)
-	s.enqueue("f", `{"task_id":"typo","dealy\u001b":"1s"}`)
+	s.exec(`INSERT INTO reparto_outbox.task (id, function, payload, options) VALUES ('typo', 'f', '', '{"dealy\u001b":"1s"}')`) // as version 1 did
 	s.enqueue("secret", `{"task_id":"forbidden"}`)
 	s.exec(`SELECT reparto_outbox.enqueue('f', repeat('x', 2 << 20), '{"task_id":"huge"}')`)
 	s.enqueue("f", `{"task_id":"fine"}`)
@@ -170,4 +170,36 @@ func TestRelay_OneKeyAtItsLimit_OtherKeysContinue(t *testing.T) {
 	s.relay()
 	s.leaves(strings.TrimSpace(strings.Repeat("many ", 1100)))
 	s.task("quiet")
+}
+
+func TestRelay_LateRows_EndAsTheirTasksWouldHave(t *testing.T) {
+	s := newShop(t).inProcess()
+	for function, limits := range map[string]admin.FunctionLimits{"latest": {OnLimit: admin.KeepLatest}, "full": {KeyMaxRunning: 1, OnLimit: admin.Refuse}} {
+		must(0, admin.New(s.client).SetFunctionLimits(t.Context(), function, limits))(t)
+		s.enqueue(function, `{"task_id":"before-`+function+`","key":"k","ttl":"3h"}`)
+		s.enqueue(function, `{"task_id":"`+function+`","key":"k","expire_time":"2020-01-01"}`)
+	}
+	s.enqueue("f", `{"task_id":"ttl","ttl":"30m","on_finish":"notify"}`)
+	s.enqueue("f", `{"task_id":"delayed","ttl":"30m","delay":"50m"}`)
+	s.enqueue("f", `{"task_id":"never","delay":"1d","expire_time":"0001-01-01Z"}`)
+	s.enqueue("f", `{"task_id":"waiting","ttl":"30m","after":"delayed"}`)
+	s.enqueue("f", `{"task_id":"dependent","after":"ttl"}`)
+	s.enqueue("f", `{"task_id":"always","after":{"ids":["ttl"],"always":true}}`)
+	s.exec("UPDATE reparto_outbox.task SET created_at = created_at - interval '1 hour'")
+	s.relay()
+	s.leaves("")
+	for state, ids := range map[client.State]string{
+		client.Expired: "latest full ttl never waiting", client.Cancelled: "dependent", client.Queued: "before-latest before-full delayed always",
+	} {
+		for id := range strings.FieldsSeq(ids) {
+			testkit.Eventually(t, fmt.Sprint(id, " is ", state), func() bool { return s.task(id).State == state })
+		}
+	}
+	s.task(s.task("ttl").CallbackID)
+	must(s.client.RetryTask(t.Context(), "ttl"))(t)
+	for id, want := range map[string]time.Duration{"delayed": 20 * time.Minute, "ttl": 30 * time.Minute} {
+		if left := time.Until(s.task(id).ExpireAt); left.Round(10*time.Minute) != want {
+			t.Errorf("%s expires in %v, want %v", id, left, want)
+		}
+	}
 }

@@ -3,17 +3,23 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"reparto/client"
+	"reparto/internal/cli"
 	"reparto/internal/test/testkit"
+	"reparto/repartotest"
+	"reparto/worker"
 )
 
 func TestOutboxRow_Pgx_CarriesEveryFieldAndTheTrace(t *testing.T) {
@@ -41,40 +47,82 @@ func TestOutboxRow_Pgx_CarriesEveryFieldAndTheTrace(t *testing.T) {
 	}
 }
 
-// TestGuide_Programs_EnqueueWithTheirDrivers runs the guide's programs for Python and TypeScript.
-func TestGuide_Programs_EnqueueWithTheirDrivers(t *testing.T) {
+func TestDrivers_StatementsOfTheGuide_InstallAndEnqueue(t *testing.T) {
 	testkit.Long(t)
-	guide := string(must(os.ReadFile("../../docs/guides/outbox.md"))(t))
+	read := func(name string) string { return string(must(os.ReadFile(name))(t)) }
+	python, node := read("testdata/drivers.py"), read("testdata/drivers.mjs")
+	statements := regexp.MustCompile("(?m)^\\| \\S+ \\| `(.*row\\..*)` \\|$").FindAllStringSubmatch(read("../../docs/guides/outbox.md"), -1)
+	if len(statements) == 0 || slices.ContainsFunc(statements, func(s []string) bool { return !strings.Contains(python+node, s[1]) }) {
+		t.Errorf("the programs lack one of the guide's statements: %q", statements)
+	}
 	for _, p := range []struct {
-		name, language, need, dir, probe string
-		interpreter                      []string
-		changes                          *strings.Replacer
+		sdk, need, probe, program, ids string
+		interpreter                    []string
 	}{
-		{"psycopg", "python", "psycopg", "python", "import grpc, psycopg", []string{"/usr/bin/python3", "-c"}, strings.NewReplacer()},
-		{"psycopg2", "python", "psycopg", "python", "import grpc, psycopg2", []string{"/usr/bin/python3", "-c"}, strings.NewReplacer("psycopg", "psycopg2")},
-		{"node-postgres", "ts", "node", "typescript", `import "pg"; import "@reparto/sdk"`, []string{"node", "--input-type=module", "-e"}, strings.NewReplacer()},
+		{"python", "psycopg", "import grpc, psycopg, psycopg2, asyncpg, sqlalchemy", python, "SQLAlchemy psycopg psycopg2 asyncpg codec", []string{"/usr/bin/python3", "-c"}},
+		{"typescript", "node", `import "knex"; import "@reparto/sdk"`, node, "Knex postgres.js node-postgres", []string{"node", "--input-type=module", "-e"}},
 	} {
-		t.Run(p.name, func(t *testing.T) {
-			interpret := func(program string) error {
-				cmd := exec.CommandContext(t.Context(), p.interpreter[0], append(p.interpreter[1:], program)...)
-				cmd.Dir = "../../sdk/" + p.dir
-				if out, err := cmd.CombinedOutput(); err != nil {
-					return fmt.Errorf("%w: %s", err, out)
+		t.Run(p.sdk, func(t *testing.T) {
+			interpret := func(args ...string) (string, error) {
+				var problems strings.Builder
+				cmd := exec.CommandContext(t.Context(), p.interpreter[0], slices.Concat(p.interpreter[1:], args)...)
+				cmd.Dir, cmd.Stderr = "../../sdk/"+p.sdk, &problems
+				out, err := cmd.Output()
+				if err != nil {
+					err = fmt.Errorf("%w: %s", err, &problems)
 				}
-				return nil
+				return string(out), err
 			}
-			if err := interpret(p.probe); err != nil {
+			if _, err := interpret(p.probe); err != nil {
 				testkit.Missing(t, p.need, err)
 			}
-			s := newShop(t).startBalancer()
-			s.exec("CREATE TABLE orders (id int)")
+			s := emptyShop(t).inProcess()
+			if got := must(interpret(p.program, s.url, command(t, cli.OK, "", "sql")))(t); got != p.ids {
+				t.Errorf("the fake has the tasks %q, want %q", got, p.ids)
+			}
 			s.relay()
-			program := regexp.MustCompile("(?s)```" + p.language + "\n(.*?)```").FindStringSubmatch(guide)[1]
-			must(0, interpret(strings.ReplaceAll(p.changes.Replace(program), "postgres:///shop", s.url)))(t)
 			s.leaves("")
-			if got := s.task("receipt-7"); strings.ReplaceAll(string(got.Payload), " ", "") != `{"order":7}` || got.Key != "acme" {
-				t.Errorf("%+v", got)
+			for id := range strings.FieldsSeq(p.ids) {
+				if got := s.task(id); string(got.Payload) != "\x00\xff" || got.Key != "café" {
+					t.Errorf("%+v", got)
+				}
 			}
 		})
+	}
+}
+
+func TestOutboxGraphs_ByEachRelay_Run(t *testing.T) {
+	s, b, ctx := newShop(t), repartotest.Start(t), t.Context()
+	s.address, s.client = b.Address(), b.Client()
+	b.Work(worker.Handlers{"f": func(_ context.Context, task worker.Task) ([]byte, error) {
+		return fmt.Appendf(nil, "%s+%d", task.Payload, len(task.Inputs)), nil
+	}}, worker.Options{})
+	commit := func(rows []client.Row) {
+		for _, row := range rows {
+			s.exec(client.OutboxSQL, row.Args()...)
+		}
+	}
+	for i, relay := range []func([]client.Row){
+		func(rows []client.Row) { b.Relay(ctx, rows...) },
+		func(rows []client.Row) {
+			commit(rows)
+			b.RelayQuery(ctx, must(s.db.Query(ctx, repartotest.TakeOutboxSQL))(t))
+		},
+		func(rows []client.Row) { commit(rows); s.relay() },
+	} {
+		f := client.DurableTask{Function: "f"}
+		chain := must(client.OutboxChain(ctx, client.DurableTask{Function: "f", Payload: []byte("a")}, f))(t)
+		join := must(client.OutboxMapJoin(ctx, f, [][]byte{{1}, {2}}, f))(t)
+		if _, err := s.client.WaitForArrival(ctx, join[2].ID, time.Millisecond); err == nil || !strings.Contains(err.Error(), "outbox") {
+			t.Errorf("before the commit: %v", err)
+		}
+		relay(slices.Concat(chain, join))
+		for id, want := range map[string]string{chain[1].ID: "a+0+0", join[2].ID: "+2"} {
+			must(s.client.WaitForArrival(ctx, id, time.Minute))(t)
+			if got := must(s.client.Wait(ctx, id))(t); string(got.Result) != want {
+				t.Errorf("relay %d: the result is %q, want %q", i, got.Result, want)
+			}
+		}
+		s.leaves("")
 	}
 }

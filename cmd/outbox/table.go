@@ -87,12 +87,21 @@ func (d *database) command(use, short string, run func(*cobra.Command) error) *c
 
 func newInstall() *cobra.Command {
 	d := &database{}
-	return d.command("install", "Create the schema reparto_outbox, unless the database has it", func(c *cobra.Command) error {
+	return d.command("install", "Create the schema reparto_outbox, or upgrade it", func(c *cobra.Command) error {
 		return d.with(c.Context(), func(conn *pgx.Conn) error {
-			created, err := outbox.Install(c.Context(), conn)
-			if err == nil {
-				_, err = fmt.Fprintln(c.OutOrStdout(), map[bool]string{true: "installed the outbox", false: "the database has the outbox already"}[created])
+			found, err := outbox.Install(c.Context(), conn)
+			done := "the database has the outbox already"
+			switch {
+			case errors.Is(err, outbox.ErrNotOwner): // a relay's start script may run install
+				c.PrintErrln("warning:", err)
+			case err != nil:
+				return err
+			case found == 0:
+				done = "installed the outbox"
+			case found < outbox.SchemaVersion:
+				done = fmt.Sprintf("upgraded the outbox from version %d to %d", found, outbox.SchemaVersion)
 			}
+			_, err = fmt.Fprintln(c.OutOrStdout(), done)
 			return err
 		})
 	})

@@ -11,7 +11,9 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
+	"google.golang.org/protobuf/encoding/protojson"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/cli"
 	"reparto/internal/test/testkit/servers"
 )
@@ -20,15 +22,19 @@ func TestEnqueue_InvalidInput_FailsTheStatement(t *testing.T) {
 	s := newShop(t)
 	calls := map[string]string{
 		`'a b', ''`: "function", `'_f', ''`: "function", `NULL, ''`: "function", `repeat('f', 129), ''`: "function", `E'f\n', ''`: "function",
-		`'f', NULL`: "payload", `'f', repeat('x', (3 << 20) + 1)`: "3 MiB", `'f', '', '[]'`: "an object",
+		`'f', NULL`: "payload", `'f', repeat('x', (3 << 20) + 1)`: "3 MiB", `'f', '', '[]'`: "an object", `'f', 'x', '{"after":{"ids":"a","pipe":true}}'`: "not both",
 	}
 	for options, want := range map[string]string{
-		`"task_id":"a b"`: "task_id", `"taskId":7`: "taskId", `"task_id":"a@finish-1"`: "replace the @", `"task_id":"a@2027-01-31T18:00:00Z"`: "replace the @",
-		`"priority":6`: "1 (urgent)", `"max_attempts":101`: "1 to 100", `"delay":"1h"`: `"90s"`, `"delay":60`: `"90s"`, `"retention":"-1s"`: "retention",
-		`"run_at":"tomorrow"`: "its zone", `"run_at":"2027-02-30T00:00:00Z"`: "out of range", `"run_at":"2027-01-31T18:00:00Z","delay":"1s"`: "not both",
-		`"expire_time":"2027-01-31T18:00:00Z","timeToLive":"1s"`: "not both", `"key":"a\tb"`: "control", `"metadata":{"a":1}`: "strings", `"metadata":[]`: "strings",
-		`"fresh_id":true`: "left out", `"payload":"eA=="`: "left out", `"backoff":{"initial":"1m"}`: "backoff", `"backoff":{"jitter":2}`: "backoff",
-		`"on_finish":{}`: "notify", `"after":["a"]`: "task_ids", `"after":{"task_ids":[]}`: "1 to 10,000", `"after":{"task_ids":["a","a"]}`: "distinct",
+		`"task_id":"a b"`: "task_id", `"taskId":[7]`: "task_id", `"task_id":"a@finish-1"`: "replace the @", `"task_id":"a@2027-01-31T18:00:00Z"`: "replace the @",
+		`"priority":6`: "1 (urgent)", `"max_attempts":101`: "1 to 100", `"delay":"1M"`: `"90s"`, `"delay":60`: `"90s"`, `"retention":"-1s"`: "retention",
+		`"run_at":"tomorrow"`: "a date", `"run_at":"2027-02-30T00:00:00Z"`: "out of range", `"run_at":"2027-01-31T18:00:00Z","delay":"1s"`: "not both",
+		`"expire_time":"2027-01-31T18:00:00Z","timeToLive":"1s"`: "not both", `"key":"a\tb"`: "control", `"metadata":{"a":{}}`: "strings", `"metadata":[]`: "strings",
+		`"fresh_id":true`: "left out", `"payload":"eA=="`: "left out", `"backoff":{"initial":"2d"}`: "backoff", `"backoff":{"jitter":2}`: "backoff",
+		`"on_finish":{}`: "notify", `"after":{}`: "task_ids", `"after":{"task_ids":[]}`: "1 to 10,000", `"after":{"task_ids":["a","a"]}`: "distinct",
+		`"dealy":"1s"`: "delay, expire_time", `"backoff":{"inital":"1s"}`: "backoff.inital", `"after":{"ids":"a","allways":true}`: "after.allways",
+		`"on_finish":{"function":"f","meta":{}}`: "on_finish.meta", `"on_finish":{"function":"f","metadata":{"finished-a":1}}`: "finished-",
+		`"task_id":"a","taskId":"b"`: "only once", `"id":"a","after":"a"`: "itself", `"after":{"ids":["a","b"],"pipe":true}`: "one ID", `"after":[null]`: "distinct",
+		`"delay":"soon"`: "interval", `"delay":"infinity"`: "interval", `"retention":"1ms"`: "at least 1s", `"key":"\u0085"`: "control", `"key":{}`: "a text",
 	} {
 		calls[`'f', '', '{`+options+`}'`] = want
 	}
@@ -39,6 +45,30 @@ func TestEnqueue_InvalidInput_FailsTheStatement(t *testing.T) {
 		}
 	}
 	s.leaves("")
+}
+
+func TestEnqueue_OrdinaryValues_AreStoredAsEveryRelayReadsThem(t *testing.T) {
+	s := newShop(t)
+	for _, style := range []string{"postgres", "postgres_verbose", "sql_standard", "iso_8601"} {
+		s.exec("SET TimeZone = 'Europe/Madrid'; SET DateStyle = German; SET IntervalStyle = " + style)
+		for given, want := range map[string]string{
+			`'key', 42, 'ID', 77, 'priority', 2.0, 'delay', NULL`:                        `{"key":"42","task_id":"77","priority":2}`,
+			`'delay', interval '5 min', 'ttl', interval '1 day 2 hours 0.5 s'`:           `{"delay":"300s","time_to_live":"93600.5s"}`,
+			`'delay', interval '-1 hour', 'retention', interval '0'`:                     `{"delay":"0s","retention":"0s"}`,
+			`'retention', '7d', 'failed-retention', '2w1d', 'attemptTimeout', '1h30m'`:   `{"retention":"604800s","failed_retention":"1296000s","attempt_timeout":"5400s"}`,
+			`'backoff', '{"initial":"250ms","maximum":"1.5h","multiplier":"2"}'::json`:   `{"backoff":{"initial":"0.25s","maximum":"5400s","multiplier":2}}`,
+			`'run_at', date '2027-02-01', 'expire_at', timestamptz '2027-02-03 04:05Z'`:  `{"run_at":"2027-01-31T23:00:00Z","expire_time":"2027-02-03T04:05:00Z"}`,
+			`'run_at', '2027-02-01T00:00:00.123456789Z', 'ttl', '1.000000001s'`:          `{"run_at":"2027-02-01T00:00:00.123456789Z","time_to_live":"1.000000001s"}`,
+			`'metadata', '{"order":12345678901234567890,"paid":true,"note":null}'::json`: `{"metadata":{"order":"12345678901234567890","paid":"true"}}`,
+			`'after', ARRAY[2, 1], 'on_finish', 'notify', 'metadata', '{}'::json`:        `{"after":{"task_ids":["2","1"]},"on_finish":{"function":"notify"},"metadata":{}}`,
+		} {
+			s.exec("SELECT reparto_outbox.enqueue('f', '', jsonb_build_object(" + given + "))")
+			got := s.text("DELETE FROM reparto_outbox.task RETURNING options::text")
+			if err := protojson.Unmarshal([]byte(got), &pb.EnqueueTask{}); err != nil || got != s.text("SELECT '"+want+"'::jsonb::text") {
+				t.Errorf("%s, in the style %s: %s, %v; want %s", given, style, got, err, want)
+			}
+		}
+	}
 }
 
 func TestEnqueue_NoID_ReturnsAUUIDv7OfNow(t *testing.T) {

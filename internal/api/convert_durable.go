@@ -19,6 +19,7 @@ const (
 	minBackoff           = time.Millisecond
 	maxBackoff           = 24 * time.Hour
 	maxBackoffMultiplier = 100
+	maxAge               = 50 * 365 * 24 * time.Hour // keeps each deadline after 1970
 )
 
 // wallClock removes the monotonic reading of t: stored times are compared after a
@@ -67,14 +68,10 @@ func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
 		return err
 	}
 	d.Delayed = f.RunAt == nil && !d.RunAt.IsZero()
-	start := in.now
-	if !d.RunAt.IsZero() {
-		start = d.RunAt
-	}
-	if d.TTL, err = in.timeToLive(f, start); err != nil {
+	if t.Deadline, d.TTL, err = in.deadline(f, d.RunAt); err != nil {
 		return err
 	}
-	t.Deadline, d.FixedDeadline = start.Add(d.TTL), f.ExpireTime != nil
+	d.FixedDeadline = f.ExpireTime != nil
 	if d.Backoff, err = backoffFromWire(f.GetBackoff()); err != nil {
 		return err
 	}
@@ -121,6 +118,31 @@ func (in *enqueuing) runAt(f *pb.EnqueueTask) (time.Time, error) {
 	return at, nil
 }
 
+// deadline returns when the task expires, and the time to live that a retry gets. Only the deadline
+// of a task with an age may have passed.
+func (in *enqueuing) deadline(f *pb.EnqueueTask, runAt time.Time) (time.Time, time.Duration, error) {
+	late, err := span("age", f.GetAge(), 0, maxAge, 0)
+	if err != nil {
+		return time.Time{}, 0, err
+	}
+	start := in.now
+	if !runAt.IsZero() {
+		start, late = runAt, 0
+	} else if f.RunAt != nil {
+		late = min(late, in.now.Sub(f.RunAt.AsTime()))
+	}
+	left, err := in.timeToLive(f, start)
+	switch {
+	case err != nil:
+		return time.Time{}, 0, err
+	case f.GetTimeToLive().AsDuration() > 0:
+		return start.Add(left - late), left, nil
+	case left <= 0:
+		return start.Add(max(left, -maxAge)), in.limits.DefaultTTL, nil
+	}
+	return start.Add(left), left, nil
+}
+
 // timeToLive returns the time from start, when the task may first run, to its deadline.
 func (in *enqueuing) timeToLive(f *pb.EnqueueTask, start time.Time) (time.Duration, error) {
 	if f.ExpireTime == nil {
@@ -135,7 +157,7 @@ func (in *enqueuing) timeToLive(f *pb.EnqueueTask, start time.Time) (time.Durati
 	end := f.ExpireTime.AsTime()
 	ttl := end.Sub(start) // Sub saturates instead of overflowing
 	switch {
-	case ttl <= 0:
+	case ttl <= 0 && f.Age == nil:
 		return 0, Invalid("expire_time", fmt.Sprintf("is %s; give a time after %s, when the task may first run", clock(end), clock(start)))
 	case ttl > in.limits.MaxTTL:
 		return 0, Invalid("expire_time", fmt.Sprintf("is %s; give at most %v after %s, when the task may first run", clock(end), in.limits.MaxTTL, clock(start)))

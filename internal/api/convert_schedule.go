@@ -101,7 +101,7 @@ func template(t *pb.EnqueueTask) ([]byte, error) {
 		return nil, Invalid("schedule.task", "is missing; give at least its function")
 	}
 	m := t.ProtoReflect()
-	for _, name := range []protoreflect.Name{"task_id", "fresh_id", "run_at", "delay", "expire_time", "payload_ref"} {
+	for _, name := range []protoreflect.Name{"task_id", "fresh_id", "run_at", "delay", "expire_time", "payload_ref", "age"} {
 		if m.Has(m.Descriptor().Fields().ByName(name)) {
 			return nil, Invalid("schedule.task", fmt.Sprintf("has %s, which can't be the same for each run; leave it out", name))
 		}

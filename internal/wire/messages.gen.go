@@ -1064,6 +1064,9 @@ func (w *writer) hintOfEnqueueTask(m *pb.EnqueueTask) int {
 	if m.After != nil {
 		n += 4 + w.hintOfAfter(m.After)
 	}
+	if m.Age != nil {
+		n += flatHint
+	}
 	return n
 }
 
@@ -1134,6 +1137,9 @@ func (w *writer) writeEnqueueTask(m *pb.EnqueueTask) {
 		w.writeAfter(m.After)
 		w.close(at, hint)
 	}
+	if m.Age != nil {
+		w.flat(18, m.Age)
+	}
 }
 
 func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
@@ -1181,6 +1187,8 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 			d.readCallback(orNew(&m.OnFinish), v)
 		case 41<<3 | bytes:
 			d.readAfter(orNew(&m.After), v)
+		case 18<<3 | bytes:
+			d.flat(orNew(&m.Age), v)
 		default:
 			d.useLibrary = true
 			return

@@ -2973,6 +2973,7 @@ type GetServerInfoResponse struct {
 	// send an option whose feature is missing here: the SDKs fail with FEATURE_MISSING.
 	//
 	//	after           EnqueueTask.after, TaskFilter.waiting
+	//	age             EnqueueTask.age
 	//	blobs           payload_ref
 	//	callbacks       on_finish
 	//	cluster-counts  `cluster` of GetServerInfo and ListFunctions

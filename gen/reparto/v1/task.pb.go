@@ -1481,7 +1481,11 @@ type EnqueueTask struct {
 	OnFinish *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
 	// The tasks that must finish first. It is part of the content too. Needs the feature
 	// `after`. A schedule's task can't have it.
-	After         *After `protobuf:"bytes,41,opt,name=after,proto3" json:"after,omitempty"`
+	After *After `protobuf:"bytes,41,opt,name=after,proto3" json:"after,omitempty"`
+	// For relays, such as that of the outbox: how long ago the task was made. `time_to_live` then
+	// counts from that time, or from a later start. A task whose deadline has passed is stored as
+	// EXPIRED, not refused. Needs the feature `age`. A schedule's task can't have it.
+	Age           *durationpb.Duration `protobuf:"bytes,18,opt,name=age,proto3" json:"age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1661,6 +1665,13 @@ func (x *EnqueueTask) GetOnFinish() *Callback {
 func (x *EnqueueTask) GetAfter() *After {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *EnqueueTask) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
 	}
 	return nil
 }
@@ -5205,7 +5216,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
 	"\x0eEnqueueRequest\x12-\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\x12\x16\n" +
-	"\x06shared\x18\x02 \x01(\bR\x06shared\"\xbc\a\n" +
+	"\x06shared\x18\x02 \x01(\bR\x06shared\"\xe9\a\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -5230,7 +5241,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"payloadRef\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
 	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12'\n" +
-	"\x05after\x18) \x01(\v2\x11.reparto.v1.AfterR\x05after\x1a;\n" +
+	"\x05after\x18) \x01(\v2\x11.reparto.v1.AfterR\x05after\x12+\n" +
+	"\x03age\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\x03age\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -5698,119 +5710,120 @@ var file_reparto_v1_task_proto_depIdxs = []int32{
 	69,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
 	20,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
 	16,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	0,   // 26: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	70,  // 27: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
-	7,   // 28: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
-	0,   // 29: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
-	7,   // 30: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	66,  // 31: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	69,  // 32: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	69,  // 33: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	25,  // 34: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	15,  // 35: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	25,  // 36: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	13,  // 37: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
-	0,   // 38: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	71,  // 39: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
-	0,   // 40: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	71,  // 41: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	71,  // 42: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	71,  // 43: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	71,  // 44: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	71,  // 45: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	27,  // 46: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	67,  // 47: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	7,   // 48: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	72,  // 49: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	72,  // 50: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	20,  // 51: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	18,  // 52: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	57,  // 53: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
-	16,  // 54: reparto.v1.Task.after:type_name -> reparto.v1.After
-	19,  // 55: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
-	1,   // 56: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	71,  // 57: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	71,  // 58: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	7,   // 59: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	2,   // 60: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	26,  // 61: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	69,  // 62: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	2,   // 63: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	26,  // 64: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 65: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	33,  // 66: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	3,   // 67: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 68: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	71,  // 69: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	71,  // 70: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	68,  // 71: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	26,  // 72: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	26,  // 73: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	26,  // 74: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	39,  // 75: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	33,  // 76: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 77: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 78: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	33,  // 79: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 80: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	50,  // 81: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	71,  // 82: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 83: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	71,  // 84: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	69,  // 85: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	69,  // 86: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	71,  // 87: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	18,  // 88: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	19,  // 89: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	15,  // 90: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	69,  // 91: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	26,  // 92: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	26,  // 93: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	57,  // 94: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	4,   // 95: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	58,  // 96: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	26,  // 97: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	5,   // 98: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	8,   // 99: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	14,  // 100: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	23,  // 101: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	28,  // 102: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	30,  // 103: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	32,  // 104: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	35,  // 105: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	37,  // 106: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	40,  // 107: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	42,  // 108: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	44,  // 109: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	46,  // 110: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	48,  // 111: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	51,  // 112: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	53,  // 113: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	55,  // 114: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	59,  // 115: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	6,   // 116: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	10,  // 117: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	22,  // 118: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	24,  // 119: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	29,  // 120: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	31,  // 121: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	34,  // 122: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	36,  // 123: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	38,  // 124: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	41,  // 125: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	43,  // 126: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	45,  // 127: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	47,  // 128: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	49,  // 129: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	52,  // 130: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	54,  // 131: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	56,  // 132: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	60,  // 133: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	116, // [116:134] is the sub-list for method output_type
-	98,  // [98:116] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	69,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
+	70,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	7,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
+	7,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	66,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	69,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	69,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	25,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	15,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	25,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	13,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
+	71,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
+	71,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	71,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	71,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	71,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	71,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	27,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	67,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	7,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	72,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	72,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	20,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	18,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	57,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	16,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
+	19,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	1,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
+	71,  // 58: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	71,  // 59: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	7,   // 60: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	2,   // 61: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	26,  // 62: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	69,  // 63: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	2,   // 64: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	26,  // 65: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 66: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	33,  // 67: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	3,   // 68: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 69: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	71,  // 70: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	71,  // 71: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	68,  // 72: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	26,  // 73: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	26,  // 74: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	26,  // 75: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	39,  // 76: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	33,  // 77: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 78: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	39,  // 79: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	33,  // 80: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	33,  // 81: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	50,  // 82: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	71,  // 83: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 84: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	71,  // 85: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	69,  // 86: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	69,  // 87: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	71,  // 88: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	18,  // 89: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	19,  // 90: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	15,  // 91: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	69,  // 92: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	26,  // 93: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	26,  // 94: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	57,  // 95: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	4,   // 96: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	58,  // 97: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	26,  // 98: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	5,   // 99: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	8,   // 100: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	14,  // 101: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	23,  // 102: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	28,  // 103: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	30,  // 104: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	32,  // 105: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	35,  // 106: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	37,  // 107: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	40,  // 108: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	42,  // 109: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	44,  // 110: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	46,  // 111: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	48,  // 112: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	51,  // 113: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	53,  // 114: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	55,  // 115: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	59,  // 116: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	6,   // 117: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	10,  // 118: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	22,  // 119: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	24,  // 120: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	29,  // 121: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	31,  // 122: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	34,  // 123: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	36,  // 124: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	38,  // 125: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	41,  // 126: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	43,  // 127: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	45,  // 128: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	47,  // 129: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	49,  // 130: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	52,  // 131: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	54,  // 132: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	56,  // 133: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	60,  // 134: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	117, // [117:135] is the sub-list for method output_type
+	99,  // [99:117] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }

@@ -36,7 +36,7 @@ func taskWithAllHeaders(t *testing.T, use taskheader.Use) *taskheader.Task {
 
 func TestTaskOf_AllHeaders_SetEveryField(t *testing.T) {
 	body := []string{"payload", "text", "payload_ref"}
-	if unset := testkit.UnsetFields(&taskWithAllHeaders(t, taskheader.Durable).EnqueueTask, append(body, "fresh_id")...); unset != nil {
+	if unset := testkit.UnsetFields(&taskWithAllHeaders(t, taskheader.Durable).EnqueueTask, append(body, "fresh_id", "age")...); unset != nil {
 		t.Errorf("no header sets %v of a durable task", unset)
 	}
 	if unset := testkit.UnsetFields(taskWithAllHeaders(t, taskheader.Submitted).Submit(), append(body, "fail_fast", "download_result", "linger")...); unset != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
@@ -26,6 +27,7 @@ type row struct {
 	Payload   []byte
 	Options   []byte
 	CreatedAt time.Time
+	Age       time.Duration // by the database's clock
 	Key       string
 }
 
@@ -33,7 +35,7 @@ type row struct {
 // need not wait for the disk: if it is lost, rows are only sent again.
 const begin = `SELECT pg_try_advisory_xact_lock(` + lockKey + `),
 	EXISTS (SELECT FROM reparto_outbox.task WHERE refusal IS NOT NULL ORDER BY seq OFFSET 1000),
-	set_config('idle_in_transaction_session_timeout', '15s', true), set_config('synchronous_commit', 'off', true)`
+	set_config('synchronous_commit', 'off', true)`
 
 // There is no cursor: sequence numbers are not in the order of commits.
 const (
@@ -48,7 +50,7 @@ const (
 			SELECT * FROM reparto_outbox.task WHERE refusal IS NULL AND function >= name AND function <= name
 				AND function || ' ' || ` + keyOfRow + ` <> ALL($4) ORDER BY function, seq LIMIT $1) t
 		WHERE name <> ALL($3) ORDER BY seq LIMIT $1`
-	withinBytes = `SELECT seq, id, function, payload, options::text, created_at, ` + keyOfRow + ` FROM (
+	withinBytes = `SELECT seq, id, function, payload, options::text, created_at, clock_timestamp() - created_at, ` + keyOfRow + ` FROM (
 			SELECT *, row_number() OVER w AS number, sum(octet_length(payload) + octet_length(options::text)) OVER w AS bytes
 			FROM (%s) first WINDOW w AS (ORDER BY seq ROWS UNBOUNDED PRECEDING)) counted
 		WHERE number = 1 OR bytes <= $2 ORDER BY seq`
@@ -57,7 +59,7 @@ const (
 // read returns the next rows, without those that are held; none if another relay has the lock.
 func read(ctx context.Context, tx pgx.Tx, limit int, held holds) ([]row, error) {
 	var locked, manyRefused bool
-	if err := tx.QueryRow(ctx, begin).Scan(&locked, &manyRefused, nil, nil); err != nil || !locked {
+	if err := tx.QueryRow(ctx, begin).Scan(&locked, &manyRefused, nil); err != nil || !locked {
 		return nil, err
 	}
 	query, args := firstRows, []any{limit, maxBytes}
@@ -77,6 +79,9 @@ func (r *row) task() (*pb.EnqueueTask, error) {
 	t.TaskId, t.Function, t.Payload, t.FreshId = r.ID, r.Function, r.Payload, false
 	if delay := t.GetDelay().AsDuration(); delay > 0 && t.GetRunAt() == nil {
 		t.RunAt, t.Delay = timestamppb.New(r.CreatedAt.Add(delay)), nil
+	}
+	if t.ExpireTime != nil || t.TimeToLive != nil {
+		t.Age = durationpb.New(max(r.Age, 0))
 	}
 	return t, nil
 }

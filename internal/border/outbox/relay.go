@@ -110,11 +110,10 @@ func (r *Relay) try(ctx context.Context) (busy bool, err error) {
 		err = CheckVersion(ctx, r.conn)
 	}
 	if err == nil {
-		// Each statement must see what the relay before has deleted, whatever the database's default.
-		err = pgx.BeginTxFunc(ctx, r.conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) (err error) {
-			busy, err = r.round(ctx, tx)
-			return err
-		})
+		busy, err = transact(ctx, r.conn, func(tx pgx.Tx) (bool, error) { return r.round(ctx, tx) })
+	}
+	if hasCode(err, invalidBytes, untranslatable) {
+		err = errors.Join(err, refuseUnreadable(ctx, r.conn))
 	}
 	if _, byBalancer := errors.AsType[*client.Error](err); err != nil && !byBalancer {
 		r.disconnect(ctx)

@@ -136,7 +136,7 @@ func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *
 }
 
 func (r *Relay) refuse(v *verdicts, row *row, why string) {
-	why = fmt.Sprintf("%.*s", maxRefusal, strings.ReplaceAll(strings.ToValidUTF8(why, "\uFFFD"), "\x00", "\uFFFD"))
+	why = fmt.Sprintf("%.*s", maxRefusal, storable(r.conn, why))
 	v.refused, v.refusals = append(v.refused, row.Seq), append(v.refusals, why)
 	r.o.Log.Error("a row is refused for good; see outbox status", "task_id", row.ID, "function", row.Function)
 }

@@ -2,52 +2,10 @@ package outbox
 
 import (
 	"context"
-	_ "embed"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 )
-
-// SQL creates the schema reparto_outbox. A later version is a further file, which follows this one.
-//
-//go:embed schema/1.sql
-var SQL string
-
-// version is what reparto_outbox.version() returns after SQL.
-const version = 1
-
-// lockKey is that of the advisory lock which a relay holds during a round. It spells "rprt", "obox".
-const lockKey = "1919971956, 1868722040"
-
-// ErrNotInstalled means that the database has no outbox.
-var ErrNotInstalled = errors.New(`the database has no outbox: run "outbox install", or the output of "outbox sql"`)
-
-// Install creates the outbox unless the database has it, and reports whether it did.
-func Install(ctx context.Context, conn *pgx.Conn) (created bool, err error) {
-	if err := CheckVersion(ctx, conn); !errors.Is(err, ErrNotInstalled) {
-		return false, err
-	}
-	// Without arguments, all statements are one transaction. The lock is against a second Install.
-	_, err = conn.Exec(ctx, "SELECT pg_advisory_xact_lock("+lockKey+");\n"+SQL, pgx.QueryExecModeSimpleProtocol)
-	return err == nil, err
-}
-
-// CheckVersion returns an error unless the database has an outbox that this package can use.
-func CheckVersion(ctx context.Context, conn *pgx.Conn) error {
-	var installed int
-	err := conn.QueryRow(ctx, "SELECT reparto_outbox.version()").Scan(&installed)
-	const noSchema, noFunction = "3F000", "42883"
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && (e.Code == noSchema || e.Code == noFunction) {
-		return ErrNotInstalled
-	}
-	if err == nil && installed != version {
-		return fmt.Errorf("the outbox has version %d, and this program knows %d: use a newer one", installed, version)
-	}
-	return err
-}
 
 // Status describes the committed rows.
 type Status struct {
@@ -59,13 +17,13 @@ type Status struct {
 }
 
 // ReadStatus counts the rows.
-func ReadStatus(ctx context.Context, conn *pgx.Conn) (s Status, err error) {
-	var seconds float64
-	err = conn.QueryRow(ctx, `SELECT count(*) FILTER (WHERE refusal IS NULL), count(refusal),
-		coalesce(extract(epoch FROM clock_timestamp() - min(created_at) FILTER (WHERE refusal IS NULL)), 0)::float8
-		FROM reparto_outbox.task`).Scan(&s.Rows, &s.Refused, &seconds)
-	s.Oldest = time.Duration(seconds * float64(time.Second))
-	return s, err
+func ReadStatus(ctx context.Context, conn *pgx.Conn) (Status, error) {
+	return transact(ctx, conn, func(tx pgx.Tx) (s Status, err error) {
+		err = tx.QueryRow(ctx, `SELECT count(*) FILTER (WHERE refusal IS NULL), count(refusal),
+			coalesce(clock_timestamp() - min(created_at) FILTER (WHERE refusal IS NULL), '0')
+			FROM reparto_outbox.task`).Scan(&s.Rows, &s.Refused, &s.Oldest)
+		return s, err
+	})
 }
 
 // Refused is a row that the balancer has refused for good.
@@ -78,9 +36,11 @@ type Refused struct {
 
 // ListRefused returns at most limit refused rows, the oldest first.
 func ListRefused(ctx context.Context, conn *pgx.Conn, limit int) ([]Refused, error) {
-	rows, _ := conn.Query(ctx, `SELECT id, function, created_at, refusal FROM reparto_outbox.task
-		WHERE refusal IS NOT NULL ORDER BY seq LIMIT $1`, limit) // rows has the error
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[Refused])
+	return transact(ctx, conn, func(tx pgx.Tx) ([]Refused, error) {
+		rows, _ := tx.Query(ctx, `SELECT id, function, created_at, refusal FROM reparto_outbox.task
+			WHERE refusal IS NOT NULL ORDER BY seq LIMIT $1`, limit) // rows has the error
+		return pgx.CollectRows(rows, pgx.RowToStructByPos[Refused])
+	})
 }
 
 // Retry lets the relay send the refused rows with these IDs again; nil means all. It returns the ID of each.
@@ -94,6 +54,8 @@ func Discard(ctx context.Context, conn *pgx.Conn, ids []string) ([]string, error
 }
 
 func changeRefused(ctx context.Context, conn *pgx.Conn, change string, ids []string) ([]string, error) {
-	rows, _ := conn.Query(ctx, change+" WHERE refusal IS NOT NULL AND ($1 OR id = ANY($2)) RETURNING id", ids == nil, ids) // rows has the error
-	return pgx.CollectRows(rows, pgx.RowTo[string])
+	return transact(ctx, conn, func(tx pgx.Tx) ([]string, error) {
+		rows, _ := tx.Query(ctx, change+" WHERE refusal IS NOT NULL AND ($1 OR id = ANY($2)) RETURNING id", ids == nil, ids) // rows has the error
+		return pgx.CollectRows(rows, pgx.RowTo[string])
+	})
 }

@@ -32,6 +32,9 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 		return nil
 	}
 	if t.Durable != nil {
+		if !t.Deadline.After(now) {
+			return nil // it expires at once
+		}
 		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) || f.debounces(t) || t.Open() > 0 {
 			return s.admitDelayed(max(at.Sub(now), 0), t, f)
 		}

@@ -68,6 +68,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if t.Durable != nil {
 		s.acceptDurable(now, e)
 		s.joinRivals(now, e)
+		s.overdue(now, e) // before it can replace another task
 		s.assignWaiting(now, f)
 		return e.ref, nil
 	}

@@ -10,7 +10,7 @@ import (
 
 // Errors of calls about durable tasks.
 var (
-	ErrTaskNotFound   = errors.New("no such task: it was never enqueued, or its retention has passed")
+	ErrTaskNotFound   = errors.New("no such task: it was never enqueued, is still in an outbox, or its retention has passed")
 	ErrNotFinished    = errors.New("the task has no final outcome that a retry could replace")
 	ErrWorkerNotFound = errors.New("no worker of that id is connected")
 )

@@ -76,7 +76,7 @@ func eachPair(n *yaml.Node, do func(key, value *yaml.Node) error) error {
 
 // notInFile are the fields that the balancer sets, and those that a schedule's task can't have.
 var notInFile = strings.Fields(`schedule_id next_times last_runs version from_file waiting_runs failures paused_by_failures problem
-	content_withheld task_id fresh_id run_at delay expire_time payload_ref`)
+	content_withheld task_id fresh_id run_at delay expire_time payload_ref age`)
 
 // readSchedule reads an entry. from_start is its only key that is no field.
 func readSchedule(s *pb.Schedule, entry *yaml.Node) error {

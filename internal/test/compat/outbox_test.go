@@ -60,7 +60,7 @@ func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 		conn := installOutbox(t, by, url)
 		must(conn.Exec(t.Context(), outboxRows))(t)
 		var version int
-		check(t, conn.QueryRow(t.Context(), "SELECT reparto_outbox.version()").Scan(&version))
+		check(t, conn.QueryRow(t.Context(), "SELECT reparto_outbox.schema_version()").Scan(&version))
 		check(t, os.WriteFile(filepath.Join(dir, "outbox.sql"), servers.SharedPostgres(t).Dump(t, url), 0o600))
 		tasks := must(protojson.MarshalOptions{Multiline: true}.Marshal(relayAll(t, by, url, conn).tasks))(t)
 		check(t, os.WriteFile(filepath.Join(dir, "tasks.json"), tasks, 0o600))
@@ -77,6 +77,17 @@ func TestOutbox_OfEarlierVersion_RelaysTheSameTasks(t *testing.T) {
 		check(t, files.Close())
 		got := relayAll(t, today(t), url, installOutbox(t, today(t), url))
 		compare(t, got.tasks.Tasks, want.tasks.Tasks, (*pb.Task).GetTaskId, want.fields())
+	}
+}
+
+func TestOutbox_OfToday_WorksWithTheFirstRelay(t *testing.T) {
+	t.Parallel()
+	first, url := released(t, "598de77a"), servers.SharedPostgres(t).Database(t)
+	installOutbox(t, today(t), url)
+	conn := installOutbox(t, first, url) // which changes nothing
+	must(conn.Exec(t.Context(), outboxRows+`SELECT reparto_outbox.enqueue('f', '', '{"id":7,"ttl":"7d","after":"timed"}')`))(t)
+	if got := relayAll(t, first, url, conn).tasks.Tasks; len(got) != 5 {
+		t.Errorf("the tasks are %v; want 5", got)
 	}
 }
 

@@ -30,6 +30,7 @@ const (
 	DebounceMax
 	Dependents
 	ErrorTypes
+	Age
 
 	end
 )
@@ -71,6 +72,7 @@ var features = []Feature{
 	{"debounce-max", "the longest wait of a debounce"},
 	{"dependents", "the dependents of a task"},
 	{"error-types", "a filter by the type of an error"},
+	{"age", "the age of a relayed task"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -44,7 +44,16 @@ from ._hooks import Next, PlainNext
 from ._info import Attempt, NoRetry, Progress, State, TaskInfo
 from ._inputs import Input
 from ._options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
-from ._outbox import OUTBOX_SQL, OutboxRow, outbox_row
+from ._outbox import (
+    OUTBOX_SQL,
+    OUTBOX_SQL_NAMED,
+    OUTBOX_SQL_NUMBERED,
+    OutboxRow,
+    outbox_chain,
+    outbox_map_join,
+    outbox_row,
+    outbox_schema,
+)
 from ._outgoing import OutgoingTask
 from ._output_items import OutputItem
 from ._reports import BulkResult, Change, Explanation, FailureGroup, FailureReasons
@@ -84,6 +93,8 @@ __all__ = [
     "NoRetry",
     "NoVerdict",
     "OUTBOX_SQL",
+    "OUTBOX_SQL_NAMED",
+    "OUTBOX_SQL_NUMBERED",
     "OutboxRow",
     "Outcome",
     "OutgoingTask",
@@ -115,5 +126,8 @@ __all__ = [
     "Worker",
     "WorkerError",
     "current_context",
+    "outbox_chain",
+    "outbox_map_join",
     "outbox_row",
+    "outbox_schema",
 ]

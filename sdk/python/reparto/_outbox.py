@@ -4,20 +4,31 @@ from __future__ import annotations
 
 import json
 import sys
+from collections.abc import Iterable
 from dataclasses import dataclass
+from importlib import resources
 from typing import TYPE_CHECKING
 
 from google.protobuf.json_format import MessageToDict
 
-from . import _options
+from . import _graphs, _options
+from ._codecs import Content
 from ._function import AnyFunction, target_of
+from ._graphs import AnyStep
 from ._options import EnqueueOptions
+from .v1 import task_pb2 as pb
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 #: The statement for `OutboxRow.args`, with the placeholders of psycopg.
 OUTBOX_SQL = "SELECT reparto_outbox.enqueue_bytes(%s, %s, %s)"
+#: The same with the placeholders of asyncpg.
+OUTBOX_SQL_NUMBERED = "SELECT reparto_outbox.enqueue_bytes($1, $2, $3::text::jsonb)"
+#: The statement for `OutboxRow.params`, for SQLAlchemy's `text()`.
+OUTBOX_SQL_NAMED = (
+    "SELECT reparto_outbox.enqueue_bytes(:function, :payload, CAST(:options AS text)::jsonb)"
+)
 
 _MAX_PAYLOAD = 3 << 20
 
@@ -27,12 +38,24 @@ class OutboxRow:
     """A task for `OUTBOX_SQL`.
 
     Attributes:
-        id: The task's ID. The balancer knows it a moment after the commit.
+        id: The task's ID. The balancer knows it a moment after the commit: see
+            `Client.wait_for_arrival`.
         args: The function, the payload, and the options as JSON.
     """
 
     id: str
     args: tuple[str, bytes, str]
+
+    @property
+    def params(self) -> dict[str, str | bytes]:
+        """`args` by their names, for `OUTBOX_SQL_NAMED`."""
+        function, payload, options = self.args
+        return {"function": function, "payload": payload, "options": options}
+
+
+def outbox_schema() -> str:
+    """Return the statement that installs or upgrades the outbox, for a migration."""
+    return resources.files("reparto").joinpath("_outbox.sql").read_text("ascii")
 
 
 def outbox_row(
@@ -51,15 +74,34 @@ def outbox_row(
     """
     target = target_of(function)
     target.complete(options)
-    task, content = _options.enqueue_task(target.name, options), target.encode(payload)
+    return _row(_options.enqueue_task(target.name, options), target.encode(payload))
+
+
+def outbox_chain(*steps: AnyStep, id: str | None = None) -> list[OutboxRow]:
+    """Encode the tasks of `Client.chain`. The last row has the ID to wait for.
+
+    Execute the statement for each row, in their order and in one transaction.
+    """
+    return [_row(*each) for each in _graphs.chain(steps, id)]
+
+
+def outbox_map_join(
+    each: AnyStep, items: Iterable[object], join: AnyStep, *, id: str | None = None
+) -> list[OutboxRow]:
+    """Like `outbox_chain`, for the tasks of `Client.map_join`."""
+    return [_row(*task) for task in _graphs.map_join(each, items, join, id)]
+
+
+def _row(task: pb.EnqueueTask, content: Content) -> OutboxRow:
     if not isinstance(content, bytes):
         content = content.read(_MAX_PAYLOAD + 1)
     if len(content) > _MAX_PAYLOAD:
         raise ValueError("the payload exceeds 3 MiB: store it in your own table, and pass its key")
     task.metadata.update(_trace_context())
-    task.function, task.fresh_id = "", False
-    encoded = json.dumps(MessageToDict(task, preserving_proto_field_name=True))
-    return OutboxRow(task.task_id, (target.name, content, encoded))
+    function, task.function, task.fresh_id = task.function, "", False
+    # A database in SQL_ASCII stores any character, but rejects its escape.
+    encoded = json.dumps(MessageToDict(task, preserving_proto_field_name=True), ensure_ascii=False)
+    return OutboxRow(task.task_id, (function, content, encoded))
 
 
 def _trace_context() -> dict[str, str]:

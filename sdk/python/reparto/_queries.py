@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import dataclasses
 from collections.abc import AsyncGenerator, Iterable
@@ -9,11 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 from . import _filters, _keywords, _output_items, _reports
 from ._base import _Base
+from ._errors import NoVerdict
 from ._filters import Order, TaskFilter
 from ._info import TaskInfo, info_of
 from ._output_items import OutputItem, OutputKind
 from ._reports import BulkResult, Change, Explanation, FailureReasons
 from ._text import quote
+from ._time import Duration, seconds
 from ._transport import pages
 from .v1 import task_pb2 as pb
 
@@ -40,6 +43,26 @@ class _Queries(_Base):
         if task.HasField("payload_blob"):
             content = await self._connect().content(id, bytes, payload=True)
         return dataclasses.replace(info_of(task), payload=content)
+
+    @_keywords.checked
+    async def wait_for_arrival(self, id: str, *, timeout: Duration = 30) -> TaskInfo:
+        """Like `get`, for a task that may still be on its way, as from the outbox.
+
+        After it, all calls find the task.
+
+        Raises:
+            NoVerdict: With reason TASK_NOT_FOUND after `timeout`. The task may still arrive later.
+        """
+        now, limit = asyncio.get_running_loop().time, seconds("timeout", timeout)
+        began = now()
+        while True:
+            try:
+                return await self.get(id)
+            except NoVerdict as error:
+                waited = now() - began
+                if error.reason != "TASK_NOT_FOUND" or waited >= limit:
+                    raise
+            await asyncio.sleep(min(0.01 + waited / 4, 1, limit - waited))
 
     @_keywords.checked
     async def cancel(self, id: str) -> TaskInfo:

@@ -12,6 +12,7 @@ from ._filters import Order, TaskFilter
 from ._info import TaskInfo
 from ._output_items import OutputItem, OutputKind
 from ._reports import BulkResult, Change, Explanation, FailureReasons
+from ._time import Duration
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -28,6 +29,11 @@ class _SyncQueries:
     def get(self, id: str, *, payload: bool = False) -> TaskInfo:
         """Return the state of an enqueued task; see `Client.get`."""
         return self._block(lambda: self._client.get(id, payload=payload))
+
+    @_keywords.checked
+    def wait_for_arrival(self, id: str, *, timeout: Duration = 30) -> TaskInfo:
+        """Return the state of a task once it exists; see `Client.wait_for_arrival`."""
+        return self._block(lambda: self._client.wait_for_arrival(id, timeout=timeout))
 
     @_keywords.checked
     def cancel(self, id: str) -> TaskInfo:

@@ -20,12 +20,22 @@ from ._context import Context, current
 from ._errors import Fail
 from ._fake.attempts import LentClients
 from ._fake.clients import FakeClient, FakeSyncClient, RecordedTask
+from ._fake.outbox import TAKE_OUTBOX_SQL
 from ._function import declared_for
 from ._handler import Handler
 from ._handler_clients import HandlerClients
 from .v1 import task_pb2, worker_pb2
 
-__all__ = ["Balancer", "FakeClient", "FakeSyncClient", "RecordedTask", "acall", "balancer", "call"]
+__all__ = [
+    "Balancer",
+    "FakeClient",
+    "FakeSyncClient",
+    "RecordedTask",
+    "TAKE_OUTBOX_SQL",
+    "acall",
+    "balancer",
+    "call",
+]
 
 
 def call(handler: Callable[..., Any], payload: object = b"", **options: Any) -> Any:

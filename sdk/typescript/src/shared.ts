@@ -9,6 +9,7 @@ export type { Step, StepOptions } from "./client/graphs.js";
 export type { Attempt, Result, TaskChange, TaskDetails, TaskInfo, TaskState } from "./client/info.js";
 export type {
   After,
+  ArrivalOptions,
   BulkOptions,
   RetryTaskOptions,
   CallOptions,
@@ -23,7 +24,14 @@ export type {
   WaitOptions,
   WatchAllOptions,
 } from "./client/options.js";
-export { outboxRow, outboxSql, type OutboxRow } from "./client/outbox.js";
+export {
+  outboxChain,
+  outboxMapJoin,
+  outboxRow,
+  outboxSql,
+  type OutboxGraphOptions,
+  type OutboxRow,
+} from "./client/outbox.js";
 export type { Outcome } from "./client/outcomes.js";
 export type { OutputItem, OutputKind } from "./client/output-item.js";
 export {

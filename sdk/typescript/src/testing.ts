@@ -16,6 +16,7 @@ import { dataOf } from "./worker/output.js";
 import { enterHandler } from "./worker/scope.js";
 
 export { FakeClient, type FakeClientOptions } from "./fake/fake-client.js";
+export { takeOutboxSql, type RelayedRow } from "./fake/outbox.js";
 export type { RecordedTask } from "./fake/recorded.js";
 
 const START_MS = 60_000;

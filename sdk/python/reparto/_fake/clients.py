@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypeVar, overload
@@ -18,6 +18,7 @@ from .._sync import SyncClient
 from .._sync_queries import _SyncQueries
 from .._text import quote
 from .._worker import Worker
+from . import outbox
 from .transport import FakeTransport
 
 P = TypeVar("P")
@@ -83,6 +84,20 @@ class _Recorder:
         target = target_of(function)
         decode = _codecs.decoder(kind or target.takes)
         return [decode(task.payload) for task in self.tasks if task.function == target.name]
+
+    def relay(self, rows: Iterable[object]) -> None:
+        """Enqueue the rows of an outbox, as its relay would::
+
+            fake.relay(db.execute(reparto.testing.TAKE_OUTBOX_SQL))
+
+        That query may run in a transaction which the test rolls back. Without a database, pass
+        each `OutboxRow`, or its `args` or `params`.
+
+        Raises:
+            NoVerdict: A balancer would refuse a row.
+        """
+        for row in rows:
+            self._fake._add(*outbox.task_of(row))
 
     @contextlib.contextmanager
     def intercept(self) -> Iterator[None]:

@@ -19,6 +19,7 @@ def check_new(task: pb.EnqueueTask, submitted: bool, max_payload: int) -> None:
     """Raise NoVerdict for a client's task. The balancer's own may have other IDs."""
     delay, own = task.delay.ToMilliseconds() / 1000, task.time_to_live.ToMilliseconds() / 1000
     expires, lives = task.HasField("expire_time"), time_to_live(task)
+    too_late = lives <= 0 and not task.HasField("age")
     rules = [
         ("TASK_ID", _RESERVED_ID.fullmatch(task.task_id), "is for schedules and callbacks"),
         ("PAYLOAD_TOO_LARGE", len(task.payload) > max_payload, "over 3 MiB need a blob store"),
@@ -28,7 +29,11 @@ def check_new(task: pb.EnqueueTask, submitted: bool, max_payload: int) -> None:
         ("RUN_AT", task.run_at.seconds > time.time() + _MAX_TIME_TO_LIVE, "is over 366 days ahead"),
         ("TIME_TO_LIVE", own and expires, "give either that or expire_at"),
         ("TIME_TO_LIVE", own > _MAX_TIME_TO_LIVE, "give at most 366 days"),
-        ("EXPIRE_TIME", not 0 < lives <= _MAX_TIME_TO_LIVE, "give up to 366 days after the start"),
+        (
+            "EXPIRE_TIME",
+            too_late or lives > _MAX_TIME_TO_LIVE,
+            "give up to 366 days after the start",
+        ),
     ]
     for reason, broken, advice in rules:
         if broken:

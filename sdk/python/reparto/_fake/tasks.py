@@ -103,7 +103,12 @@ class Tasks:
         self.history.append(record)
         if not submitted:
             self.stored[request.task_id] = record
-        self._enter(record)
+        if record.time_to_live > 0:
+            self._enter(record)
+        else:  # a late row of an outbox; a retry gets the default
+            record.time_to_live = limits.time_to_live(pb.EnqueueTask())
+            failure = pb.Failure(reason="TASK_EXPIRED", message="the time limit has passed")
+            self.finish(record, pb.TASK_STATE_EXPIRED, failure)
         return record
 
     def queue(self, record: Record) -> None:

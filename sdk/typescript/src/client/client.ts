@@ -1,6 +1,8 @@
+import { pause } from "../abort.js";
 import type { Blobs } from "../blobs.js";
 import { quote, string } from "../check.js";
 import { Content, type Data, type TypedFunction } from "../content.js";
+import { NoVerdict } from "../errors.js";
 import { TaskView, type EnqueueTask, type StreamTask, type Task } from "../gen/reparto/v1/task_pb.js";
 import type { Logger } from "../log.js";
 import { schemaOf } from "../schema.js";
@@ -17,6 +19,7 @@ import { detailsOf, infoOf, type Result, type TaskChange, type TaskDetails, type
 import { listOf } from "./list.js";
 import { checkNames } from "./names.js";
 import type {
+  ArrivalOptions,
   BulkOptions,
   RetryTaskOptions,
   CallOptions,
@@ -262,6 +265,26 @@ export class Client {
     const details = detailsOf(task!);
     if (payload) details.payload = await this.#contents.payloadOf(task!, signal);
     return details;
+  }
+
+  /**
+   * Like `get`, for a task that may still be on its way, as from the outbox. After it, all calls find the task.
+   * It rejects with TASK_NOT_FOUND after the `timeout`; the task may still arrive later.
+   */
+  async waitForArrival(id: string, options: ArrivalOptions = {}): Promise<TaskDetails> {
+    checkNames.arrival(options);
+    const { signal, timeout = "30s" } = options;
+    const limit = milliseconds("timeout", timeout);
+    for (const began = performance.now(); ;) {
+      try {
+        return await this.get(id, { signal });
+      } catch (error) {
+        const waited = performance.now() - began;
+        if (!(error instanceof NoVerdict && error.reason === "TASK_NOT_FOUND") || waited >= limit)
+          throw error;
+        await pause(Math.min(10 + waited / 4, 1000, limit - waited), signal, this.#caller.closed);
+      }
+    }
   }
 
   /** Says why an enqueued task is in its state: for example, why it waits. */

@@ -3,6 +3,7 @@
 import { onlyNames, type Names } from "../names.js";
 import type {
   After,
+  ArrivalOptions,
   BulkOptions,
   CallOptions,
   CommonClientOptions,
@@ -157,6 +158,7 @@ export const checkNames = {
   call: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE, SHARED),
   retry: onlyNames<CallOptions>("retry", { signal: true }, RETRY_ADVICE, sharedWithout("after")),
   whole: onlyNames<CallOptions>("this call", { signal: true }, CALL_ADVICE),
+  arrival: onlyNames<ArrivalOptions>("waitForArrival", { signal: true, timeout: true }),
   graph: onlyNames<GraphOptions>("this call", { signal: true, id: true }, GRAPH_ADVICE),
   step: onlyNames<object>(
     "a task",

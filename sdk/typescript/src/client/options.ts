@@ -204,3 +204,8 @@ export interface OutputOptions extends CallOptions {
   /** Wait for further items until the task has finished. Default: true. */
   follow?: boolean;
 }
+
+export interface ArrivalOptions extends CallOptions {
+  /** How long the task may take to arrive. Default: 30 s. */
+  timeout?: Duration;
+}

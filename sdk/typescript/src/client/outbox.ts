@@ -3,6 +3,7 @@ import type { Data, TypedFunction } from "../content.js";
 import { EnqueueTaskSchema } from "../gen/reparto/v1/task_pb.js";
 import { tracingOf, type Tracing } from "../tracing.js";
 import { enqueueTask, payloadOf } from "./convert.js";
+import { chain, mapJoin, type Graph, type Step } from "./graphs.js";
 import { checkNames } from "./names.js";
 import type { EnqueueOptions } from "./options.js";
 
@@ -12,7 +13,7 @@ const MAX_PAYLOAD = 3 << 20;
 export const outboxSql = "SELECT reparto_outbox.enqueue_bytes($1, $2, $3)";
 
 export interface OutboxRow {
-  /** The task's ID. The balancer knows it a moment after the commit. */
+  /** The task's ID. The balancer knows it a moment after the commit: see `Client.waitForArrival`. */
   id: string;
   /** The function, the payload, and the options as JSON. */
   args: [string, Uint8Array, string];
@@ -34,9 +35,41 @@ export function outboxRow<In = Data>(
 ): OutboxRow {
   const tracing = tracingOf(options?.tracing);
   checkNames.enqueue(tracing ? ({ ...options, tracing: undefined } as EnqueueOptions) : options);
-  const task = enqueueTask(fn, options);
+  return rowOf({ task: enqueueTask(fn, options), payload: payloadOf(fn, input) }, tracing);
+}
+
+export interface OutboxGraphOptions {
+  /** The ID of the last task, after which the others are named. */
+  id?: string;
+  /** Lets the tasks continue the active trace. */
+  tracing?: Tracing;
+}
+
+/**
+ * Encodes the tasks of `Client.chain`. Execute the statement for each row, in their order and in one
+ * transaction. The last row has the ID to wait for.
+ */
+export function outboxChain<In = Data>(
+  steps: readonly [Step<In>, ...Step<unknown>[]] | readonly Step[],
+  { tracing, ...options }: OutboxGraphOptions = {},
+): OutboxRow[] {
+  checkNames.graph(options);
+  return chain(steps, options.id).map((node) => rowOf(node, tracingOf(tracing)));
+}
+
+/** Like `outboxChain`, for the tasks of `Client.mapJoin`. */
+export function outboxMapJoin<In = Data, JoinIn = Data>(
+  each: Step<In>,
+  items: Iterable<NoInfer<In>>,
+  join: Step<JoinIn>,
+  { tracing, ...options }: OutboxGraphOptions = {},
+): OutboxRow[] {
+  checkNames.graph(options);
+  return mapJoin(each, items, join, options.id).map((node) => rowOf(node, tracingOf(tracing)));
+}
+
+function rowOf({ task, payload }: Graph[number], tracing: Tracing | undefined): OutboxRow {
   if (tracing) task.metadata = tracing.inject(task.metadata);
-  const payload = payloadOf(fn, input);
   if (payload instanceof Blob)
     throw new TypeError("invalid payload: a Blob can't be read here: pass its bytes");
   if (payload.length > MAX_PAYLOAD)

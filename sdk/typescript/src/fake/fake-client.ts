@@ -5,6 +5,8 @@ import { Blobs } from "../blobs.js";
 import { integer } from "../check.js";
 import { Caller } from "../client/caller.js";
 import { Client } from "../client/client.js";
+import { Contents } from "../client/contents.js";
+import { Enqueuer } from "../client/enqueuer.js";
 import { settingsOf, type CommonClientOptions } from "../client/options.js";
 import type { Data, TypedFunction } from "../content.js";
 import { PayloadService } from "../gen/reparto/v1/payload_pb.js";
@@ -20,6 +22,7 @@ import type { HandlerOptions } from "../worker/offer.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
 import { Ledger } from "./ledger.js";
+import { taskOf, type RelayedRow } from "./outbox.js";
 import { RecordedTask } from "./recorded.js";
 import { refusal } from "./refusals.js";
 import { ScheduleCalls } from "./schedule-service.js";
@@ -62,6 +65,7 @@ export class FakeClient extends Client {
   readonly #ledger: Ledger;
   readonly #handlers: Handlers;
   readonly #worker: Worker;
+  readonly #relay: Enqueuer;
 
   constructor(options: FakeClientOptions = {}) {
     checkNames(options);
@@ -89,6 +93,7 @@ export class FakeClient extends Client {
     this.recorded = recorded;
     this.#ledger = ledger;
     this.#handlers = handlers;
+    this.#relay = new Enqueuer(caller, new Contents(caller, blobs));
     // It never runs. With an address, it reads no variables.
     this.#worker = new Worker({ balancer: "localhost:9090", logger });
     onAbort(caller.closed, () => {
@@ -114,6 +119,18 @@ export class FakeClient extends Client {
     if (!(worker instanceof Worker)) throw new TypeError("invalid worker: pass a Worker");
     this.#handlers.add(worker);
     return this;
+  }
+
+  /**
+   * Enqueues the rows of an outbox, as its relay would, and rejects like `enqueueAll`. The query may run in a
+   * transaction which the test rolls back. Without a database, pass the results of `outboxRow`.
+   *
+   * ```ts
+   * await client.relay((await db.query(takeOutboxSql)).rows);
+   * ```
+   */
+  async relay(rows: Iterable<RelayedRow>): Promise<void> {
+    await this.#relay.all(Array.from(rows, taskOf), undefined);
   }
 
   /** Resolves when no handler runs, and none is about to. A task that fails does not make it reject. */

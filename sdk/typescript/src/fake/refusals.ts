@@ -62,7 +62,7 @@ export function checkTimes(task: EnqueueTask, now: number): void {
     throw invalid(task.runAt ? "RUN_AT" : "DELAY", "the task must start within a year");
   if (life > YEAR_MS)
     throw invalid(task.expireTime ? "EXPIRE_TIME" : "TIME_TO_LIVE", "the task may live for at most a year");
-  if (task.expireTime && life <= 0)
+  if (task.expireTime && life <= 0 && !task.age)
     throw invalid("EXPIRE_TIME", "invalid expiresAt: pass a time after the task may first run");
 }
 

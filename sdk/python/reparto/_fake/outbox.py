@@ -1,0 +1,30 @@
+"""Reads the rows of an outbox for a fake."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from google.protobuf.json_format import Parse
+
+from .._outbox import OutboxRow
+from ..v1 import task_pb2 as pb
+
+#: Removes the rows from the outbox of a test's database, and returns them for a fake's `relay`.
+TAKE_OUTBOX_SQL = """
+WITH taken AS (DELETE FROM reparto_outbox.task WHERE refusal IS NULL RETURNING *)
+SELECT function, payload, (options || jsonb_build_object('task_id', id))::text AS options
+FROM taken ORDER BY seq
+"""
+
+
+def task_of(row: Any) -> tuple[pb.EnqueueTask, bytes]:
+    if isinstance(row, OutboxRow):
+        row = row.args
+    elif isinstance(row, Mapping):
+        row = row["function"], row["payload"], row["options"]
+    function, payload, options = row
+    task = pb.EnqueueTask(function=function)
+    Parse(options, task)
+    task.age.SetInParent()
+    return task, bytes(payload)

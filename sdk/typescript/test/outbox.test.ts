@@ -1,0 +1,32 @@
+// cmd/outbox tests the rows with PostgreSQL and its drivers.
+
+import { expect, test } from "vitest";
+import { outboxChain, outboxMapJoin, outboxRow } from "../src/index.js";
+import { FakeClient } from "../src/testing.js";
+
+test("waitForArrival ends with the task, its timeout, its signal or its client", async () => {
+  const client = new FakeClient();
+  const row = outboxRow("f", "");
+  const [arrival, endless] = [client.waitForArrival(row.id), client.waitForArrival("other")];
+  await expect(client.waitForArrival(row.id, { timeout: 30 })).rejects.toMatchObject({
+    reason: "TASK_NOT_FOUND",
+  });
+  await expect(client.waitForArrival(row.id, { signal: AbortSignal.timeout(1) })).rejects.toMatchObject({
+    name: "TimeoutError",
+  });
+  await client.relay([row]);
+  expect((await arrival).function).toBe("f");
+  client.close();
+  await expect(endless).rejects.toMatchObject({ reason: "CLIENT_CLOSED" });
+});
+
+test("the fake runs relayed rows", async () => {
+  const client = new FakeClient().task("f", (task) => `${task.text()}+${task.inputs.length}`);
+  await client.relay([]);
+  await client.relay(outboxChain([{ function: "f", input: "a" }, "f"], { id: "chain" }));
+  await client.relay(outboxMapJoin("f", ["a", "b"], "f", { id: "join" }).map((row) => row.args));
+  await client.relay([outboxRow("f", "", { id: "late", expiresAt: new Date("2020-01-01") })]);
+  expect((await client.waitAll(["chain", "join"])).map((result) => result.text())).toEqual(["a+0+0", "+2"]);
+  await expect(client.wait("late")).rejects.toMatchObject({ reason: "TASK_EXPIRED" });
+  client.close();
+});

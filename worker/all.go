@@ -27,8 +27,8 @@ type Balancers struct {
 }
 
 // RunAll calls Run for each address of the balancers, also for those that they get later. The
-// worker has the same ID at all of them, and o.Slots for each. It leaves an address that the name
-// has lost once its connection breaks. o.OnRegistered may be called concurrently.
+// worker has the same ID at all of them, and o.Slots for each. A balancer that restarts at another
+// address keeps its running tasks. o.OnRegistered may be called concurrently.
 //
 // If one Run returns because of an error or an operator, the others finish their tasks. RunAll
 // returns when all have, with their errors.
@@ -47,15 +47,15 @@ func RunAll(ctx context.Context, b Balancers, h Handlers, o Options) error {
 	var registered atomic.Bool
 	each := addresses.Options{
 		Resolver: b.Resolver, Log: o.Log,
-		Dial: func(only grpc.DialOption) (*grpc.ClientConn, error) {
-			return grpc.NewClient(b.Target, append(slices.Clip(b.DialOptions), only)...)
+		Dial: func(only ...grpc.DialOption) (*grpc.ClientConn, error) {
+			return grpc.NewClient(b.Target, append(slices.Clip(b.DialOptions), only...)...)
 		},
-		Run: func(ctx context.Context, conn *grpc.ClientConn, address string) error {
+		Run: func(ctx context.Context, conn *grpc.ClientConn, address func() string) error {
 			own := o
-			own.Log, own.Reconnecting = o.Log.With("balancer", address), o.Reconnecting || registered.Load()
+			own.Log, own.Reconnecting = o.Log.With("balancer", address()), o.Reconnecting || registered.Load()
 			own.OnRegistered = func(r Registration) {
 				if registered.Store(true); o.OnRegistered != nil {
-					r.Address = address
+					r.Address = address()
 					o.OnRegistered(r)
 				}
 			}

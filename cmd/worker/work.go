@@ -108,10 +108,10 @@ func (f *flags) serve(ctx context.Context, c connection, handlers worker.Handler
 	}
 	return name.Serve(ctx, addresses.Options{
 		Resolver: f.resolver, Log: o.Log,
-		Dial: func(only grpc.DialOption) (*grpc.ClientConn, error) { return c.Dial(ctx, o.Log, only) },
-		Run: func(ctx context.Context, conn *grpc.ClientConn, address string) error {
+		Dial: func(only ...grpc.DialOption) (*grpc.ClientConn, error) { return c.Dial(ctx, o.Log, only...) },
+		Run: func(ctx context.Context, conn *grpc.ClientConn, address func() string) error {
 			own := o
-			own.Log = o.Log.With("balancer", address)
+			own.Log = o.Log.With("balancer", address())
 			return run(ctx, conn, own)
 		},
 	})

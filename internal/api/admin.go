@@ -142,7 +142,7 @@ func (s *Admin) GetServerInfo(ctx context.Context, req *pb.GetServerInfoRequest)
 			DefaultTimeout:         durationpb.New(l.DefaultTimeout), MaxTimeout: durationpb.New(l.MaxTimeout),
 			HeartbeatInterval: durationpb.New(l.Heartbeat), ReconnectWindow: durationpb.New(l.ReconnectWindow),
 		},
-		Store: info.Store, Time: timestamppb.Now(), MissingNodes: missing, Coverage: coverage,
+		Store: info.Store, Node: s.opt.Node, Time: timestamppb.Now(), MissingNodes: missing, Coverage: coverage,
 		Caller: callerToWire(admission.From(ctx)),
 	}
 	if p := s.opt.Payloads; p != nil {

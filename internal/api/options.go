@@ -68,8 +68,8 @@ type Options struct {
 	// RememberMethods is how long calls to a method still wait for a worker after the last one
 	// has left. If it is negative, they are refused at once.
 	RememberMethods time.Duration
-	// Version is reported by GetServerInfo.
-	Version string
+	// Version and Node are reported by GetServerInfo.
+	Version, Node string
 	// Log receives warnings for operators, and a line per task at level debug. Default:
 	// none.
 	Log *slog.Logger

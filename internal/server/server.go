@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -253,6 +255,9 @@ func (s *Server) open(ctx context.Context) (err error) {
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}
 	s.o.API.Nodes, s.o.API.LinkError = s.nodes, s.LinkError
+	if s.o.API.Node = s.o.Cluster.Node; s.o.API.Node == "" && strings.HasPrefix(s.o.Store, "file:") {
+		s.o.API.Node, _ = os.Hostname() // without a name, workers know the balancer by its store
+	}
 	s.services = api.New(backend, s.o.API)
 	s.rpc = grpcport.NewServer(s.services, s.o.RPC)
 	s.openBorder()

@@ -3004,7 +3004,10 @@ type GetServerInfoResponse struct {
 	Coverage *Coverage `protobuf:"bytes,20,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	// Why tasks wait for the balancer itself; with `cluster`, for any that has answered. Empty if the
 	// caller may not observe.
-	Stalls        []*Stall `protobuf:"bytes,21,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	Stalls []*Stall `protobuf:"bytes,21,rep,name=stalls,proto3" json:"stalls,omitempty"`
+	// The balancer's --node, or else the name of its host. With `store`, it identifies the balancer
+	// across restarts. It may be empty if the store is in memory, or the balancer is older.
+	Node          string `protobuf:"bytes,30,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3177,6 +3180,13 @@ func (x *GetServerInfoResponse) GetStalls() []*Stall {
 		return x.Stalls
 	}
 	return nil
+}
+
+func (x *GetServerInfoResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 // Stall is a reason why a balancer can't make progress.
@@ -4289,7 +4299,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\"\x19\n" +
 	"\x17ReportTextPeersResponse\"0\n" +
 	"\x14GetServerInfoRequest\x12\x18\n" +
-	"\acluster\x18\x01 \x01(\bR\acluster\"\xcf\x05\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\"\xe3\x05\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -4313,7 +4323,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\x11contract_versions\x18\x11 \x03(\tR\x10contractVersions\x12\x1a\n" +
 	"\bfeatures\x18\x12 \x03(\tR\bfeatures\x120\n" +
 	"\bcoverage\x18\x14 \x01(\v2\x14.reparto.v1.CoverageR\bcoverage\x12)\n" +
-	"\x06stalls\x18\x15 \x03(\v2\x11.reparto.v1.StallR\x06stalls\"\xb9\x01\n" +
+	"\x06stalls\x18\x15 \x03(\v2\x11.reparto.v1.StallR\x06stalls\x12\x12\n" +
+	"\x04node\x18\x1e \x01(\tR\x04node\"\xb9\x01\n" +
 	"\x05Stall\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x18\n" +

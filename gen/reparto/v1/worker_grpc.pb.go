@@ -120,6 +120,12 @@ type WorkerServiceClient interface {
 	//   - Within `reconnect_window_ms` of the break, wait no longer than a fifth of that
 	//     window.
 	//
+	// SEVERAL BALANCERS. A worker that serves each address of a name keeps the assignments of
+	// each balancer apart. A balancer may restart at another address, so call
+	// AdminService.GetServerInfo before each registration, and list the assignments of the
+	// balancer with that `store` and `node`. If `node` is new or empty, list those of a
+	// balancer with that `store` whose stream has ended and whose address has left the name.
+	//
 	// LOST WORKERS. After a stream breaks, its tasks wait for the worker for
 	// `reconnect_window_ms` (1 s by default). If the worker registers again in that time with
 	// the same worker_id, it keeps the assignments that it lists in `running`, and no task
@@ -283,6 +289,12 @@ type WorkerServiceServer interface {
 	//     `claim_window_ms`, whichever is shorter. Vary each wait at random by half.
 	//   - Within `reconnect_window_ms` of the break, wait no longer than a fifth of that
 	//     window.
+	//
+	// SEVERAL BALANCERS. A worker that serves each address of a name keeps the assignments of
+	// each balancer apart. A balancer may restart at another address, so call
+	// AdminService.GetServerInfo before each registration, and list the assignments of the
+	// balancer with that `store` and `node`. If `node` is new or empty, list those of a
+	// balancer with that `store` whose stream has ended and whose address has left the name.
 	//
 	// LOST WORKERS. After a stream breaks, its tasks wait for the worker for
 	// `reconnect_window_ms` (1 s by default). If the worker registers again in that time with

@@ -18,13 +18,16 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/resolver"
-	"google.golang.org/grpc/resolver/manual"
 )
 
-// Interval is the time between two lookups, and the time limit of one.
-const Interval = 5 * time.Second
+const (
+	// Interval is the usual time between two lookups, and the time limit of one.
+	Interval = 5 * time.Second
+	// hurried is that time while there is no balancer, or one is missing.
+	hurried = time.Second
+	// patience is how long a balancer that is gone may take to get a new address.
+	patience = time.Minute
+)
 
 // Resolver looks up names. A *net.Resolver is one.
 type Resolver interface {
@@ -49,152 +52,70 @@ func Parse(target string) (Name, error) {
 
 // Options say how to serve an address.
 type Options struct {
-	// Dial returns a client for the name, with the option that makes it connect to one address.
+	// Dial returns a client for the name, with the options that make it connect to one address.
 	// So certificates are checked against the name.
-	Dial func(only grpc.DialOption) (*grpc.ClientConn, error)
-	// Run serves one address. It must finish its work and return when ctx ends.
-	Run func(ctx context.Context, conn *grpc.ClientConn, address string) error
+	Dial func(only ...grpc.DialOption) (*grpc.ClientConn, error)
+	// Run serves one balancer, whose address may change. It must cancel the context of each Work
+	// stream that has ended, and finish its work and return when ctx ends.
+	Run func(ctx context.Context, conn *grpc.ClientConn, address func() string) error
 	// Resolver is net.DefaultResolver by default.
 	Resolver Resolver
 	Log      *slog.Logger
 }
 
-// member is an address that is being served.
-type member struct {
-	conn    *grpc.ClientConn
-	stop    context.CancelFunc
-	dropped bool // the name has lost the address
-}
-
-// ending is the result of Options.Run.
-type ending struct {
-	address netip.AddrPort
-	err     error
-}
-
-// group holds the state of one call of Serve.
-type group struct {
-	Name
-	Options
-	members map[netip.AddrPort]*member
-	ended   chan ending
-	failing bool // the last lookup has failed
-}
-
-// Serve calls Run for each address of the name, also for those that it gets later. An address that
-// the name has lost is served until its connection breaks, since a balancer that stops may leave
-// the name before its tasks have ended. While the name can't be looked up, nothing changes.
+// Serve calls Run for each balancer of the name, also for those that it gets later. If a balancer
+// restarts at another address, its connection follows it, so that the same Run claims its tasks.
 //
-// If ctx ends, or any other Run returns, Serve stops all and returns their errors.
+// An address that the name has lost is served until its connection breaks, since a balancer that
+// stops may leave the name before its tasks have ended. While the name can't be looked up, nothing
+// changes. If ctx ends, or any other Run returns, Serve stops all and returns their errors.
 func (n Name) Serve(ctx context.Context, o Options) error {
 	if o.Resolver == nil {
 		o.Resolver = net.DefaultResolver
 	}
-	g := &group{Name: n, Options: o, members: map[netip.AddrPort]*member{}, ended: make(chan ending)}
+	g := &group{Name: n, Options: o, ended: make(chan ending)}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	again := time.NewTimer(0)
 	defer again.Stop()
-	var err error
-	for ctx.Err() == nil {
+	var errs error
+	for stopping := ctx.Done(); stopping != nil || g.running > 0; {
 		select {
-		case <-ctx.Done():
+		case <-stopping:
+			stopping = nil
 		case <-again.C:
-			if err = g.update(ctx); err != nil {
+			if err := g.update(ctx); err != nil && errs == nil {
+				errs = err
 				stop()
 			}
-			again.Reset(g.pause())
+			again.Reset(hurried)
 		case e := <-g.ended:
-			if !g.members[e.address].dropped {
+			if final, err := g.end(e); final {
+				errs = errors.Join(errs, err)
 				stop()
 			}
-			err = g.remove(e)
 		}
 	}
-	for len(g.members) > 0 {
-		err = errors.Join(err, g.remove(<-g.ended))
+	for _, m := range g.members {
+		_ = m.conn.Close() // Run has reported any error
 	}
-	return err
-}
-
-// pause returns the time until the next lookup. A worker that starts together with its balancers
-// should not be idle for long.
-func (g *group) pause() time.Duration {
-	if len(g.members) == 0 {
-		return Interval / 5
-	}
-	return Interval
-}
-
-// update looks up the name, and starts and stops members.
-func (g *group) update(ctx context.Context) error {
-	found, err := g.lookUp(ctx)
-	if err != nil && !g.failing && ctx.Err() == nil {
-		g.Log.Warn("the balancers' name can't be looked up; trying again", "host", g.host, "error", err)
-	}
-	if g.failing = err != nil; g.failing {
-		return nil
-	}
-	for address, m := range g.members {
-		if !m.dropped && !slices.Contains(found, address) && m.conn.GetState() != connectivity.Ready {
-			g.Log.Info("a balancer is gone", "balancer", address)
-			m.dropped = true
-			m.stop()
-		}
-	}
-	for _, address := range found {
-		if g.members[address] == nil {
-			if err := g.add(ctx, address); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return errs
 }
 
 // lookUp returns the addresses of IPv4, or those of IPv6 if there are none. A balancer may have one
 // of each, and a worker may register there only once.
-func (g *group) lookUp(ctx context.Context) (found []netip.AddrPort, err error) {
+func (n Name) lookUp(ctx context.Context, r Resolver) (found []netip.AddrPort, err error) {
 	ctx, cancel := context.WithTimeout(ctx, Interval)
 	defer cancel()
-	ips, err := g.Resolver.LookupNetIP(ctx, "ip", g.host)
+	ips, err := r.LookupNetIP(ctx, "ip", n.host)
 	if err == nil && len(ips) == 0 {
 		err = errors.New("it has no address")
 	}
 	v4 := slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() })
 	for _, ip := range ips {
 		if ip = ip.Unmap(); ip.Is4() == v4 {
-			found = append(found, netip.AddrPortFrom(ip, g.port))
+			found = append(found, netip.AddrPortFrom(ip, n.port))
 		}
 	}
 	return found, err
-}
-
-func (g *group) add(ctx context.Context, address netip.AddrPort) error {
-	only := manual.NewBuilderWithScheme("dns") // the scheme of HOST:PORT
-	only.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: address.String()}}})
-	conn, err := g.Dial(grpc.WithResolvers(only))
-	if err != nil {
-		return err
-	}
-	ctx, stop := context.WithCancel(ctx)
-	g.members[address] = &member{conn: conn, stop: stop}
-	go func() { g.ended <- ending{address, g.Run(ctx, conn, address.String())} }()
-	return nil
-}
-
-// remove forgets a member whose Run has returned, and returns the error for Serve.
-func (g *group) remove(e ending) error {
-	m := g.members[e.address]
-	delete(g.members, e.address)
-	m.stop()
-	_ = m.conn.Close() // Run has reported any error
-	switch {
-	case e.err == nil:
-	case m.dropped:
-		g.Log.Warn("a balancer is gone, and has not got all its results", "balancer", e.address, "error", e.err)
-	default:
-		return fmt.Errorf("balancer %s: %w", e.address, e.err)
-	}
-	return nil
 }

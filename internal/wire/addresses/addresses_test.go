@@ -50,7 +50,8 @@ func (s *site) connect(ctx context.Context, address string) (net.Conn, error) {
 	return l.DialContext(ctx)
 }
 
-func (s *site) run(ctx context.Context, conn *grpc.ClientConn, address string) (err error) {
+func (s *site) run(ctx context.Context, conn *grpc.ClientConn, at func() string) (err error) {
+	address := at()
 	end := make(chan error)
 	s.mu.Lock()
 	s.served[address] = end
@@ -73,8 +74,8 @@ func start(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	go func() {
-		s.result <- name.Serve(t.Context(), Options{Resolver: s, Run: s.run, Log: slog.New(slog.DiscardHandler), Dial: func(only grpc.DialOption) (*grpc.ClientConn, error) {
-			return grpc.NewClient("balancers.example:1", only, grpc.WithNoProxy(), grpc.WithContextDialer(s.connect), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		s.result <- name.Serve(t.Context(), Options{Resolver: s, Run: s.run, Log: slog.New(slog.DiscardHandler), Dial: func(only ...grpc.DialOption) (*grpc.ClientConn, error) {
+			return grpc.NewClient("balancers.example:1", append(only, grpc.WithNoProxy(), grpc.WithContextDialer(s.connect), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 		}})
 	}()
 	return s

@@ -61,7 +61,8 @@ class Channels:
         """Yield the channel for one call, or raise NoVerdict."""
         if self.closed:
             raise _status.closed()
-        if self._failed and self._settings != self.endpoint.settings():
+        moved = self._settings.address != self.endpoint.address
+        if moved or self._failed and self._settings != self.endpoint.settings():
             self._retire()
         self._failed = False
         if not self._current:

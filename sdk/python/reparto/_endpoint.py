@@ -79,6 +79,7 @@ class ChannelSettings(NamedTuple):
 
     certificates: list[bytes | None]
     hurried: bool
+    address: str
 
 
 class Endpoint:
@@ -130,9 +131,8 @@ class Endpoint:
         refuse_fork()
         _green.prepare()
         _connected = True
-        certificates, hurried = self.settings()
+        certificates, hurried, target = self.settings()
         options: list[tuple[str, int | str]] = [*_CHANNEL_OPTIONS, *([_HURRY] if hurried else [])]
-        target = self.address
         if addresses:
             target = ("ipv6:" if addresses[0].startswith("[") else "ipv4:") + ",".join(addresses)
         if self.tls and self.tls.server_name:
@@ -148,7 +148,8 @@ class Endpoint:
         return grpc.secure_channel(target, credentials, options)
 
     def settings(self) -> ChannelSettings:
-        return ChannelSettings(self.certificates(), time.monotonic() < self._suspect_until)
+        hurried = time.monotonic() < self._suspect_until
+        return ChannelSettings(self.certificates(), hurried, self.address)
 
     def suspect(self) -> None:
         """Record that a balancer hangs, so that the next channels are hurried."""

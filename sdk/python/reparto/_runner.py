@@ -7,7 +7,7 @@ import math
 import random
 import secrets
 import time
-from typing import Mapping
+from typing import Awaitable, Callable, Mapping
 
 from ._errors import Code, NoVerdict, WorkerError
 from ._handler import Handler
@@ -80,13 +80,19 @@ class Redial:
 class Runner:
     """Starts to work when it is created. `task` ends when the worker has.
 
-    `proven` means that another balancer has accepted these settings.
+    `proven` means that another balancer has accepted these settings. `before_session` may raise
+    NoVerdict, which counts as a failure to connect.
     """
 
     def __init__(
-        self, settings: Settings, handlers: Mapping[str, Handler], *, proven: bool = False
+        self,
+        settings: Settings,
+        handlers: Mapping[str, Handler],
+        *,
+        proven: bool = False,
+        before_session: Callable[["Runner"], Awaitable[None]] | None = None,
     ) -> None:
-        self._proven = proven
+        self._proven, self._before_session = proven, before_session
         self.loop = asyncio.get_running_loop()
         self.registered: asyncio.Future[None] = self.loop.create_future()
         self._settings = settings
@@ -101,6 +107,24 @@ class Runner:
     @property
     def connected(self) -> bool:
         return bool(self._session and self._session.ack)
+
+    @property
+    def in_session(self) -> bool:
+        return self._session is not None
+
+    @property
+    def held(self) -> int:
+        return self._pool.held
+
+    @property
+    def address(self) -> str:
+        return self._settings.endpoint.address
+
+    def move(self, address: str) -> None:
+        """Continue at another address. The old connection may have broken unnoticed."""
+        self._settings.endpoint.address = address
+        if self._session:
+            self._session.stream.abort("the balancer has a new address")
 
     def stop(self) -> None:
         if self._stopping.done():
@@ -169,6 +193,8 @@ class Runner:
     async def _work(self) -> tuple[Session | None, NoVerdict]:
         """Run a session, and return why it ended or could not begin."""
         try:
+            if self._before_session:
+                await self._before_session(self)
             session = Session(self._settings, self._pool, self._watchdog, self._session_changed)
         except NoVerdict as error:
             return None, error

@@ -13,7 +13,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1areparto/_server_info.proto\x12\x0ereparto.python\"9\n\nServerInfo\x12\x19\n\x11\x63ontract_versions\x18\x11 \x03(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x12 \x03(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1areparto/_server_info.proto\x12\x0ereparto.python\"V\n\nServerInfo\x12\r\n\x05store\x18\x0c \x01(\t\x12\x19\n\x11\x63ontract_versions\x18\x11 \x03(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x12 \x03(\t\x12\x0c\n\x04node\x18\x1e \x01(\tb\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'reparto._server_info_pb2', globals())
@@ -21,5 +21,5 @@ if _descriptor._USE_C_DESCRIPTORS == False:
 
   DESCRIPTOR._options = None
   _SERVERINFO._serialized_start=46
-  _SERVERINFO._serialized_end=103
+  _SERVERINFO._serialized_end=132
 # @@protoc_insertion_point(module_scope)

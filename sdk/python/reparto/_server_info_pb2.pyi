@@ -6,9 +6,13 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Optional as _Op
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ServerInfo(_message.Message):
-    __slots__ = ["contract_versions", "features"]
+    __slots__ = ["contract_versions", "features", "node", "store"]
     CONTRACT_VERSIONS_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    STORE_FIELD_NUMBER: _ClassVar[int]
     contract_versions: _containers.RepeatedScalarFieldContainer[str]
     features: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, contract_versions: _Optional[_Iterable[str]] = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
+    node: str
+    store: str
+    def __init__(self, store: _Optional[str] = ..., contract_versions: _Optional[_Iterable[str]] = ..., features: _Optional[_Iterable[str]] = ..., node: _Optional[str] = ...) -> None: ...

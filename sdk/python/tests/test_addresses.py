@@ -8,7 +8,8 @@ import subprocess
 import pytest
 from conftest import PATIENCE, Proxy, echo, refuse, until
 
-from reparto import TLS, Client, NoVerdict, Worker, WorkerError, _lookup, _store_refusals, testing
+from reparto import TLS, Client, NoVerdict, Worker, WorkerError, testing
+from reparto import _lookup, _runners, _store_refusals
 
 
 class Name:
@@ -56,7 +57,7 @@ async def test_worker_follows_the_name(name, balancer, client):
     with testing.balancer() as other:
         first = await name.forward("127.0.0.1", balancer.address)
         await name.forward("127.0.0.2", other.address)
-        async with worker_of(name) as worker, Client(other.address) as second:
+        async with worker_of(name, drain_timeout=1) as worker, Client(other.address) as second:
             await asyncio.sleep(0)  # the first lookup fails
             name.listed = ["::1", "127.0.0.1"]
             await worker.ready()
@@ -68,6 +69,53 @@ async def test_worker_follows_the_name(name, balancer, client):
             first.cut()
             await until(lambda: list(worker._runner._runners) == [f"127.0.0.2:{name.port}"])
             assert await second.submit("echo", "d") == b"d"
+
+
+@pytest.mark.parametrize(
+    "after, stops",
+    [("--ba", False), ("ba--", False), ("-ab-", False), ("a-c-", False), ("--ba", True)],
+)
+async def test_tasks_follow_their_balancers(name, tmp_path, monkeypatch, after, stops):
+    """`after` has the node at each of four addresses. Node c has the store of b."""
+    monkeypatch.setattr(_runners, "_PATIENCE", 1000)
+    proxies = [await name.forward(f"127.0.0.{i + 1}", None) for i in range(4)]
+    starts, finish = [], asyncio.Event()
+
+    @contextlib.asynccontextmanager
+    async def balancers(nodes):
+        async with contextlib.AsyncExitStack() as stack:
+            clients = []
+            for proxy, node in zip(proxies, nodes):
+                proxy.target = None
+                if node != "-":
+                    store = f"--store=file:{tmp_path / min(node, 'b')}"
+                    started = testing.balancer(store, f"--node={node}", "--claim-window=1m")
+                    proxy.target = stack.enter_context(started).address
+                    clients.append(await stack.enter_async_context(Client(proxy.target)))
+            name.listed = [f"127.0.0.{i + 1}" for i, proxy in enumerate(proxies) if proxy.target]
+            yield clients
+
+    worker = worker_of(name)
+
+    @worker.task("long")
+    async def long(payload: bytes) -> bytes:
+        starts.append(payload)
+        await finish.wait()
+        return b"done"
+
+    async with worker:
+        async with balancers("ab--") as clients:
+            for client in clients:
+                await client.enqueue("long", "x", id="t")
+            await until(lambda: len(starts) == 2)
+        await until(lambda: not worker.connected)
+        if stops:
+            worker._runner.stop()
+        async with balancers(after) as clients:
+            finish.set()
+            assert [await client.wait("t") for client in clients] == [b"done", b"done"]
+            await until(lambda: not any(r.held for r in worker._runner._runners.values()))
+    assert len(starts) == 2
 
 
 async def test_refusal_of_one_balancer_ends_the_worker(name, balancer):

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file server_info.proto.
  */
 export const file_server_info: GenFile = /*@__PURE__*/
-  fileDesc("ChFzZXJ2ZXJfaW5mby5wcm90bxIKcmVwYXJ0by52MSIWChRHZXRTZXJ2ZXJJbmZvUmVxdWVzdCJEChVHZXRTZXJ2ZXJJbmZvUmVzcG9uc2USGQoRY29udHJhY3RfdmVyc2lvbnMYESADKAkSEAoIZmVhdHVyZXMYEiADKAkyZAoMQWRtaW5TZXJ2aWNlElQKDUdldFNlcnZlckluZm8SIC5yZXBhcnRvLnYxLkdldFNlcnZlckluZm9SZXF1ZXN0GiEucmVwYXJ0by52MS5HZXRTZXJ2ZXJJbmZvUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("ChFzZXJ2ZXJfaW5mby5wcm90bxIKcmVwYXJ0by52MSIWChRHZXRTZXJ2ZXJJbmZvUmVxdWVzdCJhChVHZXRTZXJ2ZXJJbmZvUmVzcG9uc2USDQoFc3RvcmUYDCABKAkSGQoRY29udHJhY3RfdmVyc2lvbnMYESADKAkSEAoIZmVhdHVyZXMYEiADKAkSDAoEbm9kZRgeIAEoCTJkCgxBZG1pblNlcnZpY2USVAoNR2V0U2VydmVySW5mbxIgLnJlcGFydG8udjEuR2V0U2VydmVySW5mb1JlcXVlc3QaIS5yZXBhcnRvLnYxLkdldFNlcnZlckluZm9SZXNwb25zZWIGcHJvdG8z");
 
 /**
  * @generated from message reparto.v1.GetServerInfoRequest
@@ -32,6 +32,11 @@ export const GetServerInfoRequestSchema: GenMessage<GetServerInfoRequest> = /*@_
  */
 export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> & {
   /**
+   * @generated from field: string store = 12;
+   */
+  store: string;
+
+  /**
    * @generated from field: repeated string contract_versions = 17;
    */
   contractVersions: string[];
@@ -40,6 +45,11 @@ export type GetServerInfoResponse = Message<"reparto.v1.GetServerInfoResponse"> 
    * @generated from field: repeated string features = 18;
    */
   features: string[];
+
+  /**
+   * @generated from field: string node = 30;
+   */
+  node: string;
 };
 
 /**

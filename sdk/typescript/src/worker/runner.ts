@@ -7,7 +7,7 @@ import type { Settings } from "./options.js";
 import type { Pool } from "./pool.js";
 import { Redial } from "./redial.js";
 import { Refusals } from "./refusals.js";
-import { Session, type Ending } from "./session.js";
+import { Session, type Ending, type SessionHooks } from "./session.js";
 import { catchStrays } from "./strays.js";
 import { directDialer, heartbeatMs, threadDialer, type Dialer } from "./stream.js";
 import type { Watchdog } from "./watchdog.js";
@@ -36,6 +36,8 @@ export class Runner {
   /** The worker is registered at this moment. */
   connected = false;
   onRegistered = () => {};
+  /** Surrounds each session. If it rejects before the session, that counts as a failure to connect. */
+  aroundSession?: SessionHooks["around"];
 
   constructor(
     private readonly settings: Settings,
@@ -50,6 +52,16 @@ export class Runner {
 
   get unfinished(): number {
     return this.#pool.unfinished;
+  }
+
+  get held(): number {
+    return this.#pool.held;
+  }
+
+  /** Continues at another address. The old connection may have broken unnoticed. */
+  move(address: string): void {
+    this.settings.endpoint.address = address;
+    this.#session?.abort("the balancer has a new address");
   }
 
   async run(): Promise<void> {
@@ -97,6 +109,7 @@ export class Runner {
       this.#session = new Session(this.#pool, {
         register: () => this.#register(),
         onAck: (ack) => this.#onAck(ack),
+        around: this.aroundSession,
         onLeave: () => this.drain(),
       });
       if (stopping.aborted) this.#session.drain();

@@ -23,6 +23,7 @@ const TICKS_PER_HEARTBEAT = 4;
 const SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT;
 
 export interface SessionHooks {
+  around?: (work: () => Promise<void>, signal: AbortSignal) => Promise<void>;
   register(): Register;
   onAck(ack: Ack): void;
   /** An operator has asked the worker to stop. */
@@ -65,8 +66,11 @@ export class Session {
     let error: unknown = new Error("the balancer ended the stream");
     this.pool.onChange = () => this.#outbox.wake();
     this.#cancelTimeout = after(REGISTER_MS, () => this.abort(`not registered after ${REGISTER_MS} ms`));
-    try {
+    const work = async () => {
       for await (const frame of dialer.work(this.#outbox, signal)) this.#receive(frame, dialer.lagMs);
+    };
+    try {
+      await (this.hooks.around?.(work, signal) ?? work());
     } catch (thrown) {
       error = signal.reason ?? thrown;
     }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"reparto/internal/test/testkit/kept"
 )
 
 // Binaries builds programs of this module for the tests of one package. TestMain must
@@ -43,12 +45,16 @@ func (b *Binaries) build() {
 		}
 		programs = strings.Fields(strings.ReplaceAll(string(names), "reparto/cmd/", ""))
 	}
+	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", b.dir}
 	for _, p := range programs {
-		// Unlike go build, go run keeps the linked program in Go's cache, where the tests of other
-		// packages find it.
-		if b.log, b.err = exec.Command("go", "run", "-exec", "cp", "reparto/cmd/"+p, filepath.Join(b.dir, p)).CombinedOutput(); b.err != nil {
-			return
-		}
+		kept.Get(filepath.Join(b.dir, p)) // go build links it again only if it is out of date
+		args = append(args, "reparto/cmd/"+p)
+	}
+	if b.log, b.err = exec.Command("go", args...).CombinedOutput(); b.err != nil {
+		return
+	}
+	for _, p := range programs {
+		kept.Put(filepath.Join(b.dir, p))
 	}
 }
 

@@ -22,11 +22,13 @@ const Patience = time.Minute
 func Eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	began := time.Now()
-	for pause := 100 * time.Microsecond; !holds(); pause = min(2*pause, 5*time.Millisecond) {
+	for pause := 100 * time.Microsecond; !holds(); pause *= 2 {
 		left := Patience - time.Since(began)
 		if left <= 0 {
 			t.Fatalf("not within %v: %s", Patience, what)
 		}
+		// A condition may cost a query or a process, so a long wait tests it less often.
+		pause = min(pause, 5*time.Millisecond+time.Since(began)/10, 100*time.Millisecond)
 		time.Sleep(min(pause, left))
 	}
 }

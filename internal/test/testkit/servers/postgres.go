@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"reparto/internal/test/testkit/freeport"
+	"reparto/internal/test/testkit/kept"
 )
 
 // Postgres is a PostgreSQL server on 127.0.0.1, and on a Unix socket in Dir. Its user
@@ -79,11 +81,32 @@ func newPostgres(t T, fill func(*Postgres) error) *Postgres {
 
 // init creates the data of a new server.
 func (p *Postgres) init() error {
-	if err := p.run("initdb", "-D", p.data(), "-A", "trust", "-U", "reparto", "--no-sync", "--locale=C", "-E", "UTF8"); err != nil {
+	if err := p.initdb(); err != nil {
 		return err
 	}
 	// On the command line, this would override ALTER SYSTEM.
 	return os.WriteFile(filepath.Join(p.data(), "postgresql.auto.conf"), []byte("fsync = off\n"), 0o600)
+}
+
+// initdb runs that program, or unpacks what it has written before, in a tenth of the time.
+func (p *Postgres) initdb() error {
+	args := []string{"-D", "data", "-A", "trust", "-U", "reparto", "--no-sync", "--locale=C", "-E", "UTF8"}
+	server, err := os.Stat(filepath.Join(p.bin, "postgres"))
+	if err != nil {
+		return err
+	}
+	archive := filepath.Join(p.Dir, fmt.Sprintf("initdb-%.8x.tar", sha256.Sum256(fmt.Append(nil, p.bin, server.ModTime().Unix(), args))))
+	defer func() { _ = os.Remove(archive) }()
+	if kept.Get(archive) {
+		return errors.Join(os.Chmod(archive, 0o644), p.run("sh", "-c", `tar -xf "$0"`, archive))
+	}
+	if err := p.run("initdb", args...); err != nil {
+		return err
+	}
+	if p.run("sh", "-c", `tar -cf "$0" data`, archive) == nil {
+		kept.Put(archive)
+	}
+	return nil
 }
 
 // needPostgres skips the test if PostgreSQL is not installed.

@@ -2,14 +2,12 @@ package client
 
 import (
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
+	"reparto/internal/test/testkit/grpconly"
 )
 
 // BenchmarkEnqueue measures the SDK with a balancer in the same process that stores tasks
@@ -83,31 +81,11 @@ func keeping(b *testing.B) *Client {
 	if err != nil {
 		b.Fatal(err)
 	}
-	d, err := dispatch.Open(dispatch.Options{Store: store})
+	b.Cleanup(func() { store.Close() })
+	c, err := Dial(grpconly.Start(b, "127.0.0.1:0", dispatch.Options{Store: store}).Address)
 	if err != nil {
 		b.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
-	var serving sync.WaitGroup
-	serving.Go(func() {
-		if err := s.Serve(l); err != nil {
-			b.Error(err)
-		}
-	})
-	c, err := Dial(l.Addr().String())
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		c.Close()
-		s.Close()
-		d.Close()
-		store.Close()
-		serving.Wait()
-	})
+	b.Cleanup(func() { c.Close() })
 	return c
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+
+	"reparto/internal/test/testkit"
 )
 
 func TestDial_InvalidOption_Fails(t *testing.T) {
@@ -23,7 +25,7 @@ func TestDial_InvalidOption_Fails(t *testing.T) {
 }
 
 func TestDial_WithoutTasks_DoesNotConnect(t *testing.T) {
-	c, err := Dial("localhost:1")
+	c, err := Dial(testkit.FreePort(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,15 +11,13 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
 
@@ -35,15 +32,9 @@ type real struct {
 
 func startReal(t *testing.T) *real {
 	t.Helper()
-	d, err := dispatch.Open(dispatch.Options{Store: memory.New()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, l, r := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{}), bufconn.Listen(1<<20), &real{}
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.Serve(l) })
-	r.conn, err = grpc.NewClient("passthrough:///real", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }),
+	b, reach := grpconly.InMemory(t, grpconly.Options{Dispatch: dispatch.Options{Store: memory.New()}})
+	r := &real{}
+	r.conn = testkit.Dial(t, b.Address, reach,
 		grpc.WithStreamInterceptor(func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
 			if method == pb.TaskService_EnqueueStream_FullMethodName {
 				return nil, status.Error(codes.Unimplemented, "these tests count unary calls")
@@ -64,26 +55,13 @@ func startReal(t *testing.T) *real {
 			}
 			return err
 		}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var working sync.WaitGroup
-	working.Go(func() {
-		_ = worker.Run(ctx, r.conn, worker.Handlers{
+	testkit.Background(t, func(ctx context.Context) error {
+		return worker.Run(ctx, r.conn, worker.Handlers{
 			"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil },
 			"bad": func(context.Context, worker.Task) ([]byte, error) {
 				return nil, worker.Fail("BAD", errors.New("no good"))
 			},
 		}, worker.Options{ID: "w", DrainTimeout: time.Second})
-	})
-	t.Cleanup(func() {
-		cancel()
-		working.Wait() // without its balancer, it would wait for an answer
-		s.Close()
-		d.Close()
-		wg.Wait()
-		r.conn.Close()
 	})
 	return r
 }

@@ -116,28 +116,29 @@ func (h halfOpen) Read(p []byte) (int, error) {
 // On a half-open connection, Submit and SubmitFunc return at the task's own time limit
 // instead of waiting for the keepalive to fail.
 func TestTimeout_HalfOpenConnection_Expires(t *testing.T) {
-	t.Parallel()
-	b := echoing(t)
-	var dead atomic.Bool
-	conn, err := grpc.NewClient("passthrough:///halfopen", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			c, err := b.listener.DialContext(ctx)
-			return halfOpen{c, &dead}, err
-		}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	c := New(conn)
-	t.Cleanup(func() { c.Close() })
-	if e := wait(t, submitting(t.Context(), c, Task{Function: "f", Timeout: testTimeout})); e.err != nil {
-		t.Fatal(e.err)
-	}
-	dead.Store(true)
-	task := Task{Function: "f", Timeout: 10 * time.Millisecond, Idempotent: true}
-	blocking := submitting(t.Context(), c, task)
-	calling := make(chan ended, 1)
-	c.SubmitFunc(t.Context(), task, func(out Outcome, err error) { calling <- ended{out, err} })
-	wantExpired(t, wait(t, blocking).err, true)
-	wantExpired(t, wait(t, calling).err, true)
+	synctest.Test(t, func(t *testing.T) {
+		b := echoing(t)
+		var dead atomic.Bool
+		conn, err := grpc.NewClient("passthrough:///halfopen", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+				c, err := b.listener.DialContext(ctx)
+				return halfOpen{c, &dead}, err
+			}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		c := New(conn)
+		t.Cleanup(func() { c.Close() })
+		if e := wait(t, submitting(t.Context(), c, Task{Function: "f", Timeout: testTimeout})); e.err != nil {
+			t.Fatal(e.err)
+		}
+		dead.Store(true)
+		task := Task{Function: "f", Timeout: 10 * time.Millisecond, Idempotent: true}
+		blocking := submitting(t.Context(), c, task)
+		calling := make(chan ended, 1)
+		c.SubmitFunc(t.Context(), task, func(out Outcome, err error) { calling <- ended{out, err} })
+		wantExpired(t, wait(t, blocking).err, true)
+		wantExpired(t, wait(t, calling).err, true)
+	})
 }

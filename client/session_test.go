@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -54,13 +55,14 @@ func TestSubmit_StoppingBalancerRefuses_WaitsForTheNext(t *testing.T) {
 
 // A stopping balancer may take long to end the stream.
 func TestSubmit_RefusedOnLingeringStream_KeepsConnectTimeout(t *testing.T) {
-	t.Parallel()
-	b := newBalancer(t)
-	c := newTestClient(t, b, WithConnectTimeout(2*time.Second))
-	done := submitting(t.Context(), c, Task{Function: "f"})
-	s := b.stream()
-	s.answer(refusal(s.tasks(1)[0].GetNumber()))
-	wantError(t, wait(t, done).err, "NO_CONNECTION")
+	synctest.Test(t, func(t *testing.T) {
+		b := newBalancer(t)
+		c := newTestClient(t, b, WithConnectTimeout(2*time.Second))
+		done := submitting(t.Context(), c, Task{Function: "f"})
+		s := b.stream()
+		s.answer(refusal(s.tasks(1)[0].GetNumber()))
+		wantError(t, wait(t, done).err, "NO_CONNECTION")
+	})
 }
 
 func TestLimits_NotSent_DoNotApply(t *testing.T) {

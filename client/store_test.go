@@ -3,7 +3,9 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/resolver"
@@ -13,8 +15,8 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
-	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/grpconly"
+	"reparto/internal/test/testkit/memnet"
 )
 
 // cutOffStore fails every write.
@@ -27,12 +29,14 @@ func (cutOffStore) Write(context.Context, []task.Change) ([]task.Verdict, error)
 // dialName returns a client for a name with a balancer for each store.
 func dialName(t *testing.T, stores ...dispatch.Store) *client.Client {
 	var state resolver.State
-	for _, s := range stores {
-		state.Addresses = append(state.Addresses, resolver.Address{Addr: grpconly.Start(t, "127.0.0.1:0", dispatch.Options{Store: s}).Address})
+	host := memnet.New().Host()
+	for i, s := range stores {
+		b := grpconly.Serve(t, host.Listen(fmt.Sprint("127.0.0.1:", 9090+i)), grpconly.Options{Dispatch: dispatch.Options{Store: s}})
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: b.Address})
 	}
 	name := manual.NewBuilderWithScheme("dns")
 	name.InitialState(state)
-	c, err := client.Dial("balancers.test:1", client.WithDialOptions(grpc.WithResolvers(name)))
+	c, err := client.Dial("balancers.test:1", client.WithDialOptions(grpc.WithResolvers(name), grpc.WithContextDialer(host.Dial)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,25 +45,27 @@ func dialName(t *testing.T, stores ...dispatch.Store) *client.Client {
 }
 
 func TestEnqueue_StoreFailsAtTheFirstAddresses_ReachesTheNext(t *testing.T) {
-	shared := memory.New()
-	c := dialName(t, cutOffStore{shared}, cutOffStore{shared}, shared)
-	tasks := make([]client.DurableTask, 10)
-	for i := range tasks {
-		tasks[i].Function = "f"
-	}
-	for _, r := range c.EnqueueAll(t.Context(), tasks) {
-		if r.Err != nil {
-			t.Error(r.Err)
+	synctest.Test(t, func(t *testing.T) {
+		shared := memory.New()
+		c := dialName(t, cutOffStore{shared}, cutOffStore{shared}, shared)
+		tasks := make([]client.DurableTask, 10)
+		for i := range tasks {
+			tasks[i].Function = "f"
 		}
-	}
+		for _, r := range c.EnqueueAll(t.Context(), tasks) {
+			if r.Err != nil {
+				t.Error(r.Err)
+			}
+		}
+	})
 }
 
 func TestEnqueue_StoreFailsEverywhere_ReportsTheRefusal(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	c := dialName(t, cutOffStore{memory.New()})
-	_, err := c.Enqueue(t.Context(), client.DurableTask{Function: "f"})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != "STORE_UNAVAILABLE" || errors.Is(err, client.ErrFateUnknown) {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := dialName(t, cutOffStore{memory.New()})
+		_, err := c.Enqueue(t.Context(), client.DurableTask{Function: "f"})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != "STORE_UNAVAILABLE" || errors.Is(err, client.ErrFateUnknown) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

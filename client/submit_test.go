@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -132,30 +133,31 @@ func TestCancel_BeforeSending_SendsNothing(t *testing.T) {
 }
 
 func TestCancel_AfterSending_ReachesBalancer(t *testing.T) {
-	t.Parallel()
-	b := newBalancer(t)
-	c := newTestClient(t, b)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // enough time to send the task
-	defer cancel()
-	done := submitting(ctx, c, Task{Function: "f"})
-	s := b.stream()
-	first := s.tasks(1)[0].GetNumber()
-	if err := wait(t, done).err; !errors.Is(err, context.DeadlineExceeded) || status.Code(err) != codes.DeadlineExceeded {
-		t.Errorf("got %v", err)
-	}
-	if got := s.frame().GetCancelNumbers(); len(got) != 1 || got[0] != first {
-		t.Errorf("cancelled %v, want %d", got, first)
-	}
-	// The next task in the same slot must not get this late outcome.
-	next := submitting(t.Context(), c, Task{Function: "f"})
-	second := s.tasks(1)[0].GetNumber()
-	if uint32(first) != uint32(second) || first == second {
-		t.Errorf("numbers %x and %x: want one slot and two generations", first, second)
-	}
-	s.answer(&pb.StreamOutcome{Number: first, Result: []byte("late")}, &pb.StreamOutcome{Number: second, Result: []byte("right")})
-	if e := wait(t, next); string(e.out.Result) != "right" {
-		t.Errorf("got %+v", e)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBalancer(t)
+		c := newTestClient(t, b)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // enough time to send the task
+		defer cancel()
+		done := submitting(ctx, c, Task{Function: "f"})
+		s := b.stream()
+		first := s.tasks(1)[0].GetNumber()
+		if err := wait(t, done).err; !errors.Is(err, context.DeadlineExceeded) || status.Code(err) != codes.DeadlineExceeded {
+			t.Errorf("got %v", err)
+		}
+		if got := s.frame().GetCancelNumbers(); len(got) != 1 || got[0] != first {
+			t.Errorf("cancelled %v, want %d", got, first)
+		}
+		// The next task in the same slot must not get this late outcome.
+		next := submitting(t.Context(), c, Task{Function: "f"})
+		second := s.tasks(1)[0].GetNumber()
+		if uint32(first) != uint32(second) || first == second {
+			t.Errorf("numbers %x and %x: want one slot and two generations", first, second)
+		}
+		s.answer(&pb.StreamOutcome{Number: first, Result: []byte("late")}, &pb.StreamOutcome{Number: second, Result: []byte("right")})
+		if e := wait(t, next); string(e.out.Result) != "right" {
+			t.Errorf("got %+v", e)
+		}
+	})
 }
 
 func TestMaxInFlight_Reached_Blocks(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/server"
+	"reparto/internal/test/testkit"
 )
 
 // stopAfter is a buffer that calls stop once it contains line.
@@ -104,27 +105,29 @@ func TestBalancer_Start_LogsVersionStoreAuthAndAddresses(t *testing.T) {
 }
 
 func TestBalancer_DatabaseIsAway_ExitsWithCode1(t *testing.T) {
+	nobody := testkit.FreePort(t)
 	var errs bytes.Buffer
-	code := run(t.Context(), []string{"--grpc=127.0.0.1:0", "--legacy-clients=", "--legacy-workers=", "--store=postgres://u:secret@127.0.0.1:1/d"}, strings.NewReader(""), &errs, &errs)
+	code := run(t.Context(), []string{"--grpc=127.0.0.1:0", "--legacy-clients=", "--legacy-workers=", "--store=postgres://u:secret@" + nobody + "/d"}, strings.NewReader(""), &errs, &errs)
 	if code != cli.Failed || !strings.Contains(errs.String(), "check that PostgreSQL runs") || strings.Contains(errs.String(), "secret") {
 		t.Errorf("exit code %d, %s", code, errs.String())
 	}
 }
 
 func TestBalancer_PasswordInStore_IsNeverShown(t *testing.T) {
+	nobody := testkit.FreePort(t)
 	const secret = "hunter2"
 	for _, c := range []struct {
 		name, store string
 		args        []string
 		want        string
 	}{
-		{"print-config", "postgres://me:" + secret + "@127.0.0.1:1/db", []string{"--print-config"}, "store: postgres://me:xxxxx@127.0.0.1:1/db # flag\n"},
-		{"no connection", "postgres://me:" + secret + "@127.0.0.1:1/db", nil, "127.0.0.1:1"},
+		{"print-config", "postgres://me:" + secret + "@" + nobody + "/db", []string{"--print-config"}, "store: postgres://me:xxxxx@" + nobody + "/db # flag\n"},
+		{"no connection", "postgres://me:" + secret + "@" + nobody + "/db", nil, nobody},
 		{"parameter", "postgres:///db?host=127.0.0.1&port=1&password=" + secret, nil, "connect"},
 		{"of the key", "postgres:///db?sslpassword=" + secret, []string{"--print-config"}, "sslpassword=xxxxx"},
 		{"of the blobs", "memory:", []string{"--blobs", "s3://me:" + secret + "@bucket", "--print-config"}, "s3://me:xxxxx@bucket"},
 		{"keywords", "host=127.0.0.1 password=" + secret, nil, "password=xxxxx"},
-		{"misspelt", "postgras://me:" + secret + "@127.0.0.1:1/db", nil, "postgras://me:xxxxx@"},
+		{"misspelt", "postgras://me:" + secret + "@" + nobody + "/db", nil, "postgras://me:xxxxx@"},
 		{"invalid", "postgres://me:" + secret + "@127.0.0.1:port/db", nil, "store"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"reparto/internal/cli/functions"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
@@ -28,7 +29,7 @@ type balancer struct {
 // functions.
 func startBalancer(t *testing.T, handlers worker.Handlers) *balancer {
 	t.Helper()
-	s := grpconly.Start(t, "127.0.0.1:0", dispatch.Options{Store: memory.New()})
+	s := grpconly.Start(t, testkit.FreePort(t), dispatch.Options{Store: memory.New()})
 	var wg sync.WaitGroup
 	conn, err := grpc.NewClient(s.Address, worker.DialOptions(nil)...)
 	if err != nil {

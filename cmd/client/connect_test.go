@@ -11,10 +11,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 )
 
 func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	t.Parallel()
+	l, err := net.Listen("tcp", testkit.FreePort(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,17 +44,17 @@ func TestSubmit_WrongAddress_HasDocumentedExitCode(t *testing.T) {
 		code int
 		want string
 	}{
-		"9090":                 {cli.Usage, "such as localhost:9090 "},
-		"shop.example":         {cli.Usage, "such as shop.example:9090 "},
-		"http://localhost/v1":  {cli.Usage, "only a host and a port"},
-		"localhost:99999":      {cli.Usage, "such as localhost:9090 "},
-		"localhost:x":          {cli.Usage, "such as localhost:9090 "},
-		"localhost:0":          {cli.Usage, "such as localhost:9090 "},
-		"a b:9090":             {cli.Usage, "such as localhost:9090 "},
-		"tcp://localhost:7070": {cli.Usage, "such as localhost:7070 "},
-		"dns:///":              {cli.Usage, "such as localhost:9090 "},
-		"dns:///127.0.0.1:1":   {cli.NoConnection, "connection refused"},
-		"unix:/nowhere/socket": {cli.NoConnection, "no such file"},
+		"9090":                          {cli.Usage, "such as localhost:9090 "},
+		"shop.example":                  {cli.Usage, "such as shop.example:9090 "},
+		"http://localhost/v1":           {cli.Usage, "only a host and a port"},
+		"localhost:99999":               {cli.Usage, "such as localhost:9090 "},
+		"localhost:x":                   {cli.Usage, "such as localhost:9090 "},
+		"localhost:0":                   {cli.Usage, "such as localhost:9090 "},
+		"a b:9090":                      {cli.Usage, "such as localhost:9090 "},
+		"tcp://localhost:7070":          {cli.Usage, "such as localhost:7070 "},
+		"dns:///":                       {cli.Usage, "such as localhost:9090 "},
+		"dns:///" + testkit.FreePort(t): {cli.NoConnection, "connection refused"},
+		"unix:/nowhere/socket":          {cli.NoConnection, "no such file"},
 	} {
 		code, out, errs := submit(t, &balancer{address: address}, "", "--connect-timeout", "1s", "sum", "1")
 		lines := 1

@@ -16,6 +16,7 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/host/secure/securetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestDoctor_HealthyBalancer_ReportsNoFault(t *testing.T) {
@@ -129,7 +130,7 @@ func TestDoctor_TLS_ChecksTheCertificate(t *testing.T) {
 }
 
 func TestDoctor_WrongUsage_SaysWhy(t *testing.T) {
-	b := &balancer{address: "127.0.0.1:1"}
+	b := &balancer{address: testkit.FreePort(t)}
 	for _, args := range [][]string{
 		{"--timeout", "0s"}, {"--idle", "-1s"}, {"--largest", "-2"}, {"--expiry-warning", "soon"}, {"--tls-ca", "nowhere.pem"}, {"more"},
 	} {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -34,8 +35,8 @@ func TestStoreMigrate_NoDatabase_SaysWhy(t *testing.T) {
 		code int
 		want string
 	}{
-		"file:reparto-data":             {cli.Usage, "give its URL, such as postgres:///reparto"},
-		"postgres://me:pw@127.0.0.1:1/": {cli.NoConnection, "check that PostgreSQL runs"},
+		"file:reparto-data":                             {cli.Usage, "give its URL, such as postgres:///reparto"},
+		"postgres://me:pw@" + testkit.FreePort(t) + "/": {cli.NoConnection, "check that PostgreSQL runs"},
 	} {
 		var errs bytes.Buffer
 		code := run(t.Context(), []string{"store", "migrate", store}, strings.NewReader(""), &errs, &errs)

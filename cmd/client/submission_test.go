@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"reparto/internal/cli"
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
@@ -85,7 +86,7 @@ func TestSubmit_Interrupt_CancelsTasksInFlight(t *testing.T) {
 
 func TestSubmit_Interrupt_DoesNotWaitForInput(t *testing.T) {
 	b := startBalancer(t, nil)
-	for _, address := range []string{b.address, "127.0.0.1:1"} {
+	for _, address := range []string{b.address, testkit.FreePort(t)} {
 		in, feed := io.Pipe()
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(50*time.Millisecond, interrupt)

@@ -19,7 +19,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(8)
+	testkit.Overlap(16)
 	goleak.VerifyTestMain(m)
 }
 

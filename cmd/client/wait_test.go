@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/cli/functions"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
 
@@ -29,15 +29,11 @@ func runBalancer(t *testing.T, dir, address string, waits chan<- struct{}) (at s
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dispatch.Open(dispatch.Options{Store: store})
-	if err != nil {
-		t.Fatal(err)
-	}
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{UnaryInterceptors: []grpc.UnaryServerInterceptor{
+	port := grpcport.Options{UnaryInterceptors: []grpc.UnaryServerInterceptor{
 		func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			if info.FullMethod == pb.TaskService_WaitTask_FullMethodName {
 				select {
@@ -47,13 +43,10 @@ func runBalancer(t *testing.T, dir, address string, waits chan<- struct{}) (at s
 			}
 			return handler(ctx, req)
 		},
-	}})
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = s.Serve(l) })
+	}}
+	b := grpconly.Serve(t, l, grpconly.Options{Dispatch: dispatch.Options{Store: store}, Port: port})
 	stop = sync.OnceFunc(func() {
-		s.Close()
-		d.Close()
-		serving.Wait()
+		b.Stop()
 		store.Close()
 	})
 	t.Cleanup(stop)

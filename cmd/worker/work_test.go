@@ -164,7 +164,7 @@ func TestWorker_NoBalancerYet_Waits(t *testing.T) {
 }
 
 func TestWorker_StopWithoutBalancer_Ends(t *testing.T) {
-	p := start(t, "--balancer", "127.0.0.1:1")
+	p := start(t, "--balancer", testkit.FreePort(t))
 	testkit.Eventually(t, "it tries", func() bool { return strings.Contains(p.stderr.String(), "no connection") })
 	if code := p.stop(); code != cli.OK {
 		t.Errorf("exit code %d", code)

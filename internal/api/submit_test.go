@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -148,21 +149,22 @@ func TestSubmit_Text_ReturnsText(t *testing.T) {
 }
 
 func TestSubmit_TimeoutPasses_TaskExpires(t *testing.T) {
-	t.Parallel()
-	h := serve(t, dispatch.Options{}, api.Options{})
-	_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Millisecond)})
-	if m := wants(t, err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "QUEUED" {
-		t.Errorf("metadata %v, want QUEUED", m)
-	}
-	w := h.worker("w1", 1, "f")
-	got := submitting(h, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Second)})
-	a := w.Task()
-	if m := wants(t, (<-got).err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "RUNNING" {
-		t.Errorf("metadata %v, want RUNNING", m)
-	}
-	if c := w.Cancelled(); c.Token != a.Token || c.Reason != task.CancelDeadline {
-		t.Errorf("cancel %v, want %v for DEADLINE", c, a)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{}, api.Options{})
+		_, err := h.tasks.Submit(h.ctx, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Millisecond)})
+		if m := wants(t, err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "QUEUED" {
+			t.Errorf("metadata %v, want QUEUED", m)
+		}
+		w := h.worker("w1", 1, "f")
+		got := submitting(h, &pb.SubmitRequest{Function: "f", Timeout: durationpb.New(time.Second)})
+		a := w.Task()
+		if m := wants(t, (<-got).err, refused{codes.DeadlineExceeded, "TASK_EXPIRED", "", false}); m["state"] != "RUNNING" {
+			t.Errorf("metadata %v, want RUNNING", m)
+		}
+		if c := w.Cancelled(); c.Token != a.Token || c.Reason != task.CancelDeadline {
+			t.Errorf("cancel %v, want %v for DEADLINE", c, a)
+		}
+	})
 }
 
 func TestSubmit_CallersDeadline_LimitsTask(t *testing.T) {

@@ -36,27 +36,28 @@ type attack struct {
 // TestAnswers_OfAnotherSession_CountOnlyFromSamePrincipal: a worker's stream breaks
 // during a task, and other sessions answer the task with the worker's token.
 func TestAnswers_OfAnotherSession_CountOnlyFromSamePrincipal(t *testing.T) {
-	t.Parallel()
-	w := newTown(t, textBoth)
-	columns := []struct{ kind, function, is string }{
-		{"worker", "sum", "the principal that had the attempt"},
-		{"rival", "sum", "another one that works for the function"},
-		{"elsewhere", "images.resize", "one that works for another function"},
-	}
-	var table strings.Builder
-	table.WriteString("| a worker sends |")
-	for _, c := range columns {
-		fmt.Fprintf(&table, " %s |", c.is)
-	}
-	table.WriteString("\n|---|" + strings.Repeat("---|", len(columns)) + "\n")
-	for _, a := range []attack{{"a claim of the attempt, and its result", true}, {"a late result of the attempt", false}} {
-		fmt.Fprintf(&table, "| %s |", a.name)
-		for _, c := range columns {
-			fmt.Fprintf(&table, " %s |", w.answer(a, c.kind, c.function))
+	simulate(t, func(t *testing.T, at *site) {
+		w := at.town(textBoth)
+		columns := []struct{ kind, function, is string }{
+			{"worker", "sum", "the principal that had the attempt"},
+			{"rival", "sum", "another one that works for the function"},
+			{"elsewhere", "images.resize", "one that works for another function"},
 		}
-		table.WriteString("\n")
-	}
-	inDocument(t, "answers-access", table.String())
+		var table strings.Builder
+		table.WriteString("| a worker sends |")
+		for _, c := range columns {
+			fmt.Fprintf(&table, " %s |", c.is)
+		}
+		table.WriteString("\n|---|" + strings.Repeat("---|", len(columns)) + "\n")
+		for _, a := range []attack{{"a claim of the attempt, and its result", true}, {"a late result of the attempt", false}} {
+			fmt.Fprintf(&table, "| %s |", a.name)
+			for _, c := range columns {
+				fmt.Fprintf(&table, " %s |", w.answer(a, c.kind, c.function))
+			}
+			table.WriteString("\n")
+		}
+		inDocument(t, "answers-access", table.String())
+	})
 }
 
 // answer assigns a new task for sum to worker, breaks its stream, and answers the task

@@ -18,7 +18,6 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
@@ -65,6 +64,21 @@ type town struct {
 // newTown starts a balancer. text is the YAML entry for the principal of the text ports.
 func newTown(t *testing.T, text string) *town {
 	t.Helper()
+	return foundTown(t, text, func(o Options) *linked {
+		o.Blobs.Location, o.HTTP = "file:"+t.TempDir(), HTTP{Address: "127.0.0.1:0", Pprof: true}
+		o.Legacy = textport.Options{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0", ReportInterval: 20 * time.Millisecond}
+		return serve(t, o)
+	})
+}
+
+// town is like newTown, with only the gRPC port.
+func (s *site) town(text string) *town {
+	s.t.Helper()
+	return foundTown(s.t, text, func(o Options) *linked { return s.balancer("a", o) })
+}
+
+func foundTown(t *testing.T, text string, start func(Options) *linked) *town {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	w := &town{t: t, ctx: ctx, file: filepath.Join(t.TempDir(), "auth.yaml"), tokens: map[string]string{}, log: new(testkit.Output)}
 	var yaml strings.Builder
@@ -91,29 +105,9 @@ func newTown(t *testing.T, text string) *town {
 	w.tokens["wrong"], _ = auth.NewToken()
 	yaml.WriteString(text)
 	w.write(yaml.String())
-	s, err := Listen(Options{
-		Log: w.log.Logger(slog.LevelWarn), Blobs: Blobs{Location: "file:" + t.TempDir()},
-		Address: "127.0.0.1:0", Auth: w.file, DrainTimeout: time.Second, HTTP: HTTP{Address: "127.0.0.1:0", Pprof: true},
-		Legacy: textport.Options{ClientAddress: "127.0.0.1:0", WorkerAddress: "127.0.0.1:0", ReportInterval: 20 * time.Millisecond},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.s = s
-	serve, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	running.Go(func() { _ = s.Run(serve) })
-	conn, err := grpc.NewClient(s.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.conn = conn
-	t.Cleanup(func() {
-		conn.Close()
-		stop()
-		running.Wait()
-		cancel()
-	})
+	b := start(Options{Log: w.log.Logger(slog.LevelWarn), Auth: w.file, DrainTimeout: time.Second})
+	w.s, w.conn = b.s, b.conn
+	t.Cleanup(cancel)
 	return w
 }
 

@@ -8,7 +8,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"net/http"
-	"sync"
 	"testing"
 	"time"
 
@@ -49,15 +48,7 @@ func TestAccess_CertificatesAndJWTs_IdentifyCallers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Listen(Options{Address: "127.0.0.1:0", Auth: file, TLS: material, DrainTimeout: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	serve, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	running.Go(func() { _ = s.Run(serve) })
-	defer running.Wait()
-	defer stop()
+	s := serve(t, Options{Auth: file, TLS: material, DrainTimeout: time.Second}).s
 	token := func(subject string, age time.Duration) string {
 		signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, (&jose.SignerOptions{}).WithHeader("kid", "k1"))
 		if err != nil {
@@ -115,15 +106,7 @@ func TestHTTPPort_ClientCertificatesRequired_ProbesNeedNone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Listen(Options{Address: "127.0.0.1:0", TLS: material, HTTP: HTTP{Address: "127.0.0.1:0", TLS: true, Pprof: true}, DrainTimeout: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	serve, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	running.Go(func() { _ = s.Run(serve) })
-	defer running.Wait()
-	defer stop()
+	s := serve(t, Options{TLS: material, HTTP: HTTP{Address: "127.0.0.1:0", TLS: true, Pprof: true}, DrainTimeout: time.Second}).s
 	get := func(path string, certificates ...tls.Certificate) int {
 		t.Helper()
 		config := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", Certificates: certificates}

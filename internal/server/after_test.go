@@ -55,28 +55,30 @@ func TestAfter_ResultsInTheBlobStore_ReachJoinsPipesAndOlderWorkers(t *testing.T
 }
 
 func TestRetryTask_CallerMayNoLongerSubmitADependency_RetriesNothing(t *testing.T) {
-	alice, allow := asAlice(t)
-	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
-	defer cancel()
-	last, err := alice.Chain(ctx, client.DurableTask{ID: "a", Function: "f"}, client.DurableTask{ID: "b", Function: "notify"}, client.DurableTask{ID: "c", Function: "f"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := alice.CancelTask(ctx, "a"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := alice.Wait(ctx, last); !strings.Contains(fmt.Sprint(err), "did not run") {
-		t.Fatal(err)
-	}
-	allow("f")
-	testkit.Eventually(t, "the right is withdrawn", func() bool {
-		_, err := alice.Enqueue(ctx, client.DurableTask{Function: "notify"})
-		return refusedWith(err, "MAY_NOT_SUBMIT")
+	simulate(t, func(t *testing.T, at *site) {
+		alice, allow := at.asAlice()
+		ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+		defer cancel()
+		last, err := alice.Chain(ctx, client.DurableTask{ID: "a", Function: "f"}, client.DurableTask{ID: "b", Function: "notify"}, client.DurableTask{ID: "c", Function: "f"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := alice.CancelTask(ctx, "a"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := alice.Wait(ctx, last); !strings.Contains(fmt.Sprint(err), "did not run") {
+			t.Fatal(err)
+		}
+		allow("f")
+		testkit.Eventually(t, "the right is withdrawn", func() bool {
+			_, err := alice.Enqueue(ctx, client.DurableTask{Function: "notify"})
+			return refusedWith(err, "MAY_NOT_SUBMIT")
+		})
+		if _, err := alice.RetryTask(ctx, last); !refusedWith(err, "MAY_NOT_SUBMIT") {
+			t.Errorf("got %v", err)
+		}
+		if info, err := alice.Get(ctx, "a"); err != nil || info.Finished.IsZero() {
+			t.Errorf("the first task: %+v, %v; want it still cancelled", info, err)
+		}
 	})
-	if _, err := alice.RetryTask(ctx, last); !refusedWith(err, "MAY_NOT_SUBMIT") {
-		t.Errorf("got %v", err)
-	}
-	if info, err := alice.Get(ctx, "a"); err != nil || info.Finished.IsZero() {
-		t.Errorf("the first task: %+v, %v; want it still cancelled", info, err)
-	}
 }

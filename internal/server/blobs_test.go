@@ -14,7 +14,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -51,32 +50,15 @@ func startBlobs(t *testing.T, o Options) *blobServer {
 	case "none":
 		o.Blobs.Location = ""
 	}
-	var err error
-	if b.Server, err = Listen(o); err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { _ = b.Run(ctx) })
-	t.Cleanup(func() { stop(); running.Wait() })
-	if b.client, err = client.Dial(b.Addr().String()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.client.Close() })
-	if b.conn, err = grpc.NewClient(b.Addr().String(), worker.DialOptions(insecure.NewCredentials())...); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.conn.Close() })
+	running := serve(t, o)
+	b.Server, b.client, b.conn = running.s, running.Client, running.conn
 	return b
 }
 
 // work runs a worker until the test ends.
 func (b *blobServer) work(t *testing.T, h worker.Handlers, o worker.Options) {
 	t.Helper()
-	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { _ = worker.Run(ctx, b.conn, h, o) })
-	t.Cleanup(func() { stop(); running.Wait() })
+	testkit.Background(t, func(ctx context.Context) error { return worker.Run(ctx, b.conn, h, o) })
 }
 
 // upper is a StreamHandler.
@@ -97,6 +79,7 @@ func upper(_ context.Context, _ worker.Task, in io.Reader, out io.Writer) error 
 }
 
 func TestBlobs_LargePayload_GoesToAWorkerAndBack(t *testing.T) {
+	t.Parallel()
 	b := startBlobs(t, Options{})
 	b.work(t, worker.Handlers{"plain": func(_ context.Context, t worker.Task) ([]byte, error) { return bytes.ToUpper(t.Payload), nil }},
 		worker.Options{Streams: map[string]worker.StreamHandler{"upper": upper}})
@@ -173,6 +156,7 @@ func (c *cut) Write(p []byte) (int, error) {
 }
 
 func TestBlobs_BrokenTransfers_Continue(t *testing.T) {
+	t.Parallel()
 	var puts, gets atomic.Int32
 	url, connect := faulty(t, func(w http.ResponseWriter, r *http.Request, port http.Handler) bool {
 		switch {
@@ -200,6 +184,7 @@ func TestBlobs_BrokenTransfers_Continue(t *testing.T) {
 
 // While the store refuses downloads, the task waits and its worker goes on with others.
 func TestBlobs_StoreRefuses_TaskWaitsAndWorkerStays(t *testing.T) {
+	t.Parallel()
 	var refuses atomic.Bool
 	refuses.Store(true)
 	url, connect := faulty(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) bool {
@@ -233,6 +218,7 @@ func TestBlobs_StoreRefuses_TaskWaitsAndWorkerStays(t *testing.T) {
 }
 
 func TestBlobs_ObjectDeletedUnderTheTask_FailsAfterItsAttempts(t *testing.T) {
+	t.Parallel()
 	b := startBlobs(t, Options{})
 	task, err := b.client.EnqueueLarge(t.Context(), client.DurableTask{Function: "upper"}, strings.NewReader(strings.Repeat("x", 1<<20)))
 	if err != nil {
@@ -251,6 +237,7 @@ func TestBlobs_ObjectDeletedUnderTheTask_FailsAfterItsAttempts(t *testing.T) {
 // Programs that know no uploads and downloads get payloads and results as bytes, up to the
 // limit. A larger payload waits for a worker that can download it, and explain says so.
 func TestBlobs_OlderPrograms_GetBytesUpToTheLimit(t *testing.T) {
+	t.Parallel()
 	b := startBlobs(t, Options{})
 	old, _ := testkit.Register(t.Context(), t, b.conn, &pb.Register{WorkerId: "old", Functions: []string{"upper"}, Slots: 2})
 	payload := strings.Repeat("reparto ", 50_000)
@@ -331,6 +318,7 @@ func TestBlobs_FlagRemoved_TaskWaits(t *testing.T) {
 
 // A reference works for the principal that prepared the upload, and for its task.
 func TestBlobs_ReferenceOfAnother_IsRefused(t *testing.T) {
+	t.Parallel()
 	b := startBlobs(t, Options{Auth: authFile(t)})
 	content := []byte("the payload of alice")
 	alice, bob := b.as(t, "alice"), b.as(t, "bob")

@@ -14,6 +14,7 @@ import (
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/internal/wire/dial"
 	"reparto/worker"
 )
 
@@ -52,7 +53,8 @@ func TestCallback_ResultInTheBlobStore_OutlivesItsTask(t *testing.T) {
 
 // asAlice returns a client of a new balancer, and a function that sets for which functions it
 // may submit tasks. At first these are f and notify.
-func asAlice(t *testing.T) (c *client.Client, allow func(functions string)) {
+func (s *site) asAlice() (c *client.Client, allow func(functions string)) {
+	t := s.t
 	file := filepath.Join(t.TempDir(), "auth.yaml")
 	allow = func(functions string) {
 		text := fmt.Sprintf("principals:\n- name: alice\n  tokens: [sha256:%x]\n  submit: [%s]\n  schedule: [nightly]\n", sha256.Sum256([]byte("secret-of-alice")), functions)
@@ -61,9 +63,11 @@ func asAlice(t *testing.T) (c *client.Client, allow func(functions string)) {
 		}
 	}
 	allow("f, notify")
-	c = client.New(startBlobs(t, Options{Auth: file}).as(t, "alice"))
-	t.Cleanup(func() { _ = c.Close() })
-	return c, allow
+	token, err := dial.Token("secret-of-alice", siteAddress)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.balancer("a", Options{Auth: file}, token).Client, allow
 }
 
 func refusedWith(err error, reason string) bool {
@@ -72,79 +76,82 @@ func refusedWith(err error, reason string) bool {
 }
 
 func TestCallback_InvalidOrForbidden_IsRefused(t *testing.T) {
-	alice, _ := asAlice(t)
-	entries := func(n int) map[string]string {
-		m := map[string]string{}
-		for i := range n {
-			m[fmt.Sprint(i)] = ""
+	simulate(t, func(t *testing.T, at *site) {
+		alice, _ := at.asAlice()
+		entries := func(n int) map[string]string {
+			m := map[string]string{}
+			for i := range n {
+				m[fmt.Sprint(i)] = ""
+			}
+			return m
 		}
-		return m
-	}
-	for i, c := range []struct {
-		id, function string
-		metadata     map[string]string
-		reason       string
-	}{
-		{"", "other", nil, "MAY_NOT_SUBMIT"},
-		{"", "", entries(1), "ON_FINISH_FUNCTION"},
-		{"", "\xff", nil, "ON_FINISH_FUNCTION"},
-		{"", "notify", map[string]string{"k": "\xff"}, "ON_FINISH_METADATA"},
-		{"", "notify", map[string]string{"finished-state": "SUCCEEDED"}, "ON_FINISH_METADATA"},
-		{"", "notify", map[string]string{"k": strings.Repeat("v", 4095)}, ""},
-		{"", "notify", map[string]string{"k": strings.Repeat("v", 4096)}, "ON_FINISH_METADATA"},
-		{"", "notify", entries(33), "ON_FINISH_METADATA"},
-		{"same", "notify", entries(32), ""},
-		{"same", "notify", entries(32), ""},
-		{"same", "notify", entries(31), "TASK_ID_CONFLICT"},
-		{"same", "f", entries(32), "TASK_ID_CONFLICT"},
-		{"same", "", nil, "TASK_ID_CONFLICT"},
-	} {
-		_, err := alice.Enqueue(t.Context(), client.DurableTask{
-			Function: "f", ID: c.id, Metadata: map[string]string{"traceparent": fmt.Sprint(i)}, OnFinish: client.Callback{Function: c.function, Metadata: c.metadata},
-		})
-		if !refusedWith(err, c.reason) {
-			t.Errorf("case %d: got %v, want %q", i, err, c.reason)
+		for i, c := range []struct {
+			id, function string
+			metadata     map[string]string
+			reason       string
+		}{
+			{"", "other", nil, "MAY_NOT_SUBMIT"},
+			{"", "", entries(1), "ON_FINISH_FUNCTION"},
+			{"", "\xff", nil, "ON_FINISH_FUNCTION"},
+			{"", "notify", map[string]string{"k": "\xff"}, "ON_FINISH_METADATA"},
+			{"", "notify", map[string]string{"finished-state": "SUCCEEDED"}, "ON_FINISH_METADATA"},
+			{"", "notify", map[string]string{"k": strings.Repeat("v", 4095)}, ""},
+			{"", "notify", map[string]string{"k": strings.Repeat("v", 4096)}, "ON_FINISH_METADATA"},
+			{"", "notify", entries(33), "ON_FINISH_METADATA"},
+			{"same", "notify", entries(32), ""},
+			{"same", "notify", entries(32), ""},
+			{"same", "notify", entries(31), "TASK_ID_CONFLICT"},
+			{"same", "f", entries(32), "TASK_ID_CONFLICT"},
+			{"same", "", nil, "TASK_ID_CONFLICT"},
+		} {
+			_, err := alice.Enqueue(t.Context(), client.DurableTask{
+				Function: "f", ID: c.id, Metadata: map[string]string{"traceparent": fmt.Sprint(i)}, OnFinish: client.Callback{Function: c.function, Metadata: c.metadata},
+			})
+			if !refusedWith(err, c.reason) {
+				t.Errorf("case %d: got %v, want %q", i, err, c.reason)
+			}
 		}
-	}
+	})
 }
 
 func TestCallback_RightWithdrawn_IsEnqueuedButNotAgain(t *testing.T) {
-	t.Parallel()
-	alice, allow := asAlice(t)
-	id, err := alice.Enqueue(t.Context(), client.DurableTask{
-		Function: "f", Key: "acme", Priority: 2, MaxAttempts: 1, TTL: time.Hour,
-		Metadata: map[string]string{"traceparent": "trace"}, OnFinish: client.Callback{Function: "notify"},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	nightly := &pb.PutScheduleRequest{Schedule: &pb.Schedule{
-		ScheduleId: "nightly", Cron: []string{"0 0 1 1 *"}, Task: &pb.EnqueueTask{Function: "f", OnFinish: &pb.Callback{Function: "notify"}},
-	}}
-	put := func() error {
-		return alice.Invoke(t.Context(), pb.ScheduleService_PutSchedule_FullMethodName, nightly, &pb.PutScheduleResponse{})
-	}
-	if err := put(); err != nil {
-		t.Fatal(err)
-	}
-	allow("f")
-	testkit.Eventually(t, "the right is withdrawn", func() bool {
-		_, err := alice.Enqueue(t.Context(), client.DurableTask{Function: "notify", ID: "probe"})
-		return refusedWith(err, "MAY_NOT_SUBMIT")
-	})
-	ended, err := alice.CancelTask(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := alice.Get(t.Context(), ended.CallbackID)
-	if err != nil || c.Owner != "alice" || c.Key != "acme" || c.Priority != 2 || c.MaxAttempts != 3 || time.Until(c.ExpireAt) < 24*time.Hour || c.Metadata["traceparent"] != "trace" {
-		t.Errorf("the callback is %+v, %v", c, err)
-	}
-	_, retry := alice.RetryTask(t.Context(), id)
-	trigger := alice.Invoke(t.Context(), pb.ScheduleService_TriggerSchedule_FullMethodName, &pb.TriggerScheduleRequest{ScheduleId: "nightly"}, &pb.TriggerScheduleResponse{})
-	for call, err := range map[string]error{"retry": retry, "put": put(), "trigger": trigger} {
-		if !refusedWith(err, "MAY_NOT_SUBMIT") {
-			t.Errorf("%s: %v", call, err)
+	simulate(t, func(t *testing.T, at *site) {
+		alice, allow := at.asAlice()
+		id, err := alice.Enqueue(t.Context(), client.DurableTask{
+			Function: "f", Key: "acme", Priority: 2, MaxAttempts: 1, TTL: time.Hour,
+			Metadata: map[string]string{"traceparent": "trace"}, OnFinish: client.Callback{Function: "notify"},
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		nightly := &pb.PutScheduleRequest{Schedule: &pb.Schedule{
+			ScheduleId: "nightly", Cron: []string{"0 0 1 1 *"}, Task: &pb.EnqueueTask{Function: "f", OnFinish: &pb.Callback{Function: "notify"}},
+		}}
+		put := func() error {
+			return alice.Invoke(t.Context(), pb.ScheduleService_PutSchedule_FullMethodName, nightly, &pb.PutScheduleResponse{})
+		}
+		if err := put(); err != nil {
+			t.Fatal(err)
+		}
+		allow("f")
+		testkit.Eventually(t, "the right is withdrawn", func() bool {
+			_, err := alice.Enqueue(t.Context(), client.DurableTask{Function: "notify", ID: "probe"})
+			return refusedWith(err, "MAY_NOT_SUBMIT")
+		})
+		ended, err := alice.CancelTask(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := alice.Get(t.Context(), ended.CallbackID)
+		if err != nil || c.Owner != "alice" || c.Key != "acme" || c.Priority != 2 || c.MaxAttempts != 3 || time.Until(c.ExpireAt) < 24*time.Hour || c.Metadata["traceparent"] != "trace" {
+			t.Errorf("the callback is %+v, %v", c, err)
+		}
+		_, retry := alice.RetryTask(t.Context(), id)
+		trigger := alice.Invoke(t.Context(), pb.ScheduleService_TriggerSchedule_FullMethodName, &pb.TriggerScheduleRequest{ScheduleId: "nightly"}, &pb.TriggerScheduleResponse{})
+		for call, err := range map[string]error{"retry": retry, "put": put(), "trigger": trigger} {
+			if !refusedWith(err, "MAY_NOT_SUBMIT") {
+				t.Errorf("%s: %v", call, err)
+			}
+		}
+	})
 }

@@ -53,28 +53,29 @@ func (b *linked) enqueueFor(key string) string {
 }
 
 func TestFunctionsFile_Changes_AreAppliedUnlessInvalid(t *testing.T) {
-	t.Parallel()
-	path, log := filepath.Join(t.TempDir(), "functions.yaml"), new(testkit.Output)
-	write := func(text string) {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T, at *site) {
+		path, log := filepath.Join(t.TempDir(), "functions.yaml"), new(testkit.Output)
+		write := func(text string) {
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	write("functions: {f: {max-running: 1}}")
-	b, g := namedBalancer(t, "a", Options{Functions: path, Log: log.Logger(slog.LevelInfo)}), newGate()
-	b.work(worker.Handlers{"f": g.run}, 9)
-	succeeded := b.submit("f", 3)
-	g.wait(t, 1)
-	_ = wantReason(t, admin.New(b.Client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{}), codes.FailedPrecondition, "LIMITS_IN_FILE")
-	write("functions: {f: {max-running: two}}")
-	log.WaitFor(t, `the previous limits stay in force.*functions.yaml:1: f: max-running`)
-	if !b.hasLimits(admin.FunctionLimits{MaxRunning: 1}) {
-		t.Error("an invalid file has changed the limits")
-	}
-	write("functions: {}")
-	g.wait(t, 3)
-	close(g.open)
-	succeeded()
+		write("functions: {f: {max-running: 1}}")
+		b, g := at.balancer("a", Options{Functions: path, Log: log.Logger(slog.LevelInfo)}), newGate()
+		b.work(worker.Handlers{"f": g.run}, 9)
+		succeeded := b.submit("f", 3)
+		g.wait(t, 1)
+		_ = wantReason(t, admin.New(b.Client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{}), codes.FailedPrecondition, "LIMITS_IN_FILE")
+		write("functions: {f: {max-running: two}}")
+		log.WaitFor(t, `the previous limits stay in force.*functions.yaml:1: f: max-running`)
+		if !b.hasLimits(admin.FunctionLimits{MaxRunning: 1}) {
+			t.Error("an invalid file has changed the limits")
+		}
+		write("functions: {}")
+		g.wait(t, 3)
+		close(g.open)
+		succeeded()
+	})
 }
 
 func TestFunctionLimits_SharedPostgres_ReachAllBalancers(t *testing.T) {

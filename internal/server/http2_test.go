@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"crypto/tls"
 	"io"
 	"net"
@@ -25,26 +24,19 @@ func TestHTTP_Browser_GetsHTTP2(t *testing.T) {
 		t.Fatal(err)
 	}
 	for scheme, o := range map[string]Options{"http": {}, "https": {TLS: material, HTTP: HTTP{TLS: true}}} {
-		o.Address, o.HTTP.Address = "127.0.0.1:0", "127.0.0.1:0"
-		s, err := Listen(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, stop := context.WithCancel(t.Context())
-		done := make(chan error, 1)
-		go func() { done <- s.Run(ctx) }()
+		o.HTTP.Address = "127.0.0.1:0"
+		b := serve(t, o)
 		way := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, Protocols: new(http.Protocols)}
 		way.Protocols.SetHTTP2(true)
 		way.Protocols.SetUnencryptedHTTP2(scheme == "http")
-		resp, err := (&http.Client{Transport: way}).Get(scheme + "://" + s.HTTPAddr().String() + "/v1/openapi.yaml")
+		resp, err := (&http.Client{Transport: way}).Get(scheme + "://" + b.s.HTTPAddr().String() + "/v1/openapi.yaml")
 		if err != nil {
 			t.Error(scheme, err)
 		} else if resp.Body.Close(); resp.ProtoMajor != 2 || resp.StatusCode != http.StatusOK {
 			t.Errorf("%s: %s %s", scheme, resp.Proto, resp.Status)
 		}
 		way.CloseIdleConnections()
-		stop()
-		if err := <-done; err != nil {
+		if err := b.stop(); err != nil {
 			t.Error(err)
 		}
 	}

@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc"
 	channelzpb "google.golang.org/grpc/channelz/grpc_channelz_v1"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
@@ -40,30 +39,14 @@ type watched struct {
 	*testing.T
 	s    *Server
 	conn *grpc.ClientConn
-	end  context.CancelFunc
-	done chan error
+	end  func() // starts draining
 }
 
 func watch(t *testing.T, o Options) *watched {
 	t.Helper()
-	o.Address, o.HTTP.Address = "127.0.0.1:0", "127.0.0.1:0"
-	s, err := Listen(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, end := context.WithCancel(t.Context())
-	w := &watched{T: t, s: s, end: end, done: make(chan error, 1)}
-	go func() { w.done <- s.Run(ctx) }()
-	w.conn, err = grpc.NewClient(s.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		w.conn.Close()
-		end()
-		<-w.done
-	})
-	return w
+	o.HTTP.Address = "127.0.0.1:0"
+	b := serve(t, o)
+	return &watched{T: t, s: b.s, conn: b.conn, end: func() { go func() { _ = b.stop() }() }} // the end of the test waits for stop
 }
 
 func (w *watched) get(path, accept string) (code int, contentType string, body []byte) {

@@ -19,45 +19,45 @@ import (
 // TestLink_ThreeBalancersWantOneSlot_TwoTasksReturnUncounted: the peer receives nothing until
 // each of them has sent it a task.
 func TestLink_ThreeBalancersWantOneSlot_TwoTasksReturnUncounted(t *testing.T) {
-	t.Parallel()
-	r := servers.SharedRabbitMQ(t)
-	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
-	g := newGate()
-	linkBalancer(t, "peer", Link{URL: "amqp://" + relay.Address}).work(worker.Handlers{"f": g.run}, 1)
-	var owners []*linked
-	for _, name := range []string{"a", "b", "c"} {
-		owners = append(owners, linkBalancer(t, name, Link{URL: r.URL(""), Silence: time.Minute}))
-	}
-	count := func() (sent, returned int64) {
-		for _, b := range owners {
-			for _, p := range b.s.link.Peers() {
-				sent, returned = sent+p.HandedOver, returned+p.Returned
-			}
+	simulate(t, func(t *testing.T, at *site) {
+		g := newGate()
+		peer := at.linked("peer", Options{})
+		peer.work(worker.Handlers{"f": g.run}, 1)
+		var owners []*linked
+		for _, name := range []string{"a", "b", "c"} {
+			owners = append(owners, at.linked(name, Options{Link: Link{Silence: time.Minute}}))
 		}
-		return sent, returned
-	}
-	for _, b := range owners {
-		b.meet("f")
-	}
-	relay.Set(servers.HoldAnswers)
-	var calls sync.WaitGroup
-	t.Cleanup(calls.Wait)
-	for _, b := range owners {
-		calls.Go(func() {
-			if out, err := b.Submit(t.Context(), client.Task{Function: "f", Timeout: 3 * time.Minute}); err != nil || out.Attempt != 1 {
-				t.Errorf("a task ended with %+v, %v; want a success in attempt 1", out, err)
+		count := func() (sent, returned int64) {
+			for _, b := range owners {
+				for _, p := range b.s.link.Peers() {
+					sent, returned = sent+p.HandedOver, returned+p.Returned
+				}
 			}
-		})
-	}
-	testkit.Eventually(t, "three tasks are on their way", func() bool { sent, _ := count(); return sent >= 3 })
-	relay.Set(servers.None)
-	testkit.Eventually(t, "two tasks have come back", func() bool { _, returned := count(); return returned >= 2 })
-	g.wait(t, 1)
-	close(g.open)
-	calls.Wait()
-	if n := g.runs.Load(); n != 3 {
-		t.Errorf("3 tasks ran %d times", n)
-	}
+			return sent, returned
+		}
+		for _, b := range owners {
+			b.meet("f")
+		}
+		open := peer.link.Shut()
+		var calls sync.WaitGroup
+		t.Cleanup(calls.Wait)
+		for _, b := range owners {
+			calls.Go(func() {
+				if out, err := b.Submit(t.Context(), client.Task{Function: "f", Timeout: 3 * time.Minute}); err != nil || out.Attempt != 1 {
+					t.Errorf("a task ended with %+v, %v; want a success in attempt 1", out, err)
+				}
+			})
+		}
+		testkit.Eventually(t, "three tasks are on their way", func() bool { sent, _ := count(); return sent >= 3 })
+		open()
+		testkit.Eventually(t, "two tasks have come back", func() bool { _, returned := count(); return returned >= 2 })
+		g.wait(t, 1)
+		close(g.open)
+		calls.Wait()
+		if n := g.runs.Load(); n != 3 {
+			t.Errorf("3 tasks ran %d times", n)
+		}
+	})
 }
 
 // BenchmarkLinkBalance measures how long tasks wait while a slot for them is free at any of

@@ -9,37 +9,36 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
-	"reparto/internal/test/testkit/servers"
 )
 
 func TestLink_ServiceOfAWorkerAtAPeer_IsReflectedWhileItIsThere(t *testing.T) {
-	t.Parallel()
-	url := servers.SharedRabbitMQ(t).URL("")
-	a, b := linkBalancer(t, "a", Link{URL: url}), linkBalancer(t, "b", Link{URL: url})
-	descriptors, err := proto.Marshal(&descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{{
-		Name: new("shop.proto"), Package: new("shop"), Service: []*descriptorpb.ServiceDescriptorProto{{Name: new("Cart")}},
-	}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	worker, _ := testkit.Register(t.Context(), t, b.conn, &pb.Register{Slots: 1, Functions: []string{"/shop.Cart/Add"}, Descriptors: descriptors})
-	reflection, err := reflectionpb.NewServerReflectionClient(a.conn).ServerReflectionInfo(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	described := func() bool {
-		_ = reflection.Send(&reflectionpb.ServerReflectionRequest{ // Recv returns the error
-			MessageRequest: &reflectionpb.ServerReflectionRequest_FileContainingSymbol{FileContainingSymbol: "shop.Cart"},
-		})
-		resp, err := reflection.Recv()
+	simulate(t, func(t *testing.T, at *site) {
+		a, b := at.linked("a", Options{}), at.linked("b", Options{})
+		descriptors, err := proto.Marshal(&descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{{
+			Name: new("shop.proto"), Package: new("shop"), Service: []*descriptorpb.ServiceDescriptorProto{{Name: new("Cart")}},
+		}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return len(resp.GetFileDescriptorResponse().GetFileDescriptorProto()) == 1
-	}
-	testkit.Eventually(t, "a describes the service", described)
-	if err := worker.CloseSend(); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "a has forgotten the service", func() bool { return !described() })
+		worker, _ := testkit.Register(t.Context(), t, b.conn, &pb.Register{Slots: 1, Functions: []string{"/shop.Cart/Add"}, Descriptors: descriptors})
+		reflection, err := reflectionpb.NewServerReflectionClient(a.conn).ServerReflectionInfo(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		described := func() bool {
+			_ = reflection.Send(&reflectionpb.ServerReflectionRequest{ // Recv returns the error
+				MessageRequest: &reflectionpb.ServerReflectionRequest_FileContainingSymbol{FileContainingSymbol: "shop.Cart"},
+			})
+			resp, err := reflection.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return len(resp.GetFileDescriptorResponse().GetFileDescriptorProto()) == 1
+		}
+		testkit.Eventually(t, "a describes the service", described)
+		if err := worker.CloseSend(); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "a has forgotten the service", func() bool { return !described() })
+	})
 }

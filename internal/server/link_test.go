@@ -12,8 +12,6 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
 	"reparto/internal/test/testkit"
@@ -21,53 +19,9 @@ import (
 	"reparto/worker"
 )
 
-// linked is a balancer that exchanges tasks with the others of a test, and its client.
-type linked struct {
-	*client.Client
-	t    testing.TB
-	s    *Server
-	conn *grpc.ClientConn
-	stop func() // ends the balancer; call it once
-}
-
 func linkBalancer(t testing.TB, name string, l Link) *linked {
 	t.Helper()
 	return namedBalancer(t, name, Options{Link: l})
-}
-
-// namedBalancer starts a balancer in the cluster of the test.
-func namedBalancer(t testing.TB, name string, o Options) *linked {
-	t.Helper()
-	o.Address, o.Cluster.Node, o.Cluster.Name = "127.0.0.1:0", name, strings.ReplaceAll(t.Name(), "/", "-")
-	s, err := Listen(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := grpc.NewClient(s.Addr().String(), worker.DialOptions(insecure.NewCredentials())...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { _ = s.Run(ctx) })
-	b := &linked{Client: client.New(conn), t: t, s: s, conn: conn}
-	b.stop = sync.OnceFunc(func() { cancel(); running.Wait() })
-	t.Cleanup(func() {
-		b.Close()
-		b.stop()
-		_ = conn.Close()
-	})
-	return b
-}
-
-// work connects a worker until the returned function is called, or until the test ends.
-func (b *linked) work(h worker.Handlers, slots int) (leave func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { _ = worker.Run(ctx, b.conn, h, worker.Options{Slots: slots, DrainTimeout: time.Second}) })
-	leave = func() { cancel(); running.Wait() }
-	b.t.Cleanup(leave)
-	return leave
 }
 
 // submit submits tasks, and returns a function that waits until all have succeeded.
@@ -99,6 +53,7 @@ func (b *linked) meet(function string) {
 // gate is a handler that ends its tasks once it is open. It counts them.
 type gate struct {
 	open            chan struct{}
+	takes           time.Duration // once it is open
 	runs, cancelled atomic.Int64
 }
 
@@ -108,6 +63,7 @@ func (g *gate) run(ctx context.Context, _ worker.Task) ([]byte, error) {
 	g.runs.Add(1)
 	select {
 	case <-g.open:
+		time.Sleep(g.takes)
 		return []byte("done"), nil
 	case <-ctx.Done():
 		g.cancelled.Add(1)
@@ -130,90 +86,116 @@ func opened() *gate {
 // TestLink_WorkersComeAndGo_TasksRunWhereSlotsAre: first three balancers see the same free
 // slot, then workers move between them.
 func TestLink_WorkersComeAndGo_TasksRunWhereSlotsAre(t *testing.T) {
-	t.Parallel()
-	url := servers.SharedRabbitMQ(t).URL("")
-	var all []*linked
-	for i := range 4 {
-		all = append(all, linkBalancer(t, fmt.Sprint("b", i), Link{URL: url}))
-	}
-	g := opened()
-	leave := all[3].work(worker.Handlers{"f": g.run}, 1)
-	submit := func(n int) {
-		t.Helper()
-		var waits []func()
-		for _, b := range all[:3] {
-			waits = append(waits, b.submit("f", n))
+	simulate(t, func(t *testing.T, at *site) {
+		var all []*linked
+		for i := range 4 {
+			all = append(all, at.linked(fmt.Sprint("b", i), Options{}))
 		}
-		for _, wait := range waits {
-			wait()
-		}
-	}
-	for _, b := range all[:3] {
-		b.meet("f")
-	}
-	submit(5)
-	if n := g.runs.Load(); n != 15 {
-		t.Errorf("15 tasks ran %d times", n)
-	}
-	stop := make(chan struct{})
-	var moving sync.WaitGroup
-	moving.Go(func() {
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(20 * time.Millisecond):
-				next := all[rand.IntN(4)].work(worker.Handlers{"f": g.run}, 3)
-				leave()
-				leave = next
+		g := opened()
+		g.takes = 5 * time.Millisecond
+		leave := all[3].work(worker.Handlers{"f": g.run}, 1)
+		submit := func(n int) {
+			t.Helper()
+			var waits []func()
+			for _, b := range all[:3] {
+				waits = append(waits, b.submit("f", n))
+			}
+			for _, wait := range waits {
+				wait()
 			}
 		}
+		for _, b := range all[:3] {
+			b.meet("f")
+		}
+		submit(5)
+		if n := g.runs.Load(); n != 15 {
+			t.Errorf("15 tasks ran %d times", n)
+		}
+		chance := rand.New(rand.NewPCG(1, 1))
+		stop := make(chan struct{})
+		var moving sync.WaitGroup
+		moving.Go(func() {
+			for {
+				select {
+				case <-stop:
+					return
+				case <-time.After(20 * time.Millisecond):
+					next := all[chance.IntN(4)].work(worker.Handlers{"f": g.run}, 3)
+					leave()
+					leave = next
+				}
+			}
+		})
+		for range 10 {
+			submit(20)
+		}
+		close(stop)
+		moving.Wait()
 	})
-	for range 10 {
-		submit(20)
-	}
-	close(stop)
-	moving.Wait()
 }
 
 // TestLink_PeerKilled_TasksRunElsewhere: 100 tasks run there.
 func TestLink_PeerKilled_TasksRunElsewhere(t *testing.T) {
-	t.Parallel()
-	r := servers.SharedRabbitMQ(t)
-	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
-	a := linkBalancer(t, "a", Link{URL: r.URL(""), Silence: 3 * time.Second})
-	b := linkBalancer(t, "b", Link{URL: "amqp://" + relay.Address})
-	dead, alive := newGate(), opened()
-	b.work(worker.Handlers{"f": dead.run}, 100)
-	a.meet("f")
-	succeeded := a.submit("f", 100)
-	dead.wait(t, 100)
-	relay.Set(servers.Cut) // it sends nothing any more
-	a.work(worker.Handlers{"f": alive.run}, 100)
-	succeeded()
-	if n := alive.runs.Load(); n != 100 {
-		t.Errorf("%d tasks ran elsewhere, want 100", n)
-	}
+	simulate(t, func(t *testing.T, at *site) {
+		a := at.linked("a", Options{Link: Link{Silence: 3 * time.Second}})
+		b := at.linked("b", Options{})
+		dead, alive := newGate(), opened()
+		b.work(worker.Handlers{"f": dead.run}, 100)
+		a.meet("f")
+		succeeded := a.submit("f", 100)
+		dead.wait(t, 100)
+		b.link.Shut()
+		a.work(worker.Handlers{"f": alive.run}, 100)
+		succeeded()
+		if n := alive.runs.Load(); n != 100 {
+			t.Errorf("%d tasks ran elsewhere, want 100", n)
+		}
+	})
 }
 
 // TestLink_OwnerKilled_TasksAreCancelled: the tasks have lost their clients.
 func TestLink_OwnerKilled_TasksAreCancelled(t *testing.T) {
-	t.Parallel()
-	r := servers.SharedRabbitMQ(t)
-	relay := servers.NewRelay(t, "127.0.0.1:"+r.Port)
-	a := linkBalancer(t, "a", Link{URL: "amqp://" + relay.Address})
-	b := linkBalancer(t, "b", Link{URL: r.URL(""), Silence: 3 * time.Second, Grace: 3 * time.Second})
-	g := newGate()
-	b.work(worker.Handlers{"f": g.run}, 1)
-	a.meet("f")
-	go func() { _, _ = a.Submit(t.Context(), client.Task{Function: "f"}) }()
-	g.wait(t, 1)
-	relay.Set(servers.Cut)
-	testkit.Eventually(t, "the task is cancelled", func() bool { return g.cancelled.Load() == 1 })
+	simulate(t, func(t *testing.T, at *site) {
+		a := at.linked("a", Options{})
+		b := at.linked("b", Options{Link: Link{Silence: 3 * time.Second, Grace: 3 * time.Second}})
+		g := newGate()
+		b.work(worker.Handlers{"f": g.run}, 1)
+		a.meet("f")
+		go func() { _, _ = a.Submit(t.Context(), client.Task{Function: "f"}) }()
+		g.wait(t, 1)
+		a.link.Shut()
+		testkit.Eventually(t, "the task is cancelled", func() bool { return g.cancelled.Load() == 1 })
+	})
 }
 
-// TestLink_Disturbed_TasksKeepRunningOnce: a peer has a task when something goes wrong, and
-// ends it before that is over. The result arrives later, and local work goes on.
+func TestLink_BrokerFails_TasksKeepRunningOnce(t *testing.T) {
+	simulate(t, func(t *testing.T, at *site) {
+		outlast(t, at.linked("a", Options{}), at.linked("b", Options{}), at.broker.Fail)
+	})
+}
+
+// outlast begins a fault of the link while b runs tasks of a, which end before the fault does.
+// Their results must arrive later, and local work must go on.
+func outlast(t *testing.T, a, b *linked, fault func() (end func())) {
+	g := newGate()
+	b.work(worker.Handlers{"f": g.run}, 5)
+	a.work(worker.Handlers{"local": opened().run}, 1)
+	a.meet("f")
+	succeeded := a.submit("f", 5)
+	g.wait(t, 5)
+	end := fault()
+	testkit.Eventually(t, "one of the balancers can't use the broker", func() bool {
+		return errors.Join(a.s.LinkError(), b.s.LinkError()) != nil
+	})
+	close(g.open)
+	a.submit("local", 1)()
+	end()
+	succeeded()
+	if n := g.runs.Load(); n != 5 {
+		t.Errorf("5 tasks ran %d times", n)
+	}
+}
+
 func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel: all notice a full memory
 	testkit.Long(t)
 	r := servers.SharedRabbitMQ(t)
@@ -243,23 +225,7 @@ func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel:
 		t.Run(c.name, func(t *testing.T) {
 			here, there := servers.NewRelay(t, "127.0.0.1:"+r.Port), servers.NewRelay(t, "127.0.0.1:"+r.Port)
 			a, b := linkBalancer(t, "a", Link{URL: "amqp://" + here.Address}), linkBalancer(t, "b", Link{URL: "amqp://" + there.Address})
-			g := newGate()
-			b.work(worker.Handlers{"f": g.run}, 5)
-			a.work(worker.Handlers{"local": opened().run}, 1)
-			a.meet("f")
-			succeeded := a.submit("f", 5)
-			g.wait(t, 5)
-			end := c.fault(t, a, b, here, there)
-			testkit.Eventually(t, "one of the balancers can't use RabbitMQ", func() bool {
-				return errors.Join(a.s.LinkError(), b.s.LinkError()) != nil
-			})
-			close(g.open)
-			a.submit("local", 1)()
-			end()
-			succeeded()
-			if n := g.runs.Load(); n != 5 {
-				t.Errorf("5 tasks ran %d times", n)
-			}
+			outlast(t, a, b, func() func() { return c.fault(t, a, b, here, there) })
 		})
 	}
 }
@@ -267,7 +233,7 @@ func TestLink_Disturbed_TasksKeepRunningOnce(t *testing.T) { // not in parallel:
 // TestLink_ServerKilledAndStopped_TasksKeepRunningOnce: each time until it has started again,
 // which may take a minute.
 func TestLink_ServerKilledAndStopped_TasksKeepRunningOnce(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	r := servers.SharedRabbitMQ(t)
 	l := Link{URL: r.URL(""), Grace: 10 * time.Minute}
 	a, b := linkBalancer(t, "a", l), linkBalancer(t, "b", l)
@@ -294,6 +260,7 @@ func TestLink_ServerKilledAndStopped_TasksKeepRunningOnce(t *testing.T) {
 
 // TestLink_QueueDeleted_TasksKeepRunningOnce: the queues of both balancers are deleted.
 func TestLink_QueueDeleted_TasksKeepRunningOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	a, b := linkBalancer(t, "a", Link{URL: r.URL("")}), linkBalancer(t, "b", Link{URL: r.URL("")})
@@ -314,6 +281,7 @@ func TestLink_QueueDeleted_TasksKeepRunningOnce(t *testing.T) {
 // TestLink_StrangeMessages_AreIgnored: other programs, newer balancers and damaged messages
 // must not stop the exchange.
 func TestLink_StrangeMessages_AreIgnored(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedRabbitMQ(t).URL("")
 	a, b := linkBalancer(t, "a", Link{URL: url}), linkBalancer(t, "b", Link{URL: url})

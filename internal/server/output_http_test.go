@@ -212,7 +212,7 @@ func TestOutputEvents_NoItemComes_SendSignsOfLife(t *testing.T) {
 func TestReadOutput_BalancerStops_EndsTheStream(t *testing.T) {
 	s := withHTTP(t, Options{Store: "file:" + t.TempDir()})
 	r := s.follow("2:4")
-	s.door.stop()
+	_ = s.door.stop()
 	if line := r.Next(); !strings.Contains(line, "Unavailable") {
 		t.Errorf("the stream ends with %s", line)
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"reparto/client"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/engine/dispatch"
@@ -23,27 +25,48 @@ type outputScene struct {
 	w                *testkit.Emitter
 }
 
-// inEachPlace runs a test with each store, at another balancer, and with the worker behind a link.
-func inEachPlace(t *testing.T, o Options, test func(s *outputScene)) {
-	t.Helper()
+func alone(b *linked) (holder, door, worker *linked) { return b, b, b }
+
+// inSimulation runs a test with each embedded store, at another balancer, and with the worker behind a link.
+func inSimulation(t *testing.T, o Options, test func(*outputScene)) {
+	o.Dispatch.Balance.Backoff = time.Millisecond
+	for name, start := range map[string]func(*site, Options) (holder, door, worker *linked){
+		"memory": func(at *site, o Options) (_, _, _ *linked) { return alone(at.balancer("a", o)) },
+		"file": func(at *site, o Options) (_, _, _ *linked) {
+			o.Store, o.Disk.FS, o.Disk.Memory, o.Disk.MinFree = "file:data", vfs.NewMem(), 4<<20, 1<<20
+			return alone(at.balancer("a", o))
+		},
+		"cluster": func(at *site, o Options) (_, _, _ *linked) {
+			a, b := at.pair(o)
+			return a, b, a
+		},
+		"link": func(at *site, o Options) (_, _, _ *linked) {
+			owner := at.linked("a", o)
+			return owner, owner, at.linked("b", o)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, at *site) {
+				s := &outputScene{T: t}
+				s.holder, s.door, s.at = start(at, o)
+				s.run()
+				test(s)
+			})
+		})
+	}
+}
+
+// onServers is like inSimulation, with PostgreSQL and RabbitMQ.
+func onServers(t *testing.T, o Options, test func(*outputScene)) {
 	t.Parallel()
 	o.Dispatch.Balance.Backoff = time.Millisecond
-	alone := func(t *testing.T, store string) (holder, door, worker *linked) {
-		o := o
-		o.Store = store
-		b := namedBalancer(t, "a", o)
-		return b, b, b
-	}
-	for name, start := range map[string]func(t *testing.T) (holder, door, worker *linked){
-		"memory":   func(t *testing.T) (_, _, _ *linked) { return alone(t, "memory:") },
-		"file":     func(t *testing.T) (_, _, _ *linked) { return alone(t, "file:"+t.TempDir()) },
-		"postgres": func(t *testing.T) (_, _, _ *linked) { return alone(t, servers.SharedPostgres(t).Database(t)) },
-		"cluster": func(t *testing.T) (_, _, _ *linked) {
+	for name, start := range map[string]func(*testing.T, Options) (holder, door, worker *linked){
+		"postgres": func(t *testing.T, o Options) (_, _, _ *linked) { return alone(sharing(t, 1, o)[0]) },
+		"cluster": func(t *testing.T, o Options) (_, _, _ *linked) {
 			all := sharing(t, 2, o)
 			return all[0], all[1], all[0]
 		},
-		"link": func(t *testing.T) (_, _, _ *linked) {
-			o := o
+		"link": func(t *testing.T, o Options) (_, _, _ *linked) {
 			o.Link.URL = servers.SharedRabbitMQ(t).URL("")
 			owner := namedBalancer(t, "a", o)
 			return owner, owner, namedBalancer(t, "b", o)
@@ -52,8 +75,7 @@ func inEachPlace(t *testing.T, o Options, test func(s *outputScene)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &outputScene{T: t}
-
-			s.holder, s.door, s.at = start(t)
+			s.holder, s.door, s.at = start(t, o)
 			s.run()
 			test(s)
 		})
@@ -91,7 +113,7 @@ func (s *outputScene) wantProgress(want string) {
 }
 
 func TestOutput_EarlyAndLateReaders_GetAllInOrder(t *testing.T) {
-	inEachPlace(t, Options{}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{}, func(s *outputScene) {
 		early, logs := s.follow(""), s.follow("", pb.OutputKind_OUTPUT_KIND_LOG)
 		s.w.Send(1, "a", "log one", "50% half")
 		early.Want("1:1 a", "1:2 log one", "1:3 50% half")
@@ -111,7 +133,7 @@ func TestOutput_EarlyAndLateReaders_GetAllInOrder(t *testing.T) {
 }
 
 func TestOutput_FailedAttemptAndRetryByHand_KeepEarlierItemsAndRestart(t *testing.T) {
-	inEachPlace(t, Options{}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{}, func(s *outputScene) {
 		r := s.follow("")
 		s.w.Send(1, "first", "10% begun")
 		s.w.Finish(2, &pb.Failure{Retry: true})
@@ -134,7 +156,7 @@ func TestOutput_FailedAttemptAndRetryByHand_KeepEarlierItemsAndRestart(t *testin
 }
 
 func TestOutput_CancelledTask_EndsTheStreamAndDropsLaterItems(t *testing.T) {
-	inEachPlace(t, Options{}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{}, func(s *outputScene) {
 		r := s.follow("")
 		s.w.Send(1, "a")
 		r.Want("1:1 a")
@@ -149,7 +171,7 @@ func TestOutput_CancelledTask_EndsTheStreamAndDropsLaterItems(t *testing.T) {
 }
 
 func TestOutput_MissingItems_AreReportedAsSkipped(t *testing.T) {
-	inEachPlace(t, Options{}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{}, func(s *outputScene) {
 		r := s.follow("")
 		long := strings.Repeat("é", output.MaxItem)
 		s.w.Send(1, "a", long, "log "+long)
@@ -163,7 +185,7 @@ func TestOutput_MissingItems_AreReportedAsSkipped(t *testing.T) {
 
 func TestOutput_MoreThanTheLimit_KeepsTheNewest(t *testing.T) {
 	const limit, size, items = 400 << 10, 1 << 10, 1200
-	inEachPlace(t, Options{Dispatch: dispatch.Options{Output: output.Options{MaxTask: limit}}}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{Dispatch: dispatch.Options{Output: output.Options{MaxTask: limit}}}, func(s *outputScene) {
 		text := strings.Repeat("x", size)
 		for attempt := range 2 { // the second must find and delete the notes of the first
 			for n := uint64(0); n < items; n += 100 {
@@ -193,7 +215,7 @@ func TestOutput_MoreThanTheLimit_KeepsTheNewest(t *testing.T) {
 }
 
 func TestOutput_DeletedTask_LeavesNothingForItsID(t *testing.T) {
-	inEachPlace(t, Options{}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{}, func(s *outputScene) {
 		s.w.Send(1, "old", "5% old")
 		s.w.Finish(2, nil)
 		s.follow("1:2").Want("SUCCEEDED")
@@ -212,7 +234,7 @@ func TestOutput_DeletedTask_LeavesNothingForItsID(t *testing.T) {
 }
 
 func TestOutput_WorkerReconnects_RepeatsNothing(t *testing.T) {
-	inEachPlace(t, Options{Dispatch: dispatch.Options{ReconnectWindow: time.Hour}}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{Dispatch: dispatch.Options{ReconnectWindow: time.Hour}}, func(s *outputScene) {
 		r := s.follow("")
 		s.w.Send(1, "a", "b")
 		r.Want("1:1 a", "1:2 b")
@@ -227,7 +249,7 @@ func TestOutput_WorkerReconnects_RepeatsNothing(t *testing.T) {
 }
 
 func TestGetTask_WorkerWithoutOutput_ShowsItsProgress(t *testing.T) {
-	inEachPlace(t, Options{}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{}, func(s *outputScene) {
 		s.w.Frame(&pb.WorkRequest{Progress: []*pb.Progress{{Token: s.w.Task.GetToken(), Percent: 140, Message: "nearly"}}})
 		s.wantProgress("100% nearly")
 		s.w.Finish(0, nil)
@@ -236,7 +258,7 @@ func TestGetTask_WorkerWithoutOutput_ShowsItsProgress(t *testing.T) {
 }
 
 func TestOutput_WorkerIsLost_NextAttemptRestarts(t *testing.T) {
-	inEachPlace(t, Options{Dispatch: dispatch.Options{ReconnectWindow: -1}}, func(s *outputScene) {
+	testkit.Scale(inSimulation, onServers)(t, Options{Dispatch: dispatch.Options{ReconnectWindow: -1}}, func(s *outputScene) {
 		r := s.follow("")
 		s.w.Send(1, "a")
 		r.Want("1:1 a")
@@ -249,26 +271,28 @@ func TestOutput_WorkerIsLost_NextAttemptRestarts(t *testing.T) {
 }
 
 func TestOutput_TaskExpires_EndsTheStream(t *testing.T) {
-	t.Parallel()
-	b := namedBalancer(t, "a", Options{})
-	if _, err := b.Enqueue(t.Context(), client.DurableTask{ID: "t", Function: "f", TTL: 200 * time.Millisecond}); err != nil {
-		t.Fatal(err)
-	}
-	(&outputScene{T: t, door: b}).follow("").Want("EXPIRED", "end")
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{})
+		if _, err := b.Enqueue(t.Context(), client.DurableTask{ID: "t", Function: "f", TTL: 200 * time.Millisecond}); err != nil {
+			t.Fatal(err)
+		}
+		(&outputScene{T: t, door: b}).follow("").Want("EXPIRED", "end")
+	})
 }
 
 func TestOutput_EarlierAttemptWins_RestartsAndReportsItsItemsAsSkipped(t *testing.T) {
-	t.Parallel()
-	b := namedBalancer(t, "a", Options{Store: "memory:", Dispatch: dispatch.Options{ReconnectWindow: -1}})
-	s := &outputScene{T: t, holder: b, door: b, at: b}
-	s.run()
-	r := s.follow("")
-	s.w.Send(1, "a")
-	r.Want("1:1 a")
-	s.w.Disconnect()
-	testkit.NewEmitter(t, b.conn, "next").Send(1, "b")
-	r.Want("restarted", "2:1 b")
-	s.w.Connect(b.conn)
-	s.w.Finish(3, nil)
-	r.Want("restarted", "skipped 3", "SUCCEEDED")
+	simulate(t, func(t *testing.T, at *site) {
+		b := at.balancer("a", Options{Store: "memory:", Dispatch: dispatch.Options{ReconnectWindow: -1}})
+		s := &outputScene{T: t, holder: b, door: b, at: b}
+		s.run()
+		r := s.follow("")
+		s.w.Send(1, "a")
+		r.Want("1:1 a")
+		s.w.Disconnect()
+		testkit.NewEmitter(t, b.conn, "next").Send(1, "b")
+		r.Want("restarted", "2:1 b")
+		s.w.Connect(b.conn)
+		s.w.Finish(3, nil)
+		r.Want("restarted", "skipped 3", "SUCCEEDED")
+	})
 }

@@ -103,64 +103,66 @@ const both = `  - {name: both, tokens: [HASH], submit: ["**"], work: ["**"]}` + 
 // TestAccess_RightsChange_EndsOpenCallsAsDocumented compares which open calls end after a change of
 // rights with the second table of docs/reference/rights.md.
 func TestAccess_RightsChange_EndsOpenCallsAsDocumented(t *testing.T) {
-	var table strings.Builder
-	table.WriteString("| open call | its token is revoked | it may do nothing any more | it may no longer do this | something else changes |\n|---|---|---|---|---|\n")
-	results := map[string][]string{}
-	var names []string
-	for n, edit := range []func(string) string{
-		func(s string) string {
-			before, rest, _ := strings.Cut(s, "name: both, tokens: [")
-			_, after, _ := strings.Cut(rest, "]")
-			_, another := auth.NewToken()
-			return before + "name: both, tokens: [\"" + another + "\"]" + after
-		},
-		func(s string) string {
-			return strings.Replace(s, `submit: ["**"], work: ["**"]`, `administer: false`, 1)
-		},
-		func(s string) string {
-			return strings.Replace(s, `submit: ["**"], work: ["**"]`, `submit: [sum], work: [sum]`, 1)
-		},
-		func(s string) string { return s + "  - {name: new, certificates: [new.example.com], submit: [sum]}\n" },
-	} {
-		w := newTown(t, textBoth)
-		w.tokens["both"] = w.addBoth()
-		testkit.Eventually(w.t, "the principal exists", func() bool { return w.s.auth.Principal("both") != nil })
-		ctx, cancel := context.WithCancel(w.as("both"))
-		resp, err := pb.NewTaskServiceClient(w.conn).Enqueue(ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "slow"}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var waits []func() error
-		calls := w.openCalls(ctx, resp.Results[0].TaskId)
-		for _, c := range calls {
-			waits = append(waits, c.begin())
-		}
-		changed := w.s.auth.Changed()
-		w.change(edit)
-		select {
-		case <-changed:
-		case <-w.ctx.Done():
-			t.Fatalf("change %d did not take effect", n)
-		}
-		// Calls that are still open after the next check are not affected by the change.
-		w.endsAfter("bird", cancel)
-		for i, c := range calls {
-			err := waits[i]()
-			got := "goes on"
-			if ctx.Err() == nil || status.Code(err) != codes.Canceled {
-				got = cell(err)
+	simulate(t, func(t *testing.T, at *site) {
+		var table strings.Builder
+		table.WriteString("| open call | its token is revoked | it may do nothing any more | it may no longer do this | something else changes |\n|---|---|---|---|---|\n")
+		results := map[string][]string{}
+		var names []string
+		for n, edit := range []func(string) string{
+			func(s string) string {
+				before, rest, _ := strings.Cut(s, "name: both, tokens: [")
+				_, after, _ := strings.Cut(rest, "]")
+				_, another := auth.NewToken()
+				return before + "name: both, tokens: [\"" + another + "\"]" + after
+			},
+			func(s string) string {
+				return strings.Replace(s, `submit: ["**"], work: ["**"]`, `administer: false`, 1)
+			},
+			func(s string) string {
+				return strings.Replace(s, `submit: ["**"], work: ["**"]`, `submit: [sum], work: [sum]`, 1)
+			},
+			func(s string) string { return s + "  - {name: new, certificates: [new.example.com], submit: [sum]}\n" },
+		} {
+			w := at.town(textBoth)
+			w.tokens["both"] = w.addBoth()
+			testkit.Eventually(w.t, "the principal exists", func() bool { return w.s.auth.Principal("both") != nil })
+			ctx, cancel := context.WithCancel(w.as("both"))
+			resp, err := pb.NewTaskServiceClient(w.conn).Enqueue(ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "slow"}}})
+			if err != nil {
+				t.Fatal(err)
 			}
-			if len(results[c.name]) == 0 {
-				names = append(names, c.name)
+			var waits []func() error
+			calls := w.openCalls(ctx, resp.Results[0].TaskId)
+			for _, c := range calls {
+				waits = append(waits, c.begin())
 			}
-			results[c.name] = append(results[c.name], got)
+			changed := w.s.auth.Changed()
+			w.change(edit)
+			select {
+			case <-changed:
+			case <-w.ctx.Done():
+				t.Fatalf("change %d did not take effect", n)
+			}
+			// Calls that are still open after the next check are not affected by the change.
+			w.endsAfter("bird", cancel)
+			for i, c := range calls {
+				err := waits[i]()
+				got := "goes on"
+				if ctx.Err() == nil || status.Code(err) != codes.Canceled {
+					got = cell(err)
+				}
+				if len(results[c.name]) == 0 {
+					names = append(names, c.name)
+				}
+				results[c.name] = append(results[c.name], got)
+			}
+			cancel()
 		}
-		cancel()
-	}
-	for _, name := range names {
-		fmt.Fprintf(&table, "| `%s` | %s |\n", name, strings.Join(results[name], " | "))
-	}
-	inDocument(t, "open-access", table.String())
+		for _, name := range names {
+			fmt.Fprintf(&table, "| `%s` | %s |\n", name, strings.Join(results[name], " | "))
+		}
+		inDocument(t, "open-access", table.String())
+	})
 }
 
 // endsAfter removes a principal and waits until its stream ends. By then the balancer has
@@ -215,49 +217,53 @@ func TestTextPorts_RightsRevoked_GetErrors(t *testing.T) {
 }
 
 func TestRetryTask_RightTakenAway_Refused(t *testing.T) {
-	w := newTown(t, textBoth)
-	tasks, id := pb.NewTaskServiceClient(w.conn), w.theirs()
-	retry := func(kind string) string {
-		_, err := tasks.RetryTask(w.as(kind), &pb.RetryTaskRequest{TaskId: id})
-		return cell(err)
-	}
-	changed := w.s.auth.Changed()
-	w.change(func(s string) string { return strings.Replace(s, `submit: ["images.*"]`, `submit: [sum]`, 1) })
-	<-changed
-	if got := retry("other"); got != "PermissionDenied · MAY_NOT_SUBMIT" {
-		t.Errorf("the owner, which may no longer submit for the function: %s", got)
-	}
-	if got := retry("client"); got != "NotFound · TASK_NOT_FOUND" {
-		t.Errorf("another principal: %s", got)
-	}
-	if got := retry("admin"); got != "OK" {
-		t.Errorf("an administrator: %s", got)
-	}
+	simulate(t, func(t *testing.T, at *site) {
+		w := at.town(textBoth)
+		tasks, id := pb.NewTaskServiceClient(w.conn), w.theirs()
+		retry := func(kind string) string {
+			_, err := tasks.RetryTask(w.as(kind), &pb.RetryTaskRequest{TaskId: id})
+			return cell(err)
+		}
+		changed := w.s.auth.Changed()
+		w.change(func(s string) string { return strings.Replace(s, `submit: ["images.*"]`, `submit: [sum]`, 1) })
+		<-changed
+		if got := retry("other"); got != "PermissionDenied · MAY_NOT_SUBMIT" {
+			t.Errorf("the owner, which may no longer submit for the function: %s", got)
+		}
+		if got := retry("client"); got != "NotFound · TASK_NOT_FOUND" {
+			t.Errorf("another principal: %s", got)
+		}
+		if got := retry("admin"); got != "OK" {
+			t.Errorf("an administrator: %s", got)
+		}
+	})
 }
 
 func TestReadOutput_ReaderLosesARight_EndsTheStream(t *testing.T) {
-	for rest, want := range map[string]codes.Code{"observe: true": codes.PermissionDenied, "submit: [sum]": codes.NotFound} {
-		w := newTown(t, textBoth)
-		tasks := pb.NewTaskServiceClient(w.conn)
-		w.tokens["both"] = w.addBoth()
-		testkit.Eventually(t, "the principal exists", func() bool { return w.s.auth.Principal("both") != nil })
-		resp, err := tasks.Enqueue(w.as("both"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "slow"}}})
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T, at *site) {
+		for rest, want := range map[string]codes.Code{"observe: true": codes.PermissionDenied, "submit: [sum]": codes.NotFound} {
+			w := at.town(textBoth)
+			tasks := pb.NewTaskServiceClient(w.conn)
+			w.tokens["both"] = w.addBoth()
+			testkit.Eventually(t, "the principal exists", func() bool { return w.s.auth.Principal("both") != nil })
+			resp, err := tasks.Enqueue(w.as("both"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "slow"}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			stream, err := tasks.ReadOutput(w.as("auditor"), &pb.ReadOutputRequest{TaskId: resp.Results[0].TaskId, Follow: true})
+			if err == nil {
+				_, err = stream.Recv()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.change(func(s string) string { return strings.Replace(s, "observe: true, payloads: true", rest, 1) })
+			for err == nil {
+				_, err = stream.Recv()
+			}
+			if status.Code(err) != want {
+				t.Errorf("with only %s, the stream ends with %v; want %v", rest, err, want)
+			}
 		}
-		stream, err := tasks.ReadOutput(w.as("auditor"), &pb.ReadOutputRequest{TaskId: resp.Results[0].TaskId, Follow: true})
-		if err == nil {
-			_, err = stream.Recv()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		w.change(func(s string) string { return strings.Replace(s, "observe: true, payloads: true", rest, 1) })
-		for err == nil {
-			_, err = stream.Recv()
-		}
-		if status.Code(err) != want {
-			t.Errorf("with only %s, the stream ends with %v; want %v", rest, err, want)
-		}
-	}
+	})
 }

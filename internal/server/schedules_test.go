@@ -60,68 +60,71 @@ func (w *town) scheduleCalls() []row {
 }
 
 func TestSchedule_OwnerLosesARight_SkipsItsRuns(t *testing.T) {
-	t.Parallel()
-	token, hash := auth.NewToken()
-	entry := func(rights string) string { return fmt.Sprintf("  - {name: owner, tokens: [%s], %s}\n", hash, rights) }
-	full := entry("submit: [sum], schedule: [mine]")
-	w := newTown(t, full)
-	w.tokens["owner"] = token
-	schedules := pb.NewScheduleServiceClient(w.conn)
-	if _, err := schedules.PutSchedule(w.as("owner"), &pb.PutScheduleRequest{Schedule: yearly("mine", "sum")}); err != nil {
-		t.Fatal(err)
-	}
-	if list, err := schedules.ListSchedules(w.as("planner"), &pb.ListSchedulesRequest{}); err != nil || len(list.Schedules) > 0 {
-		t.Errorf("a principal with another pattern: %v, %v", list, err)
-	}
-	file, err := os.ReadFile(w.file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var run *pb.ScheduleRun
-	for _, c := range [][2]string{
-		{entry("submit: [sum]"), "may not use the schedule mine"}, {entry("schedule: [mine]"), "may not submit"}, {"", "may not use"}, {full, "mine@"},
-	} {
-		w.write(strings.Replace(string(file), full, c[0], 1))
-		testkit.Eventually(t, "the run has "+c[1], func() bool {
-			resp, err := schedules.TriggerSchedule(w.as("admin"), &pb.TriggerScheduleRequest{ScheduleId: "mine", Overlap: pb.Overlap_OVERLAP_ALLOW})
-			run = resp.GetRun()
-			return err == nil && strings.Contains(run.Message+run.TaskId, c[1])
-		})
-	}
-	if got, err := pb.NewTaskServiceClient(w.conn).GetTask(w.as("owner"), &pb.GetTaskRequest{TaskId: run.TaskId}); err != nil || got.Task.Owner != "owner" {
-		t.Error(got, err)
-	}
+	simulate(t, func(t *testing.T, at *site) {
+		token, hash := auth.NewToken()
+		entry := func(rights string) string { return fmt.Sprintf("  - {name: owner, tokens: [%s], %s}\n", hash, rights) }
+		full := entry("submit: [sum], schedule: [mine]")
+		w := at.town(full)
+		w.tokens["owner"] = token
+		schedules := pb.NewScheduleServiceClient(w.conn)
+		if _, err := schedules.PutSchedule(w.as("owner"), &pb.PutScheduleRequest{Schedule: yearly("mine", "sum")}); err != nil {
+			t.Fatal(err)
+		}
+		if list, err := schedules.ListSchedules(w.as("planner"), &pb.ListSchedulesRequest{}); err != nil || len(list.Schedules) > 0 {
+			t.Errorf("a principal with another pattern: %v, %v", list, err)
+		}
+		file, err := os.ReadFile(w.file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var run *pb.ScheduleRun
+		for _, c := range [][2]string{
+			{entry("submit: [sum]"), "may not use the schedule mine"}, {entry("schedule: [mine]"), "may not submit"}, {"", "may not use"}, {full, "mine@"},
+		} {
+			w.write(strings.Replace(string(file), full, c[0], 1))
+			testkit.Eventually(t, "the run has "+c[1], func() bool {
+				resp, err := schedules.TriggerSchedule(w.as("admin"), &pb.TriggerScheduleRequest{ScheduleId: "mine", Overlap: pb.Overlap_OVERLAP_ALLOW})
+				run = resp.GetRun()
+				return err == nil && strings.Contains(run.Message+run.TaskId, c[1])
+			})
+		}
+		if got, err := pb.NewTaskServiceClient(w.conn).GetTask(w.as("owner"), &pb.GetTaskRequest{TaskId: run.TaskId}); err != nil || got.Task.Owner != "owner" {
+			t.Error(got, err)
+		}
+	})
 }
 
 func TestSchedule_CancelRunning_SparesTasksOfOtherPrincipals(t *testing.T) {
-	const entry = "  - {name: %s, tokens: [%s], submit: [idle], schedule: [ours]}\n"
-	tokenA, hashA := auth.NewToken()
-	tokenB, hashB := auth.NewToken()
-	w := newTown(t, fmt.Sprintf(entry+entry, "a", hashA, "b", hashB))
-	w.tokens["a"], w.tokens["b"] = tokenA, tokenB
-	schedules := pb.NewScheduleServiceClient(w.conn)
-	put := func(who string) {
-		if _, err := schedules.PutSchedule(w.as(who), &pb.PutScheduleRequest{Schedule: yearly("ours", "idle")}); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T, at *site) {
+		const entry = "  - {name: %s, tokens: [%s], submit: [idle], schedule: [ours]}\n"
+		tokenA, hashA := auth.NewToken()
+		tokenB, hashB := auth.NewToken()
+		w := at.town(fmt.Sprintf(entry+entry, "a", hashA, "b", hashB))
+		w.tokens["a"], w.tokens["b"] = tokenA, tokenB
+		schedules := pb.NewScheduleServiceClient(w.conn)
+		put := func(who string) {
+			if _, err := schedules.PutSchedule(w.as(who), &pb.PutScheduleRequest{Schedule: yearly("ours", "idle")}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	trigger := func(who string, want codes.Code) (taskID string) {
-		resp, err := schedules.TriggerSchedule(w.as(who), &pb.TriggerScheduleRequest{ScheduleId: "ours", Overlap: pb.Overlap_OVERLAP_CANCEL_RUNNING})
-		if status.Code(err) != want {
-			t.Errorf("trigger by %s: %v, want %v", who, err, want)
+		trigger := func(who string, want codes.Code) (taskID string) {
+			resp, err := schedules.TriggerSchedule(w.as(who), &pb.TriggerScheduleRequest{ScheduleId: "ours", Overlap: pb.Overlap_OVERLAP_CANCEL_RUNNING})
+			if status.Code(err) != want {
+				t.Errorf("trigger by %s: %v, want %v", who, err, want)
+			}
+			return resp.GetRun().GetTaskId()
 		}
-		return resp.GetRun().GetTaskId()
-	}
-	put("a")
-	trigger("b", codes.PermissionDenied)
-	ofA := trigger("a", codes.OK)
-	put("b")
-	ofB := trigger("b", codes.OK)
-	trigger("admin", codes.OK)
-	for who, id := range map[string]string{"a": ofA, "b": ofB} {
-		got, err := pb.NewTaskServiceClient(w.conn).GetTask(w.as(who), &pb.GetTaskRequest{TaskId: id})
-		if state := got.GetTask().GetState(); err != nil || (state == pb.TaskState_TASK_STATE_CANCELLED) != (who == "b") {
-			t.Errorf("task of %s: %v, %v", who, state, err)
+		put("a")
+		trigger("b", codes.PermissionDenied)
+		ofA := trigger("a", codes.OK)
+		put("b")
+		ofB := trigger("b", codes.OK)
+		trigger("admin", codes.OK)
+		for who, id := range map[string]string{"a": ofA, "b": ofB} {
+			got, err := pb.NewTaskServiceClient(w.conn).GetTask(w.as(who), &pb.GetTaskRequest{TaskId: id})
+			if state := got.GetTask().GetState(); err != nil || (state == pb.TaskState_TASK_STATE_CANCELLED) != (who == "b") {
+				t.Errorf("task of %s: %v, %v", who, state, err)
+			}
 		}
-	}
+	})
 }

@@ -27,13 +27,7 @@ func TestServer_UnixSockets_ServeEachPort(t *testing.T) {
 	o := Options{Address: at("grpc"), HTTP: HTTP{Address: at("http")}, Legacy: textport.Options{ClientAddress: at("clients"), WorkerAddress: at("workers"), AckGap: -1}}
 	o.RPC = grpcport.Options{MaxStreams: 100}
 	o.API.AddressLimits.Connections, o.API.AddressLimits.Streams = 1, 1 // these are for the network
-	s, err := Listen(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	served := make(chan error, 1)
-	go func() { served <- s.Run(ctx) }()
+	b := serve(t, o)
 
 	worker, client := socketPeer(t, dir+"/workers"), socketPeer(t, dir+"/clients")
 	worker.exchange("REGISTER|w1", "ACK|w1")
@@ -66,8 +60,7 @@ func TestServer_UnixSockets_ServeEachPort(t *testing.T) {
 
 	worker.Close()
 	client.Close()
-	stop()
-	if err := <-served; err != nil {
+	if err := b.stop(); err != nil {
 		t.Error(err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

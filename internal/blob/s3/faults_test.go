@@ -16,6 +16,7 @@ import (
 
 	"reparto/internal/blob"
 	"reparto/internal/blob/blobtest"
+	"reparto/internal/test/testkit"
 )
 
 // answer returns a handler that answers every request with an error of S3.
@@ -68,7 +69,7 @@ func TestStore_ServerFails_SaysWhatToDo(t *testing.T) {
 		{"hangs", 20 * time.Millisecond, func(t *testing.T, limit time.Duration) *Store { return fake(t, limit, hang) }, "no answer in time"},
 		{"unreachable", time.Second, func(t *testing.T, limit time.Duration) *Store {
 			fake(t, limit, nil) // sets the credentials
-			return at(t, "s3://tasks?path-style=1&endpoint=http://127.0.0.1:1", limit)
+			return at(t, "s3://tasks?path-style=1&endpoint=http://"+testkit.FreePort(t), limit)
 		}, "that the store runs"},
 		{"not S3", time.Second, func(t *testing.T, limit time.Duration) *Store {
 			return fake(t, limit, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { fmt.Fprint(w, "<html>Welcome") })

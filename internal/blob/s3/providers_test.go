@@ -167,7 +167,7 @@ func TestCheck_PublicEndpoint_OnlyTheStoresRefusalIsAFault(t *testing.T) {
 		r.Host = "store.internal"
 		next.ServeHTTP(w, r)
 	})
-	for public, faults := range map[string]int{"http://127.0.0.1:1": 0, other.URL: 0, standIn(t, unchanged): 0, rewriting: 1} {
+	for public, faults := range map[string]int{"http://" + testkit.FreePort(t): 0, other.URL: 0, standIn(t, unchanged): 0, rewriting: 1} {
 		found := behind(t, unchanged, public).Check(t.Context(), time.Hour)
 		if len(found) != faults || faults > 0 && !strings.Contains(found[0].Do, "Host header") {
 			t.Errorf("%s: %+v, want %d", public, found, faults)

@@ -26,7 +26,10 @@ import (
 	"reparto/worker"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.Overlap(8)
+	goleak.VerifyTestMain(m)
+}
 
 // balancer is a balancer that can restart. It keeps its durable tasks.
 type balancer struct {
@@ -38,7 +41,7 @@ type balancer struct {
 
 func startBalancer(t *testing.T, o balance.Options) *balancer {
 	t.Helper()
-	b := &balancer{t: t, o: dispatch.Options{Store: memory.New(), Balance: o}, address: "127.0.0.1:0"}
+	b := &balancer{t: t, o: dispatch.Options{Store: memory.New(), Balance: o}, address: testkit.FreePort(t)}
 	b.start()
 	t.Cleanup(func() { b.stop() })
 	return b
@@ -53,24 +56,13 @@ func (b *balancer) start() {
 
 func (b *balancer) dial(more ...grpc.DialOption) *grpc.ClientConn {
 	b.t.Helper()
-	conn, err := grpc.NewClient(b.address, append(worker.DialOptions(nil), more...)...)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(func() { _ = conn.Close() })
-	return conn
+	return testkit.Dial(b.t, b.address, append(worker.DialOptions(nil), more...)...)
 }
 
 // work runs a worker until the test ends.
 func (b *balancer) work(h worker.Handlers) {
 	conn := b.dial()
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = worker.Run(ctx, conn, h, worker.Options{})
-	}()
-	b.t.Cleanup(func() { cancel(); <-done })
+	testkit.Background(b.t, func(ctx context.Context) error { return worker.Run(ctx, conn, h, worker.Options{}) })
 }
 
 // broker is a connection to RabbitMQ, with the queues of one test.
@@ -199,6 +191,7 @@ func echo(runs *atomic.Int32) worker.Handlers {
 }
 
 func TestRun_ReplyTo_GetsOutcome(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -222,6 +215,7 @@ func TestRun_ReplyTo_GetsOutcome(t *testing.T) {
 
 // Neither message may be taken for a repetition of the other.
 func TestRun_EqualMessagesWithoutID_RunBoth(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -235,6 +229,7 @@ func TestRun_EqualMessagesWithoutID_RunBoth(t *testing.T) {
 }
 
 func TestRun_RefusedForGood_IsDeadLetteredWithReply(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	b.o.MaxPayload = 1000
@@ -266,6 +261,7 @@ func TestRun_RefusedForGood_IsDeadLetteredWithReply(t *testing.T) {
 }
 
 func TestRun_QueueFull_MessagesWait(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{MaxDurableTasks: 2})
 	log, _ := m.door(b, "echo")
@@ -287,6 +283,7 @@ func TestRun_QueueFull_MessagesWait(t *testing.T) {
 }
 
 func TestRun_BalancerRestarts_RepliesOnce(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	m.door(b, "echo")
@@ -354,6 +351,7 @@ func TestRun_RabbitMQHangs_ReturnsOrTriesAgain(t *testing.T) {
 
 // The client may have gone. That must not keep its message in the queue.
 func TestRun_ReplyQueueMissing_DropsReply(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -365,6 +363,7 @@ func TestRun_ReplyQueueMissing_DropsReply(t *testing.T) {
 }
 
 func TestRun_QueueDeleted_ReadsItOnceItExistsAgain(t *testing.T) {
+	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32

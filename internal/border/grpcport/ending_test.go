@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -170,28 +171,29 @@ func TestWork_PrincipalGone_IsRefused(t *testing.T) {
 }
 
 func TestListFunctions_LostAttempts_AreCounted(t *testing.T) {
-	t.Parallel()
-	h := serve(t, dispatch.Options{}, api.Options{})
-	ctx, cancel := context.WithCancel(h.ctx)
-	defer cancel()
-	stream, err := h.work.Work(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &apitest.Worker{T: h.t, Stream: stream}
-	w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
-	submitting(h, &pb.SubmitRequest{Function: "f"})
-	w.Task()
-	lost := func() int64 {
-		resp, err := h.admin.ListFunctions(h.ctx, &pb.ListFunctionsRequest{})
-		if err != nil || len(resp.GetFunctions()) != 1 {
-			t.Fatalf("%v, %v", resp, err)
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{}, api.Options{})
+		ctx, cancel := context.WithCancel(h.ctx)
+		defer cancel()
+		stream, err := h.work.Work(ctx)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return resp.Functions[0].GetLost()
-	}
-	if n := lost(); n != 0 {
-		t.Errorf("%d attempts are lost while the worker is there", n)
-	}
-	cancel()
-	testkit.Eventually(h.t, "the attempt is lost", func() bool { return lost() == 1 })
+		w := &apitest.Worker{T: h.t, Stream: stream}
+		w.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w", Slots: 1, Functions: []string{"f"}}})
+		submitting(h, &pb.SubmitRequest{Function: "f"})
+		w.Task()
+		lost := func() int64 {
+			resp, err := h.admin.ListFunctions(h.ctx, &pb.ListFunctionsRequest{})
+			if err != nil || len(resp.GetFunctions()) != 1 {
+				t.Fatalf("%v, %v", resp, err)
+			}
+			return resp.Functions[0].GetLost()
+		}
+		if n := lost(); n != 0 {
+			t.Errorf("%d attempts are lost while the worker is there", n)
+		}
+		cancel()
+		testkit.Eventually(h.t, "the attempt is lost", func() bool { return lost() == 1 })
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -55,25 +56,26 @@ func TestTasks_OfAnotherPrincipal_AreNotFound(t *testing.T) {
 // TestRegister_WorkerIDOfAnotherPrincipal_IsRefused: a worker cannot replace the session of another principal's
 // worker.
 func TestRegister_WorkerIDOfAnotherPrincipal_IsRefused(t *testing.T) {
-	t.Parallel()
-	d, as := apitest.Principals(t, map[string]string{"farm": `work: ["*"]`, "thief": `work: ["*"]`})
-	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
-	register := func(name string) error {
-		stream, err := h.work.Work(as(h.ctx, name))
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		d, as := apitest.Principals(t, map[string]string{"farm": `work: ["*"]`, "thief": `work: ["*"]`})
+		h := serve(t, dispatch.Options{}, api.Options{Directory: d})
+		register := func(name string) error {
+			stream, err := h.work.Work(as(h.ctx, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = stream.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}}})
+			_, err = stream.Recv()
+			return err
+		}
+		if err := register("farm"); err != nil {
 			t.Fatal(err)
 		}
-		_ = stream.Send(&pb.WorkRequest{Register: &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}}})
-		_, err = stream.Recv()
-		return err
-	}
-	if err := register("farm"); err != nil {
-		t.Fatal(err)
-	}
-	wants(t, register("thief"), refused{code: codes.PermissionDenied, reason: "WORKER_ID_TAKEN"})
-	if err := register("farm"); err != nil {
-		t.Errorf("its own principal: %v", err)
-	}
+		wants(t, register("thief"), refused{code: codes.PermissionDenied, reason: "WORKER_ID_TAKEN"})
+		if err := register("farm"); err != nil {
+			t.Errorf("its own principal: %v", err)
+		}
+	})
 }
 
 // TestSubmitStream_ForbiddenTask_IsRefusedAlone: one forbidden task in a frame is refused; the others
@@ -106,24 +108,25 @@ func TestSubmitStream_ForbiddenTask_IsRefusedAlone(t *testing.T) {
 // TestStreams_ExpiredToken_End: a stream ends when its credentials expire, even if the
 // directory does not change.
 func TestStreams_ExpiredToken_End(t *testing.T) {
-	t.Parallel()
-	token, hash := auth.NewToken()
-	file := filepath.Join(t.TempDir(), "auth.yaml")
-	yaml := fmt.Sprintf("principals:\n  - {name: p, tokens: [{hash: %q, expires: %s}], submit: ['*']}\n",
-		hash, time.Now().Add(time.Second).UTC().Format(time.RFC3339Nano))
-	if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	d, err := auth.Open(file, auth.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := serve(t, dispatch.Options{}, api.Options{Directory: d})
-	stream, err := h.tasks.SubmitStream(metadata.AppendToOutgoingContext(h.ctx, "authorization", "Bearer "+token))
-	for err == nil {
-		_, err = stream.Recv()
-	}
-	wants(t, err, refused{code: codes.Unauthenticated, reason: "TOKEN_EXPIRED"})
+	synctest.Test(t, func(t *testing.T) {
+		token, hash := auth.NewToken()
+		file := filepath.Join(t.TempDir(), "auth.yaml")
+		yaml := fmt.Sprintf("principals:\n  - {name: p, tokens: [{hash: %q, expires: %s}], submit: ['*']}\n",
+			hash, time.Now().Add(time.Second).UTC().Format(time.RFC3339Nano))
+		if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		d, err := auth.Open(file, auth.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := serve(t, dispatch.Options{}, api.Options{Directory: d})
+		stream, err := h.tasks.SubmitStream(metadata.AppendToOutgoingContext(h.ctx, "authorization", "Bearer "+token))
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		wants(t, err, refused{code: codes.Unauthenticated, reason: "TOKEN_EXPIRED"})
+	})
 }
 
 func TestEndOf_LostAccess_OnlyAnExpiredTokenGetsTheReconnectWindow(t *testing.T) {

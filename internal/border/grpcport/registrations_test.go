@@ -16,27 +16,29 @@ import (
 )
 
 func TestRegister_SameRun_OnlyALaterAttemptReplaces(t *testing.T) {
-	h := serve(t, dispatch.Options{}, api.Options{})
-	attempt := func(run string, n uint64) *pb.Register {
-		return &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}, RunId: run, Attempt: n}
-	}
-	current := h.register(attempt("a", 2))
-	for want, r := range map[refused]*pb.Register{
-		{codes.Aborted, "REGISTRATION_STALE", "", false}:   attempt("a", 1),
-		{codes.InvalidArgument, "RUN_ID", "run_id", false}: attempt(strings.Repeat("a", maxRunID+1), 3),
-	} {
-		w := h.openWork()
-		w.Send(&pb.WorkRequest{Register: r})
-		wants(t, w.End(), want)
-	}
-	got := submitting(h, &pb.SubmitRequest{Function: "f"})
-	current.Answer(current.Task(), "done")
-	<-got
-	for _, r := range []*pb.Register{attempt("a", 3), attempt("b", 1)} {
-		next := h.register(r)
-		wants(t, current.End(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
-		current = next
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{}, api.Options{})
+		attempt := func(run string, n uint64) *pb.Register {
+			return &pb.Register{WorkerId: "w1", Slots: 1, Functions: []string{"f"}, RunId: run, Attempt: n}
+		}
+		current := h.register(attempt("a", 2))
+		for want, r := range map[refused]*pb.Register{
+			{codes.Aborted, "REGISTRATION_STALE", "", false}:   attempt("a", 1),
+			{codes.InvalidArgument, "RUN_ID", "run_id", false}: attempt(strings.Repeat("a", maxRunID+1), 3),
+		} {
+			w := h.openWork()
+			w.Send(&pb.WorkRequest{Register: r})
+			wants(t, w.End(), want)
+		}
+		got := submitting(h, &pb.SubmitRequest{Function: "f"})
+		current.Answer(current.Task(), "done")
+		<-got
+		for _, r := range []*pb.Register{attempt("a", 3), attempt("b", 1)} {
+			next := h.register(r)
+			wants(t, current.End(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
+			current = next
+		}
+	})
 }
 
 // A worker without a run ID has abandoned two registrations. The balancer reads them around the

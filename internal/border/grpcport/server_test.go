@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -177,14 +178,16 @@ func TestDrain_RunningTask_FinishesFirst(t *testing.T) {
 }
 
 func TestDrain_HealthWatch_IsNotAwaited(t *testing.T) {
-	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
-	if _, err := healthpb.NewHealthClient(h.conn).Watch(h.ctx, &healthpb.HealthCheckRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	h.worker("w1", 1, "f") // nor for a worker that ignores the drain
-	if err := h.s.Drain(h.ctx); err != nil {
-		t.Errorf("Drain: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
+		if _, err := healthpb.NewHealthClient(h.conn).Watch(h.ctx, &healthpb.HealthCheckRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		h.worker("w1", 1, "f") // nor for a worker that ignores the drain
+		if err := h.s.Drain(h.ctx); err != nil {
+			t.Errorf("Drain: %v", err)
+		}
+	})
 }
 
 func TestDrain_ContextEnds_Returns(t *testing.T) {

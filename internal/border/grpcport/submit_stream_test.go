@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -277,16 +278,18 @@ func answers(n int, a api.Answer) []api.Answer {
 }
 
 func TestSubmitStream_ClientNeverReads_IsDisconnected(t *testing.T) {
-	h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
-	c, w := h.client(), h.worker("w0", 1, "wait")
-	c.submit(streamTask(1000, "wait", ""))
-	w.Task()
-	h.worker("w1", many, "large").Work(largeResult)
-	submitLarge(c)
-	if got := w.Cancelled(); got.Reason != task.CancelClientGone {
-		t.Fatalf("the worker was told %v", got)
-	}
-	wants(t, c.end(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{SendLimit: 500 * time.Millisecond}, api.Options{})
+		c, w := h.client(), h.worker("w0", 1, "wait")
+		c.submit(streamTask(1000, "wait", ""))
+		w.Task()
+		h.worker("w1", many, "large").Work(largeResult)
+		submitLarge(c)
+		if got := w.Cancelled(); got.Reason != task.CancelClientGone {
+			t.Fatalf("the worker was told %v", got)
+		}
+		wants(t, c.end(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
+	})
 }
 
 func TestPanic_InAStream_EndsItAlone(t *testing.T) {

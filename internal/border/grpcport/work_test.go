@@ -151,32 +151,34 @@ func TestWork_UnknownResult_IsIgnored(t *testing.T) {
 }
 
 func TestRegister_SameWorkerID_ReplacesSession(t *testing.T) {
-	h := serve(t, dispatch.Options{}, api.Options{})
-	old := h.worker("w1", 2, "f")
-	keep, drop := submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "keep"}), (<-chan submitted)(nil)
-	a := old.Task()
-	drop = submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "drop"})
-	b := old.Task()
-	fresh := h.register(&pb.Register{WorkerId: "w1", Slots: 2, Functions: []string{"f"}, Running: []*pb.RunningTask{
-		{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token}, {TaskId: "gone", Attempt: 1, Token: 5},
-	}})
-	wants(t, old.End(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
-	if c := fresh.Cancelled(); c.TaskId != "gone" || c.Token != 5 || c.Reason != task.CancelSuperseded {
-		t.Fatalf("cancel %v, want the task that is not known", c)
-	}
-	fresh.Fail(&pb.AssignTask{TaskId: "gone", Attempt: 1, Token: 5}, &pb.Failure{Reason: "CANCELLED"})
-	again := fresh.Task() // the slot is free now
-	if again.TaskId != b.TaskId || again.Attempt != 2 {
-		t.Fatalf("assignment %v, want attempt 2 of %s", again, b.TaskId)
-	}
-	fresh.Answer(a, "kept") // with the old token
-	fresh.Answer(again, "again")
-	if r := <-keep; r.err != nil || string(r.resp.Result) != "kept" || r.resp.Attempt != 1 {
-		t.Errorf("kept task: %v, %v", r.resp, r.err)
-	}
-	if r := <-drop; r.err != nil || string(r.resp.Result) != "again" || r.resp.Attempt != 2 {
-		t.Errorf("other task: %v, %v", r.resp, r.err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{}, api.Options{})
+		old := h.worker("w1", 2, "f")
+		keep, drop := submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "keep"}), (<-chan submitted)(nil)
+		a := old.Task()
+		drop = submitting(h, &pb.SubmitRequest{Function: "f", TaskId: "drop"})
+		b := old.Task()
+		fresh := h.register(&pb.Register{WorkerId: "w1", Slots: 2, Functions: []string{"f"}, Running: []*pb.RunningTask{
+			{TaskId: a.TaskId, Attempt: a.Attempt, Token: a.Token}, {TaskId: "gone", Attempt: 1, Token: 5},
+		}})
+		wants(t, old.End(), refused{codes.Aborted, "SESSION_REPLACED", "", false})
+		if c := fresh.Cancelled(); c.TaskId != "gone" || c.Token != 5 || c.Reason != task.CancelSuperseded {
+			t.Fatalf("cancel %v, want the task that is not known", c)
+		}
+		fresh.Fail(&pb.AssignTask{TaskId: "gone", Attempt: 1, Token: 5}, &pb.Failure{Reason: "CANCELLED"})
+		again := fresh.Task() // the slot is free now
+		if again.TaskId != b.TaskId || again.Attempt != 2 {
+			t.Fatalf("assignment %v, want attempt 2 of %s", again, b.TaskId)
+		}
+		fresh.Answer(a, "kept") // with the old token
+		fresh.Answer(again, "again")
+		if r := <-keep; r.err != nil || string(r.resp.Result) != "kept" || r.resp.Attempt != 1 {
+			t.Errorf("kept task: %v, %v", r.resp, r.err)
+		}
+		if r := <-drop; r.err != nil || string(r.resp.Result) != "again" || r.resp.Attempt != 2 {
+			t.Errorf("other task: %v, %v", r.resp, r.err)
+		}
+	})
 }
 
 func TestWork_ReconnectsWithClaim_KeepsTask(t *testing.T) {
@@ -214,16 +216,17 @@ func TestWork_StreamBreaks_TasksMove(t *testing.T) {
 }
 
 func TestWork_Heartbeats_KeepSession(t *testing.T) {
-	t.Parallel()
-	h := serve(t, dispatch.Options{Heartbeat: time.Second}, api.Options{})
-	w := h.worker("w1", 1, "f")
-	for range 2 { // no other frames are sent in either direction
-		f, err := w.Stream.Recv()
-		if err != nil || f.Heartbeat == nil || len(f.AssignTasks)+len(f.CancelTasks) > 0 {
-			t.Fatalf("%v, %v; want a heartbeat", f, err)
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{Heartbeat: time.Second}, api.Options{})
+		w := h.worker("w1", 1, "f")
+		for range 2 { // no other frames are sent in either direction
+			f, err := w.Stream.Recv()
+			if err != nil || f.Heartbeat == nil || len(f.AssignTasks)+len(f.CancelTasks) > 0 {
+				t.Fatalf("%v, %v; want a heartbeat", f, err)
+			}
+			w.Send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}})
 		}
-		w.Send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}})
-	}
+	})
 }
 
 func TestWork_SilentWorker_IsDisconnected(t *testing.T) {
@@ -261,31 +264,33 @@ func TestWork_Drain_IsAcknowledged(t *testing.T) {
 // TestWork_WorkerNeverReads_OthersAreNotAffected: the assignments fill the worker's flow-control window, so
 // that a send to it blocks. Other workers are not affected, and its tasks move to them.
 func TestWork_WorkerNeverReads_OthersAreNotAffected(t *testing.T) {
-	h := serve(t, dispatch.Options{SendLimit: time.Second}, api.Options{})
-	stuck := h.worker("stuck", many, "large")
-	c := h.client()
-	payload := strings.Repeat("x", large)
-	c.submit(streamTask(0, "large", payload))
-	testkit.Eventually(h.t, "the first is given out", func() bool { return h.d.Info().Running+h.d.Info().Queued == 1 })
-	for i := range uint64(many - 1) {
-		c.submit(streamTask(i+1, "large", payload))
-	}
-	h.worker("other", 4, "large", "small").Work(func(*pb.AssignTask) *pb.TaskResult { return &pb.TaskResult{Result: []byte("ok")} })
-	c.submit(streamTask(1000, "small", "")) // not affected
-	if o := c.outcome(1000); string(o.Result) != "ok" {
-		t.Fatalf("small task: %v", o)
-	}
-	for i := range uint64(many) {
-		o := c.outcome(i)
-		if string(o.Result) != "ok" || o.WorkerId != "other" || (i == 0 && o.Attempt != 2) {
-			t.Fatalf("task %d: %v, want it done by the other worker, the first in attempt 2", i, o)
+	synctest.Test(t, func(t *testing.T) {
+		h := serve(t, dispatch.Options{SendLimit: time.Second}, api.Options{})
+		stuck := h.worker("stuck", many, "large")
+		c := h.client()
+		payload := strings.Repeat("x", large)
+		c.submit(streamTask(0, "large", payload))
+		testkit.Eventually(h.t, "the first is given out", func() bool { return h.d.Info().Running+h.d.Info().Queued == 1 })
+		for i := range uint64(many - 1) {
+			c.submit(streamTask(i+1, "large", payload))
 		}
-	}
-	wants(t, stuck.End(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
-	resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{})
-	if err != nil || slices.ContainsFunc(resp.Workers, func(w *pb.Worker) bool { return w.WorkerId == "stuck" }) {
-		t.Fatalf("%v, %v: the stuck worker is still listed", resp, err)
-	}
+		h.worker("other", 4, "large", "small").Work(func(*pb.AssignTask) *pb.TaskResult { return &pb.TaskResult{Result: []byte("ok")} })
+		c.submit(streamTask(1000, "small", "")) // not affected
+		if o := c.outcome(1000); string(o.Result) != "ok" {
+			t.Fatalf("small task: %v", o)
+		}
+		for i := range uint64(many) {
+			o := c.outcome(i)
+			if string(o.Result) != "ok" || o.WorkerId != "other" || (i == 0 && o.Attempt != 2) {
+				t.Fatalf("task %d: %v, want it done by the other worker, the first in attempt 2", i, o)
+			}
+		}
+		wants(t, stuck.End(), refused{codes.Aborted, "SEND_BLOCKED", "", true})
+		resp, err := h.admin.ListWorkers(h.ctx, &pb.ListWorkersRequest{})
+		if err != nil || slices.ContainsFunc(resp.Workers, func(w *pb.Worker) bool { return w.WorkerId == "stuck" }) {
+			t.Fatalf("%v, %v: the stuck worker is still listed", resp, err)
+		}
+	})
 }
 
 // TestWork_MaxPayload_RoutesAndFails: a worker gets no payload above its limit, and the

@@ -17,17 +17,16 @@ import (
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
-	"reparto/internal/api"
-	"reparto/internal/border/grpcport"
+	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/grpconly"
 	"reparto/worker"
 )
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(8)
+	testkit.Overlap(24)
 	goleak.VerifyTestMain(m)
 }
 
@@ -88,28 +87,7 @@ func open(t *testing.T, o Options) *stack {
 func balancer(t testing.TB) *grpc.ClientConn {
 	t.Helper()
 	// A task that no worker accepts fails at once instead of waiting for a new worker.
-	d, err := dispatch.Open(dispatch.Options{ClaimWindow: time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(d.Close)
-	s := grpcport.NewServer(api.New(d, api.Options{}), grpcport.Options{})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	t.Cleanup(func() {
-		s.Close()
-		<-served
-	})
-	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
-	return conn
+	return testkit.Dial(t, grpconly.Start(t, "127.0.0.1:0", dispatch.Options{Balance: balance.Options{FitWait: 100 * time.Millisecond}}).Address)
 }
 
 // grpcWorker runs a gRPC worker with a handler for "sum" until the test ends.

@@ -129,6 +129,7 @@ func TestReader_SlowMessage_EndsOnlyItsConnection(t *testing.T) {
 	})
 	silent.wantEnd()
 	dribbles.wantEnd()
+	_ = dribbles.Close()
 	wg.Wait()
 	other.wantSilence(200 * time.Millisecond) // an idle client is not a slow one
 	other.send("TASK|t1|1\n")

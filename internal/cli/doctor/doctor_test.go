@@ -19,6 +19,7 @@ import (
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/grpconly"
 )
 
 func TestMain(m *testing.M) {
@@ -113,20 +114,10 @@ func serve(t *testing.T, l net.Listener, o api.Options, do dispatch.Options) *ba
 func servePort(t *testing.T, l net.Listener, port grpcport.Options, o api.Options, do dispatch.Options) *balancer {
 	t.Helper()
 	do.Store = memory.New()
-	d, err := dispatch.Open(do)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := &balancer{d: d, s: grpcport.NewServer(api.New(d, o), port), lis: l, address: l.Addr().String()}
+	running := grpconly.Serve(t, l, grpconly.Options{Dispatch: do, API: o, Port: port})
+	b := &balancer{d: running.Dispatcher, s: running.Port, lis: l, address: running.Address}
 	b.dial = dialer(l)
 	b.way = func(ctx context.Context, _, _ string) (net.Conn, error) { return b.dial(ctx) }
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = b.s.Serve(l) })
-	t.Cleanup(func() {
-		d.Close()
-		b.s.Close()
-		serving.Wait()
-	})
 	return b
 }
 

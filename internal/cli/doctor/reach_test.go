@@ -22,9 +22,10 @@ func TestAddress_NothingListens_IsReported(t *testing.T) {
 }
 
 func TestAddress_UnknownName_IsReported(t *testing.T) {
-	b := &balancer{address: "nobody.invalid:9090", way: new(net.Dialer).DialContext}
+	// No name has an empty label, so the resolver answers without asking a server.
+	b := &balancer{address: "nobody..invalid:9090", way: new(net.Dialer).DialContext}
 	r := b.examine(t, Options{})
-	r.want(t, "name", Fail, "nobody.invalid is not found", "check the name")
+	r.want(t, "name", Fail, "nobody..invalid is not found", "check the name")
 	if r.Reached || len(r.Findings) != 1 {
 		t.Errorf("reached %v: %+v", r.Reached, r.Findings)
 	}

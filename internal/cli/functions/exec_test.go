@@ -143,6 +143,7 @@ func TestExec_Env_IsInPlaceOfOurs(t *testing.T) {
 }
 
 func TestExec_OutputOverLimit_Fails(t *testing.T) {
+	t.Parallel()
 	o := ExecOptions{MaxOutput: 1000, KillAfter: time.Second}
 	if got, err := run(t, "head -c 1000 /dev/zero", "", o); err != nil || len(got) != 1000 {
 		t.Errorf("at the limit: got %d bytes, %v", len(got), err)
@@ -221,6 +222,7 @@ func TestExec_Cancelled_StopsProcessGroup(t *testing.T) {
 }
 
 func TestExec_SIGTERMIgnored_KillsTheCommand(t *testing.T) {
+	t.Parallel()
 	const killAfter = 300 * time.Millisecond
 	for _, command := range []string{
 		`trap '' TERM; echo $$ > a.pid; echo 1 > ready; while :; do sleep 1; done`,
@@ -252,6 +254,7 @@ func TestExec_Cancelled_AllowsCleanup(t *testing.T) {
 }
 
 func TestExec_TaskEnds_LeavesNoProcess(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	// A background process that has closed its output does not delay the result.
 	start := time.Now()

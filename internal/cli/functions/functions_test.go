@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"reparto/internal/test/testkit"
 	"reparto/worker"
 )
 
@@ -25,6 +26,7 @@ func TestMain(m *testing.M) {
 		Supervise()
 	}
 	_ = os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE")) // do not delay the end of supervisors
+	testkit.Overlap(8)
 	goleak.VerifyTestMain(m)
 }
 

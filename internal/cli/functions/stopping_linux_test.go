@@ -21,6 +21,7 @@ func TestExec_SignalledWhileTheWorkerStops_GivesTheTaskBack(t *testing.T) {
 }
 
 func TestExec_SignalledAlone_Fails(t *testing.T) {
+	t.Parallel()
 	_, err := run(t, "kill -TERM $$", "", ExecOptions{Stopping: make(chan struct{})})
 	if err == nil || err.Error() != "signal: terminated" {
 		t.Errorf("got %v", err)

@@ -22,6 +22,7 @@ import (
 // systems.
 func TestExec_WithoutSupervisors_PassesSameTests(t *testing.T) {
 	testkit.Slow(t)
+	t.Parallel()
 	if os.Getenv(plainVariable) != "" {
 		t.Skip("this is them")
 	}

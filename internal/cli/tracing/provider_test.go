@@ -35,7 +35,7 @@ func cleared(t *testing.T) {
 }
 
 func TestProvider_Environment_ConfiguresIt(t *testing.T) {
-	const endpoint = "http://127.0.0.1:1"
+	endpoint := "http://" + testkit.FreePort(t)
 	for _, c := range []struct {
 		env   map[string]string
 		on    bool
@@ -200,7 +200,7 @@ func TestOpen_EndlessCertificate_IsRefused(t *testing.T) {
 	}
 	for _, name := range []string{"OTEL_EXPORTER_OTLP_CERTIFICATE", "OTEL_EXPORTER_OTLP_TRACES_CLIENT_KEY"} {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:1")
+			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+testkit.FreePort(t))
 			t.Setenv(name, "/dev/zero")
 			p, err := tracing.Open(t.Context(), tracing.Options{})
 			p.Close()

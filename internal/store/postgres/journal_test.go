@@ -138,7 +138,7 @@ func TestAdopt_HolderWritesWithoutPause_NothingComesLate(t *testing.T) {
 	url := database(t)
 	writer, adopter := open(t, url, "writer"), open(t, url, "adopter")
 	journal := writer.own
-	for range 200 {
+	for range testkit.Scale(20, 200) {
 		started, ended := make(chan struct{}), make(chan struct{})
 		go func() {
 			defer close(ended)

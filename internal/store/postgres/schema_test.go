@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -33,7 +34,7 @@ func TestOpen_UnusableDatabase_SaysWhatToDo(t *testing.T) {
 		{"of a newer balancer", newer, Options{Migrate: true}, "the tables have version 9, and this balancer knows up to 4: use a newer balancer"},
 		{"of another cluster", migrated, Options{Cluster: "test"}, `belongs to the cluster "reparto", and this balancer to "test"`},
 		{"without the right to create tables", strings.Replace(limited, "reparto@", "guest@", 1), Options{Migrate: true}, "GRANT CREATE ON DATABASE test"},
-		{"on a server that is down", "postgres://u:secret@127.0.0.1:1/d", Options{}, "check that PostgreSQL runs and listens there"},
+		{"on a server that is down", "postgres://u:secret@" + testkit.FreePort(t) + "/d", Options{}, "check that PostgreSQL runs and listens there"},
 		{"invalid URL", "postgres://u:secret@h:x/", Options{}, "store postgres:"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

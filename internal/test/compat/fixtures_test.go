@@ -31,10 +31,12 @@ func fixtures(t *testing.T, pattern string) []string {
 func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
+	all := releases(t)
 	for _, path := range fixtures(t, "*") {
 		name := strings.TrimSuffix(filepath.Base(path), ".zip")
 		parts := strings.Split(name, "-")
-		if parts[0] == "outbox" || !testkit.Scale(false, true) && hasReleasedTwin(t, parts) {
+		// The usual form has the fixtures of the last release, and the long form all others.
+		if parts[0] == "outbox" || (parts[2] == all[len(all)-1]) != testkit.Scale(true, false) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -46,15 +48,6 @@ func TestFixture_OfEarlierVersion_OpensWhole(t *testing.T) {
 			verify(t, parts[2], kinds[parts[0]], dir)
 		})
 	}
-}
-
-// hasReleasedTwin reports whether a fixture is from between two releases, and a release has one
-// of the same kind and version.
-func hasReleasedTwin(t *testing.T, name []string) bool {
-	all := releases(t)
-	return !slices.Contains(all, name[2]) && slices.ContainsFunc(all, func(commit string) bool {
-		return len(fixtures(t, name[0]+"-"+name[1]+"-"+commit)) > 0
-	})
 }
 
 // A release's fixtures are made after its commit, so git can't compare them with it.

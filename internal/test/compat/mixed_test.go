@@ -22,7 +22,7 @@ import (
 func TestMixed_ProgramsAndBalancerOfDifferentVersions_Work(t *testing.T) {
 	t.Parallel()
 	all := releases(t)
-	for _, commit := range testkit.Scale(all[len(all)-1:], all) {
+	for _, commit := range testkit.Scale(all[len(all)-1:], all[:len(all)-1]) {
 		for name, use := range map[string]func(*pairing){
 			"client": (*pairing).useClient, "worker": (*pairing).useWorker, "adapter": (*pairing).useAdapter,
 		} {

@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -319,31 +317,6 @@ func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
 	}
 }
 
-// A worker finishes a task of a balancer that is cut off from the database. The balancer
-// ends and is started again, and passes the result on to the one that has the task now.
-func TestCluster_ResultDuringSeparation_CountsAfterTheAdoption(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	database := servers.SharedPostgres(t).Database(t)
-	a, b := startRemote(t, database, "a"), startNode(t, database, "b", "--claim-window", "60s")
-	r := newRuns(t)
-	r.worker(a.balancer, "w1")
-	r.worker(b, "w2")
-	a.accepts(&pb.EnqueueTask{Function: "hold", TaskId: "t"})
-	testkit.Eventually(t, "the task runs", func() bool { return r.of("t") == 1 })
-	a.database.Set(servers.Hang)
-	r.release()
-	b.WaitLine("tasks adopted")
-	a.database.Set(servers.None)
-	if code := a.Exit(); code != cli.Fenced {
-		t.Errorf("exit code %d, want %d", code, cli.Fenced)
-	}
-	startBalancerAt(t, a.grpc, nodeArgs(database, "a")...)
-	if got := b.finished("t"); string(got.GetResult()) != "1" || r.of("t") != 1 {
-		t.Errorf("the task has run %d times: %v", r.of("t"), got)
-	}
-}
-
 func TestCluster_TwoProcessesOfOneName_BothWork(t *testing.T) {
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
@@ -354,103 +327,4 @@ func TestCluster_TwoProcessesOfOneName_BothWork(t *testing.T) {
 		startWorker(t, b, fmt.Sprint("w", i))
 		b.client(append([]string{"wait"}, b.enqueue("sum", 3)...)...)
 	}
-}
-
-// What a task has gone through, and when it is due, survive its balancer.
-func TestCluster_BalancerIsKilled_TasksKeepTheirHistory(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	database := servers.SharedPostgres(t).Database(t)
-	a := startNode(t, database, "a", "--max-lost-durable", "4")
-	b := startNode(t, database, "b", "--max-lost-durable", "4", "--max-durable-tasks", "5")
-	a.accepts(&pb.EnqueueTask{Function: "poison", TaskId: "poison"})
-	for range 2 {
-		a.loseWorker("poison")
-	}
-	const delay = 12 * time.Second
-	due := time.Now().Add(delay)
-	a.accepts(&pb.EnqueueTask{Function: "count", TaskId: "later", Delay: durationpb.New(delay)})
-	ids := a.enqueue("sum", 20)
-	a.Signal(syscall.SIGKILL)
-	b.WaitLine("tasks adopted")
-
-	// The other balancer has more tasks than it would accept.
-	if e := enqueued(t, b, &pb.EnqueueTask{Function: "sum"}); e.GetError().GetReason() != "QUEUE_FULL" {
-		t.Errorf("beyond --max-durable-tasks: %v", e)
-	}
-	startWorker(t, b, "w")
-	b.client(append([]string{"wait"}, ids...)...)
-	b.accepts(&pb.EnqueueTask{Function: "sum", OptionalText: &pb.EnqueueTask_Text{Text: "1"}})
-
-	for range 2 {
-		b.loseWorker("poison")
-	}
-	if got := b.finished("poison"); got.GetFailure().GetReason() != "WORKER_LOST" || got.GetLostAttempts() != 4 {
-		t.Errorf("after 4 lost workers: %v", got)
-	}
-
-	r := newRuns(t)
-	r.worker(b, "counter")
-	if got := b.finished("later"); time.Now().Before(due) || r.of("later") != 1 {
-		t.Errorf("the delayed task has run %v early: %v", time.Until(due), got)
-	}
-}
-
-// loseWorker registers a worker that takes a task and vanishes.
-func (b *balancer) loseWorker(function string) {
-	b.t.Helper()
-	ctx, cancel := context.WithCancel(b.t.Context())
-	defer cancel()
-	stream, _ := testkit.Register(ctx, b.t, b.conn, &pb.Register{WorkerId: "victim", Functions: []string{function}, Slots: 1})
-	for {
-		got, err := stream.Recv()
-		if err != nil {
-			b.t.Fatal(err)
-		}
-		if len(got.GetAssignTasks()) > 0 {
-			break
-		}
-	}
-	// Only a worker that was heard from since could have begun the task.
-	for range 2 {
-		if err := stream.Send(&pb.WorkRequest{Heartbeat: &pb.Heartbeat{}}); err != nil {
-			b.t.Fatal(err)
-		}
-	}
-	if err := stream.CloseSend(); err != nil {
-		b.t.Fatal(err)
-	}
-	for {
-		if _, err := stream.Recv(); err != nil {
-			return
-		}
-	}
-}
-
-// A balancer dies while it adopts the tasks of another one. A third one adopts both.
-func TestCluster_AdopterIsKilled_AnotherAdopts(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	database := servers.SharedPostgres(t).Database(t)
-	a, b := startNode(t, database, "a"), startRemote(t, database, "b")
-	ids := a.enqueue("sum", 20)
-	a.Signal(syscall.SIGKILL)
-	b.database.Delay(100 * time.Millisecond) // so that loading the tasks takes long enough
-	observer, err := pgx.Connect(t.Context(), database)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer observer.Close(t.Context())
-	testkit.Eventually(t, "the other balancer has the journal", func() (has bool) {
-		err := observer.QueryRow(t.Context(), "SELECT bool_and(holder_name = 'b') FROM reparto.journal").Scan(&has)
-		return err == nil && has
-	})
-	b.Signal(syscall.SIGKILL)
-	b.Exit()
-	if strings.Contains(b.Output(), "tasks adopted") {
-		t.Fatal("the balancer had adopted the tasks already")
-	}
-	c := startNode(t, database, "c")
-	startWorker(t, c, "w")
-	c.client(append([]string{"wait"}, ids...)...)
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"reparto/internal/cli"
 	"reparto/internal/test/testkit"
@@ -99,22 +98,4 @@ func TestCluster_BalancerIsKilled_TheOtherFinishesItsTasks(t *testing.T) {
 	startWorker(t, b, "w")
 	a.Signal(syscall.SIGKILL)
 	b.client(append([]string{"wait"}, ids...)...)
-}
-
-func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	url := servers.SharedPostgres(t).Database(t)
-	a, b := startNode(t, url, "a", "--lease", "45s"), startNode(t, url, "b", "--lease", "45s") // a beat every 6 s
-	ids := a.enqueue("sum", 10)
-	startWorker(t, b, "w")
-	a.Signal(syscall.SIGTERM)
-	if code := a.Exit(); code != cli.OK {
-		t.Errorf("exit code %d", code)
-	}
-	began := time.Now()
-	b.client(append([]string{"wait"}, ids...)...)
-	if took := time.Since(began); took > 35*time.Second { // the lease would end after at least 39 s
-		t.Errorf("it took %v", took)
-	}
 }

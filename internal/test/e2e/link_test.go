@@ -2,20 +2,16 @@ package e2e
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"regexp"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
-	"reparto/worker"
 )
 
 // startLinked starts a balancer that exchanges tasks with others of the test.
@@ -113,58 +109,5 @@ func TestLink_RabbitMQUnreachable_LocalWorkGoesOn(t *testing.T) {
 	submit()
 	if strings.Contains(a.Output()+b.Output(), "guest:guest") {
 		t.Error("a balancer logs the password")
-	}
-}
-
-// TestLink_OwnerKilled_AdopterGetsResult needs both PostgreSQL and RabbitMQ: the balancer
-// that runs a task for another one adopts it, and does not run it again.
-func TestLink_OwnerKilled_AdopterGetsResult(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	url, store := servers.SharedRabbitMQ(t).URL(""), servers.SharedPostgres(t).Database(t)
-	link := []string{"--link", url, "--cluster", t.Name(), "--claim-window", "10s"}
-	a, b := startNode(t, store, "a", link...), startNode(t, store, "b", link...)
-	startWorker(t, b, "w")
-	a.expectNodes(`b +connected `)
-	id := a.client("enqueue", "sleep", "12s")
-	testkit.Eventually(t, "the task runs at the other balancer", func() bool { return len(b.worker("w").GetRunning()) == 1 })
-	a.Kill()
-	b.client("wait", id)
-	if out := b.client("get", id, "--output", "json"); !strings.Contains(out, `"SUCCEEDED"`) {
-		t.Errorf("the task did not succeed: %s", out)
-	}
-	if done := b.worker("w").GetTasksDone(); done != 1 {
-		t.Errorf("the worker ran %d tasks, want 1", done)
-	}
-}
-
-// TestLink_TaskEndsWithoutOwner_AdopterGetsResult: the task ends after its owner was killed,
-// and before its adopter starts. The peer has no access to the database and no worker any
-// more, so the result can only come from its memory, through RabbitMQ.
-func TestLink_TaskEndsWithoutOwner_AdopterGetsResult(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	url, store := servers.SharedRabbitMQ(t).URL(""), servers.SharedPostgres(t).Database(t)
-	link := []string{"--link", url, "--cluster", t.Name(), "--claim-window", "1m"}
-	owner, peer := startNode(t, store, "owner", link...), startLinked(t, url, "peer")
-	ctx, leave := context.WithCancel(t.Context())
-	defer leave()
-	var began atomic.Bool
-	var working sync.WaitGroup
-	t.Cleanup(working.Wait)
-	working.Go(func() {
-		_ = worker.Run(ctx, peer.conn, worker.Handlers{"f": func(context.Context, worker.Task) ([]byte, error) {
-			began.Store(true)
-			<-ctx.Done()
-			return []byte("late"), nil
-		}}, worker.Options{})
-	})
-	id := owner.client("enqueue", "f", "x")
-	testkit.Eventually(t, "the task runs at the peer", began.Load)
-	owner.Kill()
-	leave() // the worker delivers the result first
-	working.Wait()
-	if out := startNode(t, store, "adopter", link...).client("wait", id); out != "late" {
-		t.Errorf("wait at the adopter prints %q, want late", out)
 	}
 }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -17,8 +16,8 @@ import (
 
 var (
 	matrixSeed   = flag.Uint64("matrix.seed", 1, "the seed of the kill matrix; 0 takes a random one")
-	matrixRounds = flag.Int("matrix.rounds", 0, "how many cells of the kill matrix are tested; 0 takes 2, or 36 in the long form")
-	matrixGroups = flag.Int("matrix.groups", 0, "how many groups of balancers share the rounds; 0 takes 4, or 1 for two rounds. The second and fourth use RabbitMQ, the third and fourth S3")
+	matrixRounds = flag.Int("matrix.rounds", 36, "how many cells of the kill matrix are tested")
+	matrixGroups = flag.Int("matrix.groups", 4, "how many groups of balancers share the rounds. The second and fourth use RabbitMQ, the third and fourth S3")
 	matrixCells  = flag.String("matrix.cells", "", "test only cells that match this regular expression, such as 'kill holder'")
 )
 
@@ -107,17 +106,12 @@ func drawCells(rng *rand.Rand, linked bool, n int) (drawn []cell) {
 // keyedLoad. Tasks must wait for their dependencies, and no longer; see graphLoad.
 // No worker may exit. The test prints how long each kind of fault stopped clients.
 func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t) // and not in parallel: its groups fill the machine
 	seed := *matrixSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	cells, groups := cmp.Or(*matrixRounds, testkit.Scale(2, 36)), cmp.Or(*matrixGroups, 4)
-	keys := testkit.Scale(100, 1000)
-	if cells <= 2 {
-		t.Parallel() // more would be disturbed by the other tests
-		groups = cmp.Or(*matrixGroups, 1)
-	}
+	cells, groups := *matrixRounds, *matrixGroups
 	t.Logf("again: go test ./internal/test/e2e -run KillMatrix -v -matrix.rounds %d -matrix.groups %d -matrix.seed %d -matrix.cells '%s'", cells, groups, seed, *matrixCells)
 	// Most of the time of a round is waiting, so several groups share the machine.
 	var running sync.WaitGroup
@@ -143,7 +137,7 @@ func TestKillMatrix_SeveralBalancers_KeepTheirPromises(t *testing.T) {
 				if onS3 {
 					blobs = servers.SharedS3(t).Bucket(t)
 				}
-				m := startMatrix(t, rng, linked, blobs, keys)
+				m := startMatrix(t, rng, linked, blobs, 1000)
 				m.availability = &measured
 				for i, c := range rounds {
 					began := time.Now()

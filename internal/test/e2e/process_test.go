@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
@@ -25,7 +24,7 @@ func TestMain(m *testing.M) {
 	if code, played := playRole(os.Args[1:]); played {
 		os.Exit(code)
 	}
-	testkit.Overlap(12)
+	testkit.Overlap(24)
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": servers.S3AccessKey, "AWS_SECRET_ACCESS_KEY": servers.S3Secret} {
 		if err := os.Setenv(name, value); err != nil {
 			panic(err)
@@ -104,13 +103,7 @@ func startBalancerOf(t *testing.T, program, address string, args ...string) *bal
 
 func dial(t *testing.T, address string) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return conn
+	return testkit.Dial(t, address, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
 }
 
 // startWorker runs a worker and waits until it is registered.

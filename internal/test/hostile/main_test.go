@@ -13,7 +13,6 @@ import (
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
 	"reparto/internal/border/textport"
@@ -87,28 +86,17 @@ func newTown(t *testing.T, set func(*server.Options)) *town {
 		t.Fatal(err)
 	}
 	w := &town{t: t, s: s}
-	var cancel, stop context.CancelFunc
-	w.ctx, cancel = context.WithTimeout(context.WithoutCancel(t.Context()), patience)
-	serve, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	var running, working sync.WaitGroup
-	running.Go(func() { _ = s.Run(serve) })
-	if w.conn, err = grpc.NewClient(s.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
-		t.Fatal(err)
-	}
-	work, leave := context.WithCancel(serve)
-	working.Go(func() { _ = worker.Run(work, w.conn, worker.Handlers{"echo": echo}, worker.Options{Slots: 64}) })
+	testkit.Background(t, s.Run)
+	w.conn = testkit.Dial(t, s.Addr().String())
+	testkit.Background(t, func(ctx context.Context) error {
+		return worker.Run(ctx, w.conn, worker.Handlers{"echo": echo}, worker.Options{Slots: 64})
+	})
 	if w.c, err = client.Dial(s.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		cancel()
-		_ = w.c.Close()
-		leave()
-		working.Wait()
-		stop()
-		running.Wait()
-		w.conn.Close()
-	})
+	var cancel context.CancelFunc
+	w.ctx, cancel = context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+	t.Cleanup(func() { cancel(); _ = w.c.Close() })
 	return w
 }
 

@@ -40,7 +40,7 @@ func runCaddy(t *testing.T, balancer1, balancer2 string, rewrite func(string) st
 		{"{\n\tservers {\n", "{\n\tadmin off\n\tauto_https off\n\tservers {\n"},
 		{"http://:9090 ", "http://" + clients + " "}, {"http://:9091 ", "http://" + workers + " "}, {"http://:9092 ", "http://" + testkit.FreePort(t) + " "},
 		{"10.0.0.11:9090", balancer1}, {"10.0.0.12:9090", balancer2},
-		{"http://:8080 ", "http://" + web + " "}, {"10.0.0.11:8080", webOf(balancer1)}, {"10.0.0.12:8080", webOf(balancer2)},
+		{"http://:8080 ", "http://" + web + " "}, {"10.0.0.11:8080", webOf(t, balancer1)}, {"10.0.0.12:8080", webOf(t, balancer2)},
 	} {
 		if !strings.Contains(text, change[0]) {
 			t.Fatalf("deploy/caddy/Caddyfile has no %q any more: change the test with it", change[0])

@@ -24,7 +24,7 @@ import (
 var binaries = testkit.Binaries{Programs: []string{"balancer", "worker"}}
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(10)
+	testkit.Overlap(24)
 	code := m.Run()
 	binaries.Remove()
 	if err := goleak.Find(); code == 0 && err != nil {
@@ -50,13 +50,7 @@ func startBalancerWith(t *testing.T, o server.Options) string {
 	if s.HTTPAddr() != nil {
 		webs.Store(s.Addr().String(), s.HTTPAddr().String())
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		<-done
-	})
+	testkit.Background(t, s.Run)
 	return s.Addr().String()
 }
 

@@ -54,7 +54,7 @@ func (p *proxy) places(balancer1, balancer2 string) []string {
 			"/run/haproxy/admin.sock", filepath.Join(p.dir, "admin.sock"),
 			" bind :9090 ", " bind " + p.address + " ", " bind :9091 ", " bind " + p.direct[0] + " ", " bind :9092 ", " bind " + p.direct[1] + " ",
 			"10.0.0.11:9090", balancer1, "10.0.0.12:9090", balancer2,
-			" bind :8080", " bind " + p.web, "10.0.0.11:8080", webOf(balancer1), "10.0.0.12:8080", webOf(balancer2),
+			" bind :8080", " bind " + p.web, "10.0.0.11:8080", webOf(p.t, balancer1), "10.0.0.12:8080", webOf(p.t, balancer2),
 			// Check more often, but give a busy machine as much time for the answer.
 			"inter 1s", "inter 100ms", "    timeout connect 2s\n", "    timeout connect 2s\n    timeout check 1s\n",
 		}
@@ -69,7 +69,7 @@ func (p *proxy) places(balancer1, balancer2 string) []string {
 		" listen 9090 ", " listen " + p.address + " ", " listen 9091 ", " listen " + p.direct[0] + " ",
 		" listen 9092 ", " listen " + p.direct[1] + " ",
 		"10.0.0.11:9090", balancer1, "10.0.0.12:9090", balancer2,
-		" listen 8080", " listen " + p.web, "10.0.0.11:8080", webOf(balancer1), "10.0.0.12:8080", webOf(balancer2),
+		" listen 8080", " listen " + p.web, "10.0.0.11:8080", webOf(p.t, balancer1), "10.0.0.12:8080", webOf(p.t, balancer2),
 	}
 }
 
@@ -77,11 +77,11 @@ func (p *proxy) places(balancer1, balancer2 string) []string {
 var webs sync.Map
 
 // webOf returns the HTTP address of a balancer, or one where nothing listens.
-func webOf(balancer string) string {
+func webOf(t *testing.T, balancer string) string {
 	if web, ok := webs.Load(balancer); ok {
 		return web.(string)
 	}
-	return "127.0.0.1:1"
+	return testkit.FreePort(t)
 }
 
 // short makes the proxies cut streams that are idle for a second.

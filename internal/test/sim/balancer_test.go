@@ -45,7 +45,7 @@ func (b *balancer) serve(l *life) {
 		return
 	}
 	if w.plan.Link {
-		o.Link.Transport = w.broker.connect(l)
+		o.Link.Transport = w.broker.Connect(&l.frozen, l.isDead)
 	}
 	s, err := server.ListenContext(l.ctx, o)
 	if err != nil {

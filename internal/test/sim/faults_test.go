@@ -111,7 +111,7 @@ func (w *world) faultOf(kind faultKind, b *balancer, worker *process, length tim
 		return worker.name, once(wl.host.Break)
 	case stopBroker:
 		if w.plan.Link {
-			return "", w.broker.fail
+			return "", w.broker.Fail
 		}
 	default:
 		return w.storeFaultOf(kind, b)

@@ -17,6 +17,7 @@ import (
 	"reparto/client/schedules"
 	"reparto/gen/reason"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit/membroker"
 	"reparto/internal/test/testkit/memnet"
 )
 
@@ -32,7 +33,7 @@ type world struct {
 
 	network   *memnet.Network
 	store     *memory.Store // if there are several balancers
-	broker    broker
+	broker    membroker.Broker
 	balancers []*balancer
 	workers   []*process
 	operator  *client.Client

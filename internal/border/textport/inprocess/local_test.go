@@ -16,6 +16,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/textport"
+	"reparto/internal/core/balance"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/test/testkit"
 	"reparto/worker"
@@ -176,9 +177,8 @@ func TestTextClient_BalancerLimit_GetsError(t *testing.T) {
 // above its limit. A larger task runs on another worker or fails, and the error fits the
 // client's line limit.
 func TestOldWorkerInTheProcess_LongTask_FailsOrRunsElsewhere(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
-	h := open(t, dispatch.Options{ClaimWindow: time.Millisecond}, textport.Options{})
+	h := open(t, dispatch.Options{Balance: balance.Options{FitWait: 100 * time.Millisecond}}, textport.Options{})
 	c, w := h.client(), h.worker("w1")
 	fits := strings.Repeat("9", 997)
 	c.say("TASK|task_0000cafe|" + fits)

@@ -1,4 +1,5 @@
-package sim
+// Package membroker stands for RabbitMQ between linked balancers, in simulated time.
+package membroker
 
 import (
 	"bytes"
@@ -8,31 +9,35 @@ import (
 	"sync"
 
 	"reparto/internal/engine/link"
+	"reparto/internal/test/testkit/memnet"
 )
 
 var errBroker = errors.New("simulated failure of the broker")
 
-// broker stands for RabbitMQ. Its mutex also guards the fields of its endpoints.
-type broker struct {
-	mu        sync.Mutex
-	endpoints []*endpoint
+// Broker passes messages between its endpoints. The zero value works.
+type Broker struct {
+	mu        sync.Mutex // guards what follows, and the fields of the endpoints
+	endpoints []*Endpoint
 	outages   int
 }
 
-// endpoint implements server.LinkTransport.
-type endpoint struct {
-	broker  *broker
-	life    *life
+// Endpoint implements server.LinkTransport.
+type Endpoint struct {
+	broker  *Broker
+	frozen  *memnet.Gate
+	dead    func() bool
 	address string
 	events  []link.Event
 	arrived chan struct{}
 	closed  bool
 }
 
-func (b *broker) connect(l *life) *endpoint {
+// Connect returns the endpoint of a balancer. While frozen is shut, what it sends is lost and what
+// it receives waits. While dead returns true, both are lost.
+func (b *Broker) Connect(frozen *memnet.Gate, dead func() bool) *Endpoint {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	e := &endpoint{broker: b, life: l, address: fmt.Sprintf("peer-%d", len(b.endpoints)), arrived: make(chan struct{}, 1)}
+	e := &Endpoint{broker: b, frozen: frozen, dead: dead, address: fmt.Sprintf("peer-%d", len(b.endpoints)), arrived: make(chan struct{}, 1)}
 	b.endpoints = append(b.endpoints, e)
 	if b.outages == 0 {
 		e.deliver(link.Event{Up: true})
@@ -40,8 +45,8 @@ func (b *broker) connect(l *life) *endpoint {
 	return e
 }
 
-// fail ends all connections, and loses the messages on their way.
-func (b *broker) fail() (mend func()) {
+// Fail ends all connections, and loses the messages on their way.
+func (b *Broker) Fail() (mend func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.outages++; b.outages == 1 {
@@ -61,8 +66,8 @@ func (b *broker) fail() (mend func()) {
 	}
 }
 
-func (e *endpoint) deliver(event link.Event) {
-	if e.closed || e.life.isDead() {
+func (e *Endpoint) deliver(event link.Event) {
+	if e.closed || e.dead() {
 		return
 	}
 	e.events = append(e.events, event)
@@ -72,9 +77,9 @@ func (e *endpoint) deliver(event link.Event) {
 	}
 }
 
-func (e *endpoint) Self() string { return e.address }
+func (e *Endpoint) Self() string { return e.address }
 
-func (e *endpoint) Err() error {
+func (e *Endpoint) Err() error {
 	e.broker.mu.Lock()
 	defer e.broker.mu.Unlock()
 	if e.broker.outages > 0 {
@@ -83,8 +88,8 @@ func (e *endpoint) Err() error {
 	return nil
 }
 
-func (e *endpoint) Send(to string, body []byte) error {
-	if err := e.Err(); err != nil || e.life.isDead() || e.life.frozen.IsShut() {
+func (e *Endpoint) Send(to string, body []byte) error {
+	if err := e.Err(); err != nil || e.dead() || e.frozen.IsShut() {
 		return err
 	}
 	e.broker.mu.Lock()
@@ -97,8 +102,8 @@ func (e *endpoint) Send(to string, body []byte) error {
 	return nil
 }
 
-func (e *endpoint) Receive(ctx context.Context) (link.Event, error) {
-	for e.life.frozen.Pass(ctx.Done()) && ctx.Err() == nil {
+func (e *Endpoint) Receive(ctx context.Context) (link.Event, error) {
+	for e.frozen.Pass(ctx.Done()) && ctx.Err() == nil {
 		e.broker.mu.Lock()
 		if len(e.events) > 0 {
 			event := e.events[0]
@@ -115,7 +120,7 @@ func (e *endpoint) Receive(ctx context.Context) (link.Event, error) {
 	return link.Event{}, ctx.Err()
 }
 
-func (e *endpoint) Close() {
+func (e *Endpoint) Close() {
 	e.broker.mu.Lock()
 	defer e.broker.mu.Unlock()
 	e.closed, e.events = true, nil

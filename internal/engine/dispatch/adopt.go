@@ -38,7 +38,7 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	d.mu.Lock()
 	began := d.now()
 	adoption := d.state.Adopt(began.Add(d.opt.ClaimWindow))
-	loaded := d.beginLoading(journal)
+	loaded := d.homes.beginLoading(journal)
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
@@ -65,7 +65,10 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	if err := d.takeCallbacks(ctx, &l); err != nil {
 		return tasks, err
 	}
+	d.mu.Lock()
 	loaded()
+	d.settle()
+	d.mu.Unlock()
 	return tasks + adoption.Left + len(l.unnumbered), nil
 }
 

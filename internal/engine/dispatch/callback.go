@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"time"
 
 	"reparto/internal/core/task"
@@ -58,4 +59,46 @@ func (d *Dispatcher) findCallbacks() {
 		}
 		d.mu.Unlock()
 	}
+}
+
+// setAside reports whether a stored task is an unnumbered callback, and then notes it for
+// takeCallbacks. It can only be numbered once all other tasks are loaded.
+func (l *loading) setAside(r task.Record) bool {
+	if !r.Unnumbered() {
+		return false
+	}
+	l.unnumbered = append(l.unnumbered, r.ID)
+	return true
+}
+
+// takeCallbacks queues the callbacks that a load has set aside.
+func (d *Dispatcher) takeCallbacks(ctx context.Context, l *loading) error {
+	for _, id := range l.unnumbered {
+		if err := d.TakeCallback(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// TakeCallback queues an unnumbered callback that the store has put into a loaded journal of this
+// balancer. It does nothing if that is done already. The error is a *StoreError or ErrClosed.
+func (d *Dispatcher) TakeCallback(ctx context.Context, id string) error {
+	if d.Holds(id) { // before the read: else it could finish in between
+		return nil
+	}
+	r, err := d.get(ctx, id)
+	if err != nil || r == nil || !r.Unnumbered() {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.phase.closed {
+		return ErrClosed
+	}
+	if d.state.NumberCallback(d.now(), r) && d.trails != nil {
+		d.trails.follow(&r.Task, time.Now())
+	}
+	d.settle()
+	return nil
 }

@@ -116,7 +116,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	extra := len(d.committer.extra)
 	changes = append(changes, d.committer.extra...)
 	changes = d.state.Changes(changes)
-	d.addressCallbacks(changes)
+	d.homes.addressCallbacks(changes)
 	notes := d.takeOutput(changes)
 	checks = checks || d.health.err != nil || notes != nil
 	if g == nil && len(changes) == 0 && !checks {
@@ -193,7 +193,8 @@ func (d *Dispatcher) writeSucceeded(g *group) {
 	}
 	if (d.state.TakeMissing() || d.health.reload) && d.shared() {
 		d.health.reload = false
-		d.reload()
+		d.homes.closeAll()
+		d.opt.Peers.Reload()
 	}
 	d.checkFull()
 	d.settle()

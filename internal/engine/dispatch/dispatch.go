@@ -73,8 +73,8 @@ type Dispatcher struct {
 	shelves   shelfCounting
 	rotation  rotation
 	limits    limitSources
-	foreign   foreignResults
-	homes     homes
+	forwarder *forwarder // has its own lock
+	homes     *homeTable
 	promoter  *promoter
 	trails    *trails // nil without a Tracer
 }
@@ -101,8 +101,6 @@ func Open(o Options) (*Dispatcher, error) {
 		committer: newCommitter(&o),
 		reader:    newReader(),
 		rotation:  newRotation(),
-		foreign:   foreignResults{ready: make(chan struct{}, 1)},
-		homes:     newHomes(),
 		trails:    newTrails(o.Tracer),
 
 		notices: newNotices(),
@@ -114,6 +112,8 @@ func Open(o Options) (*Dispatcher, error) {
 	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, watcher, o.Log)
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
+	d.homes = newHomeTable(d.shared(), func(function string, loading bool) { d.state.SetLoading(d.now(), function, loading) })
+	d.forwarder = newForwarder(d.LateResults)
 	d.promoter = newPromoter(d.reader.ctx, d, &d.mu, &d.opt)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
@@ -132,7 +132,7 @@ func Open(o Options) (*Dispatcher, error) {
 		d.reader.goroutines.Go(func() { d.committer.outputs.Run(d.reader.ctx) })
 	}
 	if d.shared() {
-		d.phase.loops.Go(d.runForwarder)
+		d.phase.loops.Go(func() { d.forwarder.run(d.reader.ctx) })
 	}
 	return d, nil
 }

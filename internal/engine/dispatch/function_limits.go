@@ -44,7 +44,9 @@ func (d *Dispatcher) applyLimits(name string) {
 	}
 	l.Defaults = d.applyDefaults(name, l.Defaults)
 	d.state.LimitFunction(d.now(), name, l)
-	d.needHome(name, &l)
+	if d.opt.Store != nil {
+		d.homes.setLimits(name, &l)
+	}
 	d.limits.lined.set(name, &l)
 }
 

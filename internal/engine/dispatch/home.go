@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"sync/atomic"
@@ -30,8 +29,14 @@ type Home struct {
 	Needed bool
 }
 
-// homes is guarded by Dispatcher.mu, except where a field says otherwise.
-type homes struct {
+// homeTable knows which homes accept tasks here: those in journals that are fully loaded. Its caller
+// holds Dispatcher.mu, except for all, and must settle after a change.
+type homeTable struct {
+	shared bool
+	// setLoading stops or resumes the assignments of a function. While its home is being loaded, a task
+	// that runs, or is first in its line, may be on a later page.
+	setLoading func(function string, loading bool)
+
 	stored  map[string]uint32 // the journal of each function
 	needed  map[string]bool
 	loaded  map[uint32]bool // the journals that this balancer holds, and whether it has all their tasks
@@ -42,133 +47,80 @@ type homes struct {
 	changed chan struct{} // see HomesChanged
 }
 
-func newHomes() homes {
-	return homes{needed: map[string]bool{}, loaded: map[uint32]bool{}, changed: make(chan struct{}, 1)}
+func newHomeTable(shared bool, setLoading func(string, bool)) *homeTable {
+	h := &homeTable{shared: shared, setLoading: setLoading, needed: map[string]bool{}, loaded: map[uint32]bool{}, changed: make(chan struct{}, 1)}
+	h.table.Store(new(map[string]Home))
+	return h
 }
 
-// Homes returns the functions that have or need a home. The caller must not modify the map.
-func (d *Dispatcher) Homes() map[string]Home {
-	if table := d.homes.table.Load(); table != nil {
-		return *table
-	}
-	return nil
-}
+func (h *homeTable) all() map[string]Home { return *h.table.Load() }
 
-// HomesChanged returns a channel that receives when the result of Homes has changed. Only one
-// goroutine may receive from it.
-func (d *Dispatcher) HomesChanged() <-chan struct{} { return d.homes.changed }
-
-// SetHomes replaces the journal of each function that has a home. The caller must not modify the
-// map afterwards.
-func (d *Dispatcher) SetHomes(stored map[string]uint32) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.homes.stored = stored
-	d.applyHomes()
-	d.settle()
-}
-
-// SetJournals names the journals whose tasks Open has loaded.
-func (d *Dispatcher) SetJournals(held []task.Journal) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, j := range held {
-		d.homes.loaded[j.ID] = true
-	}
-	d.applyHomes()
-	d.settle()
-}
-
-// Presence returns how many unfinished tasks and how many workers a function has here.
-func (d *Dispatcher) Presence(function string) (tasks, workers int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.state.Presence(function)
-}
-
-// needHome notes the limits of a function. With a store for one balancer, only lines need a home:
-// they take only durable tasks. The caller holds d.mu and must settle.
-func (d *Dispatcher) needHome(name string, l *task.FunctionLimits) {
-	needed := d.shared() && l.ClusterWide() || d.opt.Store != nil && l.Lined()
-	if needed == d.homes.needed[name] {
+// setLimits notes the limits of a function. With a store for one balancer, only lines need a home:
+// they take only durable tasks.
+func (h *homeTable) setLimits(name string, l *task.FunctionLimits) {
+	needed := h.shared && l.ClusterWide() || l.Lined()
+	if needed == h.needed[name] {
 		return
 	}
-	if d.homes.needed[name] = true; !needed {
-		delete(d.homes.needed, name)
+	if h.needed[name] = true; !needed {
+		delete(h.needed, name)
 	}
-	d.applyHomes()
+	h.update()
 }
 
-// applyHomes replaces the table. A function whose home is being loaded assigns nothing: a task
-// that runs, or is first in its line, may be on a later page. The caller holds d.mu and must settle.
-func (d *Dispatcher) applyHomes() {
-	h, was := &d.homes, d.Homes()
-	table := make(map[string]Home, len(h.needed))
+func (h *homeTable) setStored(stored map[string]uint32) {
+	h.stored = stored
+	h.update()
+}
+
+func (h *homeTable) setLoaded(journal uint32, loaded bool) {
+	h.loaded[journal] = loaded
+	h.update()
+}
+
+// beginLoading closes the homes in a journal. The returned function opens them, unless closeAll was
+// called in between.
+func (h *homeTable) beginLoading(journal uint32) (loaded func()) {
+	reloads := h.reloads
+	h.setLoaded(journal, false)
+	return func() { h.setLoaded(journal, h.reloads == reloads) }
+}
+
+// closeAll closes all homes until their journals are loaded again, so that no new task overtakes one
+// that is only in the store.
+func (h *homeTable) closeAll() {
+	h.reloads++
+	for journal := range h.loaded {
+		h.loaded[journal] = false
+	}
+	h.update()
+}
+
+// update replaces the table.
+func (h *homeTable) update() {
+	was, table := h.all(), make(map[string]Home, len(h.needed))
 	for name := range h.needed {
-		table[name] = Home{Here: !d.shared(), Needed: true}
+		table[name] = Home{Here: !h.shared, Needed: true}
 	}
-	for name, journal := range h.stored {
-		table[name] = Home{Journal: journal, Here: h.loaded[journal], Needed: h.needed[name]}
-	}
-	now := d.now()
 	for name := range was {
 		if h.stored[name] == 0 {
-			d.state.SetLoading(now, name, false)
+			h.setLoading(name, false)
 		}
 	}
 	for name, journal := range h.stored {
 		loaded, held := h.loaded[journal]
-		d.state.SetLoading(now, name, held && !loaded)
+		table[name] = Home{Journal: journal, Here: loaded, Needed: h.needed[name]}
+		h.setLoading(name, held && !loaded)
 	}
-	if maps.Equal(table, was) {
-		return
-	}
-	h.table.Store(&table)
-	loop.Wake(h.changed)
-}
-
-// beginLoading closes the homes in a journal until the returned function is called, when all its
-// tasks are in the state. The caller of beginLoading holds d.mu; that of loaded does not.
-func (d *Dispatcher) beginLoading(journal uint32) (loaded func()) {
-	reloads := d.homes.reloads
-	d.homes.loaded[journal] = false
-	d.applyHomes()
-	return func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.homes.loaded[journal] = d.homes.reloads == reloads
-		d.applyHomes()
-		d.settle()
+	if !maps.Equal(table, was) {
+		h.table.Store(&table)
+		loop.Wake(h.changed)
 	}
 }
 
-// reload calls Peers.Reload. It closes all homes first, so that no new task overtakes one that
-// is only in the store. The caller holds d.mu and must settle.
-func (d *Dispatcher) reload() {
-	d.homes.reloads++
-	for journal := range d.homes.loaded {
-		d.homes.loaded[journal] = false
-	}
-	d.applyHomes()
-	d.opt.Peers.Reload()
-}
-
-// submitDurable passes a durable task to the state, unless it belongs elsewhere. The caller holds
-// d.mu.
-func (d *Dispatcher) submitDurable(now time.Time, t *task.Task) (balance.Ref, error) {
-	switch home, has := d.Homes()[t.Function]; {
-	case has && !home.Here:
-		return balance.Ref{}, ErrNotHome
-	case home.Journal != 0 && !d.phase.closed:
-		return d.state.SubmitToHome(now, t, home.Journal)
-	}
-	return d.state.Submit(now, t)
-}
-
-// addressCallbacks puts the callbacks among the changes into the journals of their homes. The
-// caller holds d.mu.
-func (d *Dispatcher) addressCallbacks(changes []task.Change) {
-	table := d.Homes()
+// addressCallbacks puts the callbacks among the changes into the journals of their homes.
+func (h *homeTable) addressCallbacks(changes []task.Change) {
+	table := h.all()
 	for i := 0; len(table) > 0 && i < len(changes); i++ {
 		c := changes[i].Callback
 		if c == nil || table[c.Function].Journal == 0 {
@@ -181,44 +133,47 @@ func (d *Dispatcher) addressCallbacks(changes []task.Change) {
 	}
 }
 
-// setAside reports whether a stored task is an unnumbered callback, and then notes it for
-// takeCallbacks. It can only be numbered once all other tasks are loaded.
-func (l *loading) setAside(r task.Record) bool {
-	if !r.Unnumbered() {
-		return false
-	}
-	l.unnumbered = append(l.unnumbered, r.ID)
-	return true
-}
+// Homes returns the functions that have or need a home. The caller must not modify the map.
+func (d *Dispatcher) Homes() map[string]Home { return d.homes.all() }
 
-// takeCallbacks queues the callbacks that a load has set aside.
-func (d *Dispatcher) takeCallbacks(ctx context.Context, l *loading) error {
-	for _, id := range l.unnumbered {
-		if err := d.TakeCallback(ctx, id); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// HomesChanged returns a channel that receives when the result of Homes has changed. Only one
+// goroutine may receive from it.
+func (d *Dispatcher) HomesChanged() <-chan struct{} { return d.homes.changed }
 
-// TakeCallback queues an unnumbered callback that the store has put into a loaded journal of this
-// balancer. It does nothing if that is done already. The error is a *StoreError or ErrClosed.
-func (d *Dispatcher) TakeCallback(ctx context.Context, id string) error {
-	if d.Holds(id) { // before the read: else it could finish in between
-		return nil
-	}
-	r, err := d.get(ctx, id)
-	if err != nil || r == nil || !r.Unnumbered() {
-		return err
-	}
+// SetHomes replaces the journal of each function that has a home. The caller must not modify the
+// map afterwards.
+func (d *Dispatcher) SetHomes(stored map[string]uint32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.phase.closed {
-		return ErrClosed
-	}
-	if d.state.NumberCallback(d.now(), r) && d.trails != nil {
-		d.trails.follow(&r.Task, time.Now())
+	d.homes.setStored(stored)
+	d.settle()
+}
+
+// SetJournals names the journals whose tasks Open has loaded.
+func (d *Dispatcher) SetJournals(held []task.Journal) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, j := range held {
+		d.homes.setLoaded(j.ID, true)
 	}
 	d.settle()
-	return nil
+}
+
+// Presence returns how many unfinished tasks and how many workers a function has here.
+func (d *Dispatcher) Presence(function string) (tasks, workers int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Presence(function)
+}
+
+// submitDurable passes a durable task to the state, unless it belongs elsewhere. The caller holds
+// d.mu.
+func (d *Dispatcher) submitDurable(now time.Time, t *task.Task) (balance.Ref, error) {
+	switch home, has := d.Homes()[t.Function]; {
+	case has && !home.Here:
+		return balance.Ref{}, ErrNotHome
+	case home.Journal != 0 && !d.phase.closed:
+		return d.state.SubmitToHome(now, t, home.Journal)
+	}
+	return d.state.Submit(now, t)
 }

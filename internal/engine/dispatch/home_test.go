@@ -67,3 +67,31 @@ func TestHome_FailedWriteHasStoredATask_NoLaterOneOvertakesIt(t *testing.T) {
 		}
 	})
 }
+
+func TestHomeTable_JournalIsLoaded_OpensItsHomesOnlyAfterACompleteLoad(t *testing.T) {
+	var loading bool
+	h := newHomeTable(true, func(_ string, is bool) { loading = is })
+	var loaded func()
+	begin, end := func() { loaded = h.beginLoading(7) }, func() { loaded() }
+	for _, step := range []struct {
+		name    string
+		do      func()
+		want    Home
+		loading bool
+	}{
+		{"limits", func() { h.setLimits("f", &task.FunctionLimits{Scope: task.ScopeCluster}) }, Home{Needed: true}, false},
+		{"claimed elsewhere", func() { h.setStored(map[string]uint32{"f": 7}) }, Home{Journal: 7, Needed: true}, false},
+		{"no limits", func() { h.setLimits("f", &task.FunctionLimits{}) }, Home{Journal: 7}, false},
+		{"adopted", begin, Home{Journal: 7}, true},
+		{"a write fails", h.closeAll, Home{Journal: 7}, true},
+		{"the outdated load ends", end, Home{Journal: 7}, true},
+		{"the next load begins", begin, Home{Journal: 7}, true},
+		{"it ends", end, Home{Journal: 7, Here: true}, false},
+		{"another write fails", h.closeAll, Home{Journal: 7}, true},
+		{"deleted", func() { h.setStored(nil) }, Home{}, false},
+	} {
+		if step.do(); h.all()["f"] != step.want || loading != step.loading {
+			t.Errorf("%s: %+v, loading %v; want %+v, %v", step.name, h.all()["f"], loading, step.want, step.loading)
+		}
+	}
+}

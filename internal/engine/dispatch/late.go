@@ -63,3 +63,18 @@ func (d *Dispatcher) LateResults(ctx context.Context, results []LateResult) {
 		}
 	}
 }
+
+// forward passes answers to Peers.Forward and sets their errors.
+func (d *Dispatcher) forward(ctx context.Context, foreign []*LateResult) {
+	if len(foreign) == 0 {
+		return
+	}
+	results := make([]LateResult, len(foreign))
+	for i, r := range foreign {
+		results[i] = *r
+	}
+	err := d.opt.Peers.Forward(ctx, results)
+	for _, r := range foreign {
+		r.Err = err
+	}
+}

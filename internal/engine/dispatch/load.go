@@ -52,8 +52,7 @@ func (d *Dispatcher) load() error {
 		}
 	}
 	if d.shared() {
-		d.homes.stored = task.Homes(settings)
-		d.applyHomes()
+		d.homes.setStored(task.Homes(settings))
 	}
 	d.checkFull()
 	for _, e := range d.state.Take() { // without workers and waiters, the others have no receiver

@@ -232,7 +232,7 @@ func (s *session) Results(results []Result) {
 			g := s.d.committer.join()
 			g.acks = append(g.acks, ack{s, r.TaskID, r.Token, len(r.Output)})
 		} else if foreign && r.Failure == nil {
-			s.d.foreign.add(s, r)
+			s.d.forwarder.add(s, LateResult{Result: *r, WorkerID: s.workerID, Principal: s.core.Principal, Functions: s.core.Functions})
 		} else {
 			s.pendingAcks = append(s.pendingAcks, r.Token)
 			s.pendingAckBytes += len(r.Output)

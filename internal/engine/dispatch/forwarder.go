@@ -1,0 +1,86 @@
+package dispatch
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"reparto/internal/wire/loop"
+)
+
+// forwarder delivers the results of connected workers for tasks that this balancer does not hold. It
+// repeats a result that fails while its worker is connected; afterwards the worker sends it elsewhere.
+type forwarder struct {
+	deliver func(context.Context, []LateResult) // sets their errors
+	ready   chan struct{}                       // wakes run
+
+	mu      sync.Mutex // guards what follows
+	results []LateResult
+	senders []resultSender // of each result
+}
+
+// resultSender is the session from which a result has come.
+type resultSender interface {
+	// forwarded acknowledges a result unless it has an error, and reports whether the session lasts.
+	forwarded(r *LateResult) (connected bool)
+}
+
+func (s *session) forwarded(r *LateResult) (connected bool) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	if connected = s.d.sessions.has(s); connected && r.Err == nil {
+		s.putAcks([]uint64{r.Token}, len(r.Output))
+	}
+	return connected
+}
+
+func newForwarder(deliver func(context.Context, []LateResult)) *forwarder {
+	return &forwarder{deliver: deliver, ready: make(chan struct{}, 1)}
+}
+
+// add delivers a result soon. It does not block.
+func (f *forwarder) add(from resultSender, r LateResult) {
+	f.keep(from, r)
+	loop.Wake(f.ready)
+}
+
+func (f *forwarder) keep(from resultSender, r LateResult) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.results, f.senders = append(f.results, r), append(f.senders, from)
+}
+
+// run delivers results until ctx ends.
+func (f *forwarder) run(ctx context.Context) {
+	var retry <-chan time.Time
+	for pause := firstRetry; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.ready:
+		case <-retry:
+		}
+		if f.deliverAll(ctx) {
+			retry, pause = nil, firstRetry
+		} else {
+			retry, pause = time.After(pause), min(2*pause, lastRetry)
+		}
+	}
+}
+
+// deliverAll returns false if some results must be tried again.
+func (f *forwarder) deliverAll(ctx context.Context) (done bool) {
+	f.mu.Lock()
+	results, senders := f.results, f.senders
+	f.results, f.senders = nil, nil
+	f.mu.Unlock()
+	f.deliver(ctx, results)
+	done = true
+	for i, from := range senders {
+		if from.forwarded(&results[i]) && results[i].Err != nil {
+			f.keep(from, results[i])
+			done = false
+		}
+	}
+	return done
+}

@@ -1,0 +1,41 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// senderUntil is a session that ends at a time.
+type senderUntil time.Time
+
+func (s senderUntil) forwarded(*LateResult) bool { return time.Now().Before(time.Time(s)) }
+
+func TestForwarder_DeliveryFails_RepeatsUntilItWorksOrTheWorkerLeaves(t *testing.T) {
+	for name, c := range map[string]struct {
+		worksAfter, leavesAfter time.Duration
+		wantMillis              []int64
+	}{
+		"it works":          {5 * time.Second, time.Hour, []int64{0, 100, 300, 700, 1500, 3100, 5100}},
+		"the worker leaves": {time.Hour, 200 * time.Millisecond, []int64{0, 100, 300}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, tries := time.Now(), []int64(nil)
+			f := newForwarder(func(_ context.Context, results []LateResult) {
+				tries = append(tries, time.Since(began).Milliseconds())
+				if results[0].Err = nil; time.Since(began) < c.worksAfter {
+					results[0].Err = errors.New("no connection")
+				}
+			})
+			f.add(senderUntil(began.Add(c.leavesAfter)), LateResult{})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if f.run(ctx); !slices.Equal(tries, c.wantMillis) {
+				t.Errorf("%s: tried at %v ms, want %v", name, tries, c.wantMillis)
+			}
+		})
+	}
+}

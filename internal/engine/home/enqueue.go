@@ -108,7 +108,7 @@ func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqu
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for journal, tasks := range foreign {
-		sending.Go(func() { r.forward(ctx, limited, journal, tasks) })
+		sending.Go(func() { r.enqueueAt(ctx, limited, journal, tasks) })
 	}
 	if len(local) == 0 {
 		return
@@ -123,8 +123,8 @@ func (r *Router) distribute(ctx, limited context.Context, tasks []*dispatch.Enqu
 	}
 }
 
-// forward enqueues tasks at the holder of a journal.
-func (r *Router) forward(ctx, limited context.Context, journal uint32, tasks []*dispatch.Enqueuing) {
+// enqueueAt enqueues tasks at the holder of a journal.
+func (r *Router) enqueueAt(ctx, limited context.Context, journal uint32, tasks []*dispatch.Enqueuing) {
 	p := &parcel{ctx: limited, done: make(chan struct{}), tasks: make([]newTask, len(tasks))}
 	for i, b := range tasks {
 		sent := b.Task

@@ -270,7 +270,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.TaskId, to.Token, to.Reason = c.TaskID, c.Token, c.Reason
 	}
 	w.frame.CancelTasks = w.cancels[:len(out.Cancel)]
-	w.frame.AckedTokens = out.Acked // Send encodes it before the outbox reuses it
+	w.frame.AckedTokens = out.Acked // Send encodes it before the send queue reuses it
 	w.frame.OutputAcks = outputAcksToWire(out.OutputAcks)
 	if out.Heartbeat {
 		w.frame.Heartbeat = &pb.Heartbeat{}

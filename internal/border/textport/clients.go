@@ -42,7 +42,7 @@ type clientSession struct {
 	peer   *peerEntry
 	tasks  uint64 // numbers the tasks; used only by the reading goroutine
 
-	queue outbox
+	queue sendQueue
 	pace  pace
 
 	mu       sync.Mutex
@@ -56,7 +56,7 @@ func (a *Adapter) serveClient(hard context.Context, conn net.Conn, c Balancer) {
 	remote := conn.RemoteAddr().String()
 	s := &clientSession{
 		a: a, conn: conn, in: newReader(conn, &a.o), remote: remote, number: a.connNumber(),
-		log: a.o.Log.With("remote", remote), queue: newOutbox(&a.o), pace: pace{gap: a.o.ResultGap},
+		log: a.o.Log.With("remote", remote), queue: newSendQueue(&a.o), pace: pace{gap: a.o.ResultGap},
 		peer: a.peers.enter(report.Client, conn.RemoteAddr(), a.ClientAddr()),
 	}
 	defer a.peers.leave(s.peer)
@@ -162,9 +162,9 @@ func (s *clientSession) write(ctx context.Context) error {
 	for {
 		p, waiting, state := s.queue.take()
 		switch state {
-		case outboxDone:
+		case sendQueueDone:
 			return s.ended()
-		case outboxEmpty:
+		case sendQueueEmpty:
 			if probes == nil && s.queue.inputClosed() {
 				ticker := time.NewTicker(probeInterval)
 				defer ticker.Stop()

@@ -43,7 +43,7 @@ type Cancel struct {
 	Reason string
 }
 
-// assign puts a task into its session's outbox, or first has its payload read from the
+// assign puts a task into its session's send queue, or first has its payload read from the
 // store. The caller holds d.mu.
 func (d *Dispatcher) assign(e *balance.Effect) {
 	ses := e.Session.Owner.(*session)
@@ -83,7 +83,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 	}
 }
 
-// putDurable puts a durable task into its session's outbox, where it was reserved. The
+// putDurable puts a durable task into its session's send queue, where it was reserved. The
 // caller holds d.mu.
 func (d *Dispatcher) putDurable(ses *session, a Assignment) {
 	d.state.Posted(d.now(), ses.core, a.Token)

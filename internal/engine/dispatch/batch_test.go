@@ -108,10 +108,10 @@ func TestResults_SeveralWaiters_EachGetsItsOutcomes(t *testing.T) {
 // A cancel does not overtake its assignment, even if both come from one step of the
 // state.
 func TestCancel_AssignmentInSameBatch_IsSentAfterIt(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.stage(Assignment{TaskID: "a", Token: 1})
 	d := &Dispatcher{state: balance.New(balance.Options{})}
-	ses := &session{outbox: outbox{ready: o.ready, staged: o.staged}}
+	ses := &session{sendQueue: sendQueue{ready: o.ready, staged: o.staged}}
 	d.applyEffect(&balance.Effect{Kind: balance.CancelAssignment, Session: &balance.Session{Owner: ses}, Token: 1})
 	var f Frame
 	if !ses.take(&f) || len(f.Assign) != 1 || len(f.Cancel) != 1 {
@@ -121,7 +121,7 @@ func TestCancel_AssignmentInSameBatch_IsSentAfterIt(t *testing.T) {
 
 // A drain notice must wait until the reserved assignment can be taken.
 func TestDrain_AssignmentReserved_WaitsForIt(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.reserve()
 	o.putDrain(0)
 	o.stagedReserved++
@@ -138,7 +138,7 @@ func TestDrain_AssignmentReserved_WaitsForIt(t *testing.T) {
 
 // The caller that adds the batch wakes the writer, once.
 func TestPutAssignments_WithoutSignal_DoesNotWakeWriter(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.stage(Assignment{TaskID: "a"})
 	o.putAssignments()
 	select {

@@ -10,7 +10,7 @@ import (
 )
 
 // Some payloads are in the blob store. The worker downloads such a payload by itself: the
-// assignment gets a URL just before it enters the session's outbox, so that the URL is valid
+// assignment gets a URL just before it enters the session's send queue, so that the URL is valid
 // for as long as the task. Workers that can't do that, and balancers with another blob store,
 // get the content instead, if it is within the payload limit. A few goroutines fetch URLs and
 // contents, each apart from the other and from reads of the store, so that a slow blob store
@@ -74,7 +74,7 @@ func (d *Dispatcher) largestPayload(r *Registration) int {
 	return most
 }
 
-// fetchBlob completes an assignment with a payload in the blob store. The outbox must have a
+// fetchBlob completes an assignment with a payload in the blob store. The send queue must have a
 // reservation for it. The caller holds d.mu.
 func (d *Dispatcher) fetchBlob(ses *session, a Assignment) {
 	f := &fetch{ses: ses, a: a, fromBlob: true}

@@ -2,9 +2,9 @@
 // carries out its effects, and manages waiting clients and connected workers.
 //
 // One mutex guards all decisions. A call changes the state, takes the effects, and puts
-// them into the outboxes of sessions and hands them to waiters before it releases the
+// them into the send queues of sessions and hands them to waiters before it releases the
 // mutex. So effects never overtake one another. Nothing blocks under the mutex: each
-// session has a writer that sends from the outbox.
+// session has a writer that sends from the send queue.
 //
 //	d, err := dispatch.Open(dispatch.Options{})
 //	defer d.Close()

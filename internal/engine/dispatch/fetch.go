@@ -12,9 +12,9 @@ import (
 )
 
 // Some payloads are only in the store. They are read after the task has been assigned,
-// and before the assignment enters its session's outbox. A limited number of goroutines
+// and before the assignment enters its session's send queue. A limited number of goroutines
 // read them, for the sessions in turn; everything else continues meanwhile. Until the
-// payload has been read, the assignment is only reserved (see outbox.reserve) and its
+// payload has been read, the assignment is only reserved (see sendQueue.reserve) and its
 // worker has received nothing. So a cancel just takes it back. If the payload can't be
 // read, or if the session ends first, the task returns to its queue, and the attempt does
 // not count.
@@ -22,7 +22,7 @@ import (
 // readRetryPause is how long a task waits after its payload could not be read.
 const readRetryPause = time.Second
 
-// maxFetched is how many bytes of fetched payloads may wait in an outbox before reading
+// maxFetched is how many bytes of fetched payloads may wait in a send queue before reading
 // for it pauses.
 const maxFetched = 4 * MaxFrameBytes
 
@@ -53,8 +53,8 @@ type fetches struct {
 	fetching map[uint64]*fetch // by token
 	unread   []*fetch          // not being read yet, in order
 	queued   bool              // the session is in reader.queue
-	unsent   atomic.Int64      // bytes of fetched payloads in the outbox
-	full     atomic.Bool       // reading pauses until the outbox has room
+	unsent   atomic.Int64      // bytes of fetched payloads in the send queue
+	full     atomic.Bool       // reading pauses until the send queue has room
 }
 
 // reader schedules the reads of all sessions, from the store and from the blob store.
@@ -162,7 +162,7 @@ func (d *Dispatcher) nextFetch() *fetch {
 // needs reports whether the payload must still be read. The caller holds Dispatcher.mu.
 func (s *fetches) needs(f *fetch) bool { return s.fetching[f.a.Token] == f }
 
-// isFull reports whether the outbox holds enough fetched payloads. If so, releaseFetched
+// isFull reports whether the send queue holds enough fetched payloads. If so, releaseFetched
 // resumes the reading.
 func (s *fetches) isFull() bool {
 	if s.unsent.Load() < maxFetched {
@@ -177,7 +177,7 @@ func (s *fetches) isFull() bool {
 }
 
 // releaseFetched subtracts the fetched payloads of a frame that was taken from the
-// outbox.
+// send queue.
 func (d *Dispatcher) releaseFetched(s *session, f *Frame) {
 	if s.unsent.Load() == 0 {
 		return

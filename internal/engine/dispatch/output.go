@@ -64,7 +64,7 @@ func (s *session) passToOwner(o Output) bool {
 	to := s.d.state.ForeignOutput(s.core, o.Token)
 	w, ok := to.Receiver.(OutputWaiter)
 	if ok {
-		w.Output(to.Number, o, &s.outbox)
+		w.Output(to.Number, o, &s.sendQueue)
 	}
 	return ok
 }
@@ -73,7 +73,7 @@ func (s *session) passToOwner(o Output) bool {
 // caller holds d.mu and must settle.
 func (s *session) acceptOutput(token uint64) (output.Source, bool) {
 	from, ok := s.d.state.AcceptOutput(s.core, token)
-	return output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: token, Acker: &s.outbox}, ok
+	return output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: token, Acker: &s.sendQueue}, ok
 }
 
 // keepProgress stores a progress report with a durable task. The caller holds d.mu.
@@ -166,7 +166,7 @@ func (h outputHolder) WriteSoon() {
 const (
 	// maxFrameOutputAcks is how many OutputAcks a frame has.
 	maxFrameOutputAcks = 1024
-	// maxOutputAcks limits those of an outbox. Only a worker that invents tokens reaches it.
+	// maxOutputAcks limits those of a send queue. Only a worker that invents tokens reaches it.
 	maxOutputAcks = 2 * task.MaxSlots
 )
 
@@ -174,7 +174,7 @@ const (
 type outputAcks map[uint64]uint64
 
 // AckOutput implements output.Acker.
-func (o *outbox) AckOutput(token, number uint64) {
+func (o *sendQueue) AckOutput(token, number uint64) {
 	o.mu.Lock()
 	if o.acks.output == nil {
 		o.acks.output = outputAcks{}

@@ -110,7 +110,7 @@ type session struct {
 	id        string
 	lastHeard atomic.Int64 // nanoseconds since d.clock.started
 
-	outbox
+	sendQueue
 	fetches                       // from the store, and from the blob store
 	pendingAcks     []uint64      // collected for putAllAcked; guarded by d.mu
 	pendingAckBytes int           // the size of the results in pendingAcks
@@ -141,8 +141,8 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 		return nil, err
 	}
 	ses := &session{d: d, workerID: r.WorkerID, id: r.SessionID, ended: make(chan struct{})}
-	ses.outbox.ready = make(chan struct{}, 1)
-	ses.outbox.clock, ses.outbox.remote = d.clock.stopwatch, r.Node != ""
+	ses.sendQueue.ready = make(chan struct{}, 1)
+	ses.sendQueue.clock, ses.sendQueue.remote = d.clock.stopwatch, r.Node != ""
 	ses.Heard()
 	claims := r.Running
 	if d.opt.Blobs != nil {
@@ -151,7 +151,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.now()
-	ses.outbox.since = now
+	ses.sendQueue.since = now
 	if d.phase.draining {
 		return nil, ErrDraining
 	}
@@ -255,7 +255,7 @@ func (s *session) ResultsAndNext(results []Result, f *Frame) bool {
 
 func (s *session) Sent() { s.done(s.d.now()) }
 
-// putAllAcked moves the tokens in pendingAcks to the outbox. The caller holds d.mu.
+// putAllAcked moves the tokens in pendingAcks to the send queue. The caller holds d.mu.
 func (s *session) putAllAcked() {
 	s.putAcks(s.pendingAcks, s.pendingAckBytes)
 	s.pendingAcks, s.pendingAckBytes = s.pendingAcks[:0], 0

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-func newOutbox() *outbox { return &outbox{ready: make(chan struct{}, 1)} }
+func newSendQueue() *sendQueue { return &sendQueue{ready: make(chan struct{}, 1)} }
 
-func (o *outbox) fill(n, size int) {
+func (o *sendQueue) fill(n, size int) {
 	for range n {
 		token := o.assigned + o.assignedLarge
 		o.stage(Assignment{TaskID: fmt.Sprint(token), Token: token, Payload: make([]byte, size)})
@@ -19,7 +19,7 @@ func (o *outbox) fill(n, size int) {
 
 // frames takes all frames, checks the order of the assignments, and returns the frames'
 // lengths.
-func (o *outbox) frames(t *testing.T) []int {
+func (o *sendQueue) frames(t *testing.T) []int {
 	t.Helper()
 	var sizes []int
 	var f Frame
@@ -51,7 +51,7 @@ func TestFrame_ManyAssignments_AreSplit(t *testing.T) {
 		{"a byte over", 4, fits + 1, []int{3, 1}},
 		{"each larger than a frame", 3, MaxFrameBytes + 1, []int{1, 1, 1}},
 	} {
-		o := newOutbox()
+		o := newSendQueue()
 		o.fill(c.n, c.size)
 		if got := o.frames(t); fmt.Sprint(got) != fmt.Sprint(c.want) {
 			t.Errorf("%s: %d tasks of %d bytes went in frames of %v, want %v", c.what, c.n, c.size, got, c.want)
@@ -61,7 +61,7 @@ func TestFrame_ManyAssignments_AreSplit(t *testing.T) {
 
 // Large assignments are sent one per frame, alternating with frames of small ones.
 func TestFrame_LargeAndSmallAssignments_Alternate(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.fill(1, 10)
 	o.fill(3, 2*MaxFrameBytes)
 	o.fill(2, largeBytes)
@@ -91,7 +91,7 @@ func TestFrame_LargeAndSmallAssignments_Alternate(t *testing.T) {
 
 // The cancel of a large assignment waits for it, although small ones are sent earlier.
 func TestCancel_LargeAssignmentPending_IsSentAfterIt(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.fill(1, 10)
 	o.fill(1, 2*MaxFrameBytes)
 	o.putCancel(Cancel{Token: 1})
@@ -106,7 +106,7 @@ func TestCancel_LargeAssignmentPending_IsSentAfterIt(t *testing.T) {
 }
 
 func TestCancel_AssignmentPending_IsSentAfterIt(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.fill(256, 1)
 	o.putCancel(Cancel{Token: 0})
 	o.fill(256, 1)
@@ -134,7 +134,7 @@ func TestCancel_AssignmentPending_IsSentAfterIt(t *testing.T) {
 }
 
 func TestDrain_AssignmentsPending_IsSentLast(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	o.fill(300, 1)
 	o.putDrain(3 * time.Second)
 	var f Frame
@@ -154,10 +154,10 @@ func TestDrain_AssignmentsPending_IsSentLast(t *testing.T) {
 	}
 }
 
-// If the writer never catches up, the outbox must not use more memory than its largest
+// If the writer never catches up, the send queue must not use more memory than its largest
 // content needs.
-func TestOutbox_Backlog_ReusesMemory(t *testing.T) {
-	o := newOutbox()
+func TestSendQueue_Backlog_ReusesMemory(t *testing.T) {
+	o := newSendQueue()
 	o.fill(2*MaxFrameTasks, 1)
 	var f Frame
 	next := uint64(0)
@@ -174,12 +174,12 @@ func TestOutbox_Backlog_ReusesMemory(t *testing.T) {
 		}
 	}
 	if n := cap(o.pending); n > 16*MaxFrameTasks {
-		t.Errorf("the outbox has grown to %d entries for %d that wait", n, len(o.pending)-o.head)
+		t.Errorf("the send queue has grown to %d entries for %d that wait", n, len(o.pending)-o.head)
 	}
 }
 
-func TestOutbox_FrameTaken_ReleasesPayloads(t *testing.T) {
-	o := newOutbox()
+func TestSendQueue_FrameTaken_ReleasesPayloads(t *testing.T) {
+	o := newSendQueue()
 	o.fill(300, 1)
 	var f Frame
 	o.take(&f)
@@ -200,26 +200,26 @@ func TestAcks_FewPending_AreSentWithNextFrame(t *testing.T) {
 	few := make([]uint64, ackBatch-1)
 	for _, c := range []struct {
 		what string
-		do   func(*outbox)
+		do   func(*sendQueue)
 		want bool
 	}{
-		{"one, alone", func(o *outbox) { o.putAcks([]uint64{1}, 9) }, false},
-		{"as many as may wait", func(o *outbox) { o.putAcks(few, 0) }, false},
-		{"one more than may wait", func(o *outbox) { o.putAcks(few, 0); o.putAcks([]uint64{1}, 0) }, true},
-		{"about as much as may wait", func(o *outbox) { o.putAcks([]uint64{1}, ackBatchBytes-1) }, false},
-		{"about more than may wait", func(o *outbox) { o.putAcks([]uint64{1}, ackBatchBytes-1); o.putAcks([]uint64{2}, 1) }, true},
-		{"with an assignment", func(o *outbox) { o.putAcks([]uint64{1}, 9); o.fill(1, 9) }, true},
-		{"at the next look at the session", func(o *outbox) { o.putAcks([]uint64{1}, 9); o.beat(now, time.Hour) }, true},
-		{"before the worker leaves", func(o *outbox) { o.putAcks([]uint64{1}, 9); o.putDrain(0) }, true},
-		{"before a worker leaves that is sent away", func(o *outbox) { o.putAcks([]uint64{1}, 9); o.putLeave() }, true},
-		{"after it said that it would leave", func(o *outbox) {
+		{"one, alone", func(o *sendQueue) { o.putAcks([]uint64{1}, 9) }, false},
+		{"as many as may wait", func(o *sendQueue) { o.putAcks(few, 0) }, false},
+		{"one more than may wait", func(o *sendQueue) { o.putAcks(few, 0); o.putAcks([]uint64{1}, 0) }, true},
+		{"about as much as may wait", func(o *sendQueue) { o.putAcks([]uint64{1}, ackBatchBytes-1) }, false},
+		{"about more than may wait", func(o *sendQueue) { o.putAcks([]uint64{1}, ackBatchBytes-1); o.putAcks([]uint64{2}, 1) }, true},
+		{"with an assignment", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.fill(1, 9) }, true},
+		{"at the next look at the session", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.beat(now, time.Hour) }, true},
+		{"before the worker leaves", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.putDrain(0) }, true},
+		{"before a worker leaves that is sent away", func(o *sendQueue) { o.putAcks([]uint64{1}, 9); o.putLeave() }, true},
+		{"after it said that it would leave", func(o *sendQueue) {
 			o.putDrain(0)
 			o.take(&Frame{})
 			<-o.ready
 			o.putAcks([]uint64{1}, 9)
 		}, true},
 	} {
-		o := newOutbox()
+		o := newSendQueue()
 		o.since = now
 		c.do(o)
 		select {
@@ -244,7 +244,7 @@ func TestAcks_FewPending_AreSentWithNextFrame(t *testing.T) {
 
 // Metadata count too: a frame must stay below the receive limit of a worker's library.
 func TestFrame_Metadata_CountsAsBytes(t *testing.T) {
-	o := newOutbox()
+	o := newSendQueue()
 	for i := range 256 {
 		o.stage(Assignment{Token: uint64(i), Metadata: map[string]string{"k": string(make([]byte, 16<<10))}})
 	}
@@ -258,7 +258,7 @@ func TestFrame_Metadata_CountsAsBytes(t *testing.T) {
 
 func TestFrame_ManyCancelsAndAcks_AreSplit(t *testing.T) {
 	const cancels, acks = 3*MaxFrameCancels + 1, 2*MaxFrameAcks + 1
-	o := newOutbox()
+	o := newSendQueue()
 	o.fill(1, largeBytes+1) // sent alone, with as many
 	for i := range cancels {
 		o.putCancel(Cancel{Token: uint64(i)})

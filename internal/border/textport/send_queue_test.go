@@ -14,10 +14,10 @@ import (
 	"reparto/worker"
 )
 
-func TestOutbox_Limits_BoundTasksAndBytes(t *testing.T) {
+func TestSendQueue_Limits_BoundTasksAndBytes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newOutbox(&Options{MaxInFlight: 3, MaxInFlightBytes: 100})
+		b := newSendQueue(&Options{MaxInFlight: 3, MaxInFlightBytes: 100})
 		ctx := t.Context()
 		if !b.reserve(ctx, 1000) { // a single task may exceed the limit
 			t.Fatal("refused")
@@ -55,9 +55,9 @@ func TestOutbox_Limits_BoundTasksAndBytes(t *testing.T) {
 	})
 }
 
-func TestOutbox_OneTaskAtATime_HasNoGap(t *testing.T) {
+func TestSendQueue_OneTaskAtATime_HasNoGap(t *testing.T) {
 	t.Parallel()
-	b := newOutbox(&Options{MaxInFlight: 3, MaxInFlightBytes: 100})
+	b := newSendQueue(&Options{MaxInFlight: 3, MaxInFlightBytes: 100})
 	b.reserve(t.Context(), 1)
 	b.put(reply{size: 1})
 	p, _, _ := b.take()

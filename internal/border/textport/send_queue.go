@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// outbox holds the replies that are to be written to a client, and limits its
+// sendQueue holds the replies that are to be written to a client, and limits its
 // unanswered tasks. A task counts from reserve until settle, so the limit covers both
 // tasks at the balancer and results that the client has not read.
-type outbox struct {
+type sendQueue struct {
 	maxTasks, maxBytes int
 	// wake receives a value when take may return something new, room when reserve may
 	// succeed.
@@ -26,8 +26,8 @@ type outbox struct {
 	noInput     bool // reserve will not be called again
 }
 
-func newOutbox(o *Options) outbox {
-	return outbox{
+func newSendQueue(o *Options) sendQueue {
+	return sendQueue{
 		maxTasks: o.MaxInFlight, maxBytes: o.MaxInFlightBytes,
 		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
 	}
@@ -35,7 +35,7 @@ func newOutbox(o *Options) outbox {
 
 // reserve waits until there is room for a task of size bytes. It returns false if ctx
 // ends first. Only one goroutine may call it.
-func (b *outbox) reserve(ctx context.Context, size int) bool {
+func (b *sendQueue) reserve(ctx context.Context, size int) bool {
 	for {
 		b.mu.Lock()
 		if ctx.Err() == nil && (b.owed == 0 || b.owed < b.maxTasks && b.bytes+size <= b.maxBytes) {
@@ -57,7 +57,7 @@ func (b *outbox) reserve(ctx context.Context, size int) bool {
 }
 
 // put adds the reply to a reserved task. It does not block.
-func (b *outbox) put(p reply) {
+func (b *sendQueue) put(p reply) {
 	b.mu.Lock()
 	b.replies = append(b.replies, p)
 	b.mu.Unlock()
@@ -66,14 +66,14 @@ func (b *outbox) put(p reply) {
 
 // States returned by take.
 const (
-	outboxReply = iota
-	outboxEmpty // wait for wake
-	outboxDone  // nothing is owed and no more tasks will come
+	sendQueueReply = iota
+	sendQueueEmpty // wait for wake
+	sendQueueDone  // nothing is owed and no more tasks will come
 )
 
 // take removes the first waiting reply. It also returns how many replies were waiting.
 // The caller must settle the reply.
-func (b *outbox) take() (p reply, waiting, state int) {
+func (b *sendQueue) take() (p reply, waiting, state int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	waiting = len(b.replies) - b.next
@@ -85,15 +85,15 @@ func (b *outbox) take() (p reply, waiting, state int) {
 		if b.next++; b.next == len(b.replies) {
 			b.replies, b.next = b.replies[:0], 0
 		}
-		return p, waiting, outboxReply
+		return p, waiting, sendQueueReply
 	case b.noInput && b.owed == 0:
-		return p, 0, outboxDone
+		return p, 0, sendQueueDone
 	}
-	return p, 0, outboxEmpty
+	return p, 0, sendQueueEmpty
 }
 
 // settle records that p was written or will never be written.
-func (b *outbox) settle(p *reply) {
+func (b *sendQueue) settle(p *reply) {
 	b.mu.Lock()
 	b.owed--
 	b.writing--
@@ -104,29 +104,29 @@ func (b *outbox) settle(p *reply) {
 
 // discard takes and settles all waiting and outstanding replies, and returns their
 // number. It blocks until closeInput has been called and all replies have arrived.
-func (b *outbox) discard() (n int) {
+func (b *sendQueue) discard() (n int) {
 	for {
 		switch p, _, state := b.take(); state {
-		case outboxReply:
+		case sendQueueReply:
 			b.settle(&p)
 			n++
-		case outboxEmpty:
+		case sendQueueEmpty:
 			<-b.wake
-		case outboxDone:
+		case sendQueueDone:
 			return n
 		}
 	}
 }
 
 // closeInput records that no more tasks will come.
-func (b *outbox) closeInput() {
+func (b *sendQueue) closeInput() {
 	b.mu.Lock()
 	b.noInput = true
 	b.mu.Unlock()
 	signal(b.wake)
 }
 
-func (b *outbox) inputClosed() bool {
+func (b *sendQueue) inputClosed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.noInput
@@ -134,7 +134,7 @@ func (b *outbox) inputClosed() bool {
 
 // pipelined reports whether the client has ever sent a task before the result of the
 // previous one was being written.
-func (b *outbox) pipelined() bool {
+func (b *sendQueue) pipelined() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.many

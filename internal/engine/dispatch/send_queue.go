@@ -36,13 +36,13 @@ type Frame struct {
 	OutputAcks []OutputAck
 }
 
-// outbox holds what must be sent to one worker. Adding to it never blocks; the worker's
+// sendQueue holds what must be sent to one worker. Adding to it never blocks; the worker's
 // slots limit its size.
-type outbox struct {
+type sendQueue struct {
 	clock        stopwatch
 	remote       bool          // the worker is another balancer
 	ready        chan struct{} // holds a token if there may be something to send
-	suppressWake atomic.Bool   // suppresses wake-ups while the caller is about to drain the outbox
+	suppressWake atomic.Bool   // suppresses wake-ups while the caller is about to drain the send queue
 
 	// Guarded by the Dispatcher's mutex: small assignments until putAssignments, and how
 	// many of them were reserved.
@@ -75,7 +75,7 @@ type deferredCancel struct {
 	after, afterLarge uint64
 }
 
-func (o *outbox) signal() {
+func (o *sendQueue) signal() {
 	if o.suppressWake.Load() {
 		return
 	}
@@ -83,8 +83,8 @@ func (o *outbox) signal() {
 }
 
 // stage collects an assignment of a batch. putAssignments adds the small ones to the
-// outbox together. The caller holds the Dispatcher's mutex.
-func (o *outbox) stage(a Assignment) {
+// send queue together. The caller holds the Dispatcher's mutex.
+func (o *sendQueue) stage(a Assignment) {
 	if a.contentBytes() <= largeBytes {
 		o.staged = append(o.staged, a)
 		return
@@ -95,9 +95,9 @@ func (o *outbox) stage(a Assignment) {
 	o.mu.Unlock()
 }
 
-// putAssignments adds the collected assignments to the outbox. The caller must call
+// putAssignments adds the collected assignments to the send queue. The caller must call
 // signal once the whole batch is in. The caller holds the Dispatcher's mutex.
-func (o *outbox) putAssignments() {
+func (o *sendQueue) putAssignments() {
 	if len(o.staged) == 0 && o.stagedReserved == 0 {
 		return
 	}
@@ -115,22 +115,22 @@ func (o *outbox) putAssignments() {
 
 // reserve announces an assignment that will follow, so that a drain notice waits for it.
 // putAssignments clears the reservation (see stagedReserved); unreserve withdraws it.
-func (o *outbox) reserve() {
+func (o *sendQueue) reserve() {
 	o.mu.Lock()
 	o.reserved++
 	o.mu.Unlock()
 }
 
-func (o *outbox) unreserve() {
+func (o *sendQueue) unreserve() {
 	o.mu.Lock()
 	o.reserved--
 	o.mu.Unlock()
 	o.signal()
 }
 
-// takeUnsent removes all assignments from the outbox and returns their tokens. The caller
+// takeUnsent removes all assignments from the send queue and returns their tokens. The caller
 // holds the Dispatcher's mutex.
-func (o *outbox) takeUnsent() (tokens []uint64) {
+func (o *sendQueue) takeUnsent() (tokens []uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, list := range [][]Assignment{o.pending[o.head:], o.large, o.staged} {
@@ -152,7 +152,7 @@ const (
 	ackBatchBytes = MaxFrameBytes / 4 // bytes of results, which the worker keeps in memory until then
 )
 
-// ackQueue holds the acknowledgements of an outbox.
+// ackQueue holds the acknowledgements of a send queue.
 type ackQueue struct {
 	tokens []uint64
 	bytes  int        // the size of the results that they are about
@@ -179,7 +179,7 @@ func (q *ackQueue) take(f *Frame) {
 
 // putAcks acknowledges results with the given total size in bytes: the worker need not
 // keep them any more.
-func (o *outbox) putAcks(tokens []uint64, bytes int) {
+func (o *sendQueue) putAcks(tokens []uint64, bytes int) {
 	if len(tokens) == 0 {
 		return
 	}
@@ -194,7 +194,7 @@ func (o *outbox) putAcks(tokens []uint64, bytes int) {
 }
 
 // putLeave asks the worker to leave and not to reconnect.
-func (o *outbox) putLeave() {
+func (o *sendQueue) putLeave() {
 	o.mu.Lock()
 	o.drain, o.leave = true, true
 	o.leaving, o.acks.due = true, true
@@ -202,14 +202,14 @@ func (o *outbox) putLeave() {
 	o.signal()
 }
 
-func (o *outbox) putCancel(c Cancel) {
+func (o *sendQueue) putCancel(c Cancel) {
 	o.mu.Lock()
 	o.cancels = append(o.cancels, deferredCancel{c, o.assigned, o.assignedLarge})
 	o.mu.Unlock()
 	o.signal()
 }
 
-func (o *outbox) putDrain(reconnectAfter time.Duration) {
+func (o *sendQueue) putDrain(reconnectAfter time.Duration) {
 	o.mu.Lock()
 	o.drain, o.reconnectAfter = true, reconnectAfter
 	o.leaving, o.acks.due = true, true
@@ -219,7 +219,7 @@ func (o *outbox) putDrain(reconnectAfter time.Duration) {
 
 // beat wakes the writer if nothing was sent for an interval, or if there are
 // acknowledgements.
-func (o *outbox) beat(now time.Time, interval time.Duration) {
+func (o *sendQueue) beat(now time.Time, interval time.Duration) {
 	o.mu.Lock()
 	due := !o.sending && now.Sub(o.since) >= interval-interval/sweeps
 	o.heartbeat = o.heartbeat || due
@@ -232,7 +232,7 @@ func (o *outbox) beat(now time.Time, interval time.Duration) {
 }
 
 // blocked returns how long the current frame has been on its way; 0 if there is none.
-func (o *outbox) blocked(now time.Time) time.Duration {
+func (o *sendQueue) blocked(now time.Time) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.sending {
@@ -242,7 +242,7 @@ func (o *outbox) blocked(now time.Time) time.Duration {
 }
 
 // done records that the last frame has been sent.
-func (o *outbox) done(now time.Time) {
+func (o *sendQueue) done(now time.Time) {
 	o.mu.Lock()
 	o.sending, o.since = false, now
 	o.mu.Unlock()
@@ -250,7 +250,7 @@ func (o *outbox) done(now time.Time) {
 
 // takeAssigned is like take, but takes only small assignments and acknowledgements. If
 // anything else must be sent, it returns false and wakes the writer, which calls take.
-func (o *outbox) takeAssigned(f *Frame) bool {
+func (o *sendQueue) takeAssigned(f *Frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending || len(o.acks.output) > 0 {
@@ -262,13 +262,13 @@ func (o *outbox) takeAssigned(f *Frame) bool {
 
 // take moves the pending messages into f, reusing f's slices. It reports whether there were
 // any.
-func (o *outbox) take(f *Frame) bool {
+func (o *sendQueue) take(f *Frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.takeLocked(f)
 }
 
-func (o *outbox) takeLocked(f *Frame) bool {
+func (o *sendQueue) takeLocked(f *Frame) bool {
 	*f = Frame{Assign: clearAll(f.Assign), Cancel: f.Cancel[:0], Acked: f.Acked[:0], OutputAcks: f.OutputAcks[:0]}
 	o.takeAssignments(f)
 	n := 0
@@ -299,7 +299,7 @@ func (o *outbox) takeLocked(f *Frame) bool {
 
 // takeAssignments moves as many assignments as fit into a frame: either small ones, or
 // one large one. Frames of both kinds alternate.
-func (o *outbox) takeAssignments(f *Frame) {
+func (o *sendQueue) takeAssignments(f *Frame) {
 	if len(o.large) > 0 && (o.largeDue || o.head == len(o.pending)) {
 		o.takeLarge(f)
 		return
@@ -310,7 +310,7 @@ func (o *outbox) takeAssignments(f *Frame) {
 	}
 }
 
-func (o *outbox) takeLarge(f *Frame) {
+func (o *sendQueue) takeLarge(f *Frame) {
 	f.Assign = append(f.Assign, o.large[0])
 	o.large[0] = Assignment{}
 	if o.large = o.large[1:]; len(o.large) == 0 {
@@ -323,7 +323,7 @@ func (o *outbox) takeLarge(f *Frame) {
 	}
 }
 
-func (o *outbox) takeSmall(f *Frame) {
+func (o *sendQueue) takeSmall(f *Frame) {
 	n, size, most := 0, 0, MaxFrameTasks
 	if o.remote {
 		most = MaxLinkTasks

@@ -42,6 +42,7 @@ func placeOrders(ctx context.Context, url string, placed *atomic.Int64) {
 
 func TestRelay_AnythingKilled_EachCommittedRowIsOneTask(t *testing.T) {
 	testkit.Long(t)
+	t.Parallel()
 	rounds := testkit.Scale(6, 120)
 	server, dir := servers.NewPostgres(t), t.TempDir()
 	s := &shop{t: t, url: server.Database(t), address: "unix:" + filepath.Join(dir, "grpc")}

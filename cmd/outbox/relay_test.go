@@ -22,6 +22,7 @@ import (
 )
 
 func TestRelay_OnlyCommittedRows_BecomeTasks(t *testing.T) {
+	t.Parallel()
 	s := newShop(t).startBalancer()
 	s.url = strings.Replace(s.url, "127.0.0.1:"+servers.SharedPostgres(t).Port, servers.SharedPostgres(t).Pooler(t, "transaction"), 1)
 	s.relay()
@@ -33,7 +34,7 @@ func TestRelay_OnlyCommittedRows_BecomeTasks(t *testing.T) {
 		SAVEPOINT s; SELECT reparto_outbox.enqueue('f', '', '{"task_id":"undone"}'); ROLLBACK TO s; COMMIT`)
 	s.leaves("")
 	// Later rows pass a transaction that stays open.
-	for n, until := 0, time.Now().Add(testkit.Scale(0, time.Minute)); time.Now().Before(until); n++ {
+	for pace, until := time.Tick(time.Second), time.Now().Add(testkit.Scale(0, time.Minute)); time.Now().Before(until); <-pace {
 		s.enqueue("f", `{"task_id":"again"}`)
 		s.leaves("")
 	}

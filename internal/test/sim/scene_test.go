@@ -129,7 +129,9 @@ func (s *scene) worker(at *member, id, function string) *life {
 	once := sync.OnceFunc(func() { close(registered) })
 	conn := testkit.Dial(s, at.address, append(worker.DialOptions(nil), grpc.WithContextDialer(l.host.Dial))...)
 	s.launch(l, func() error {
-		return worker.Run(l.ctx, conn, worker.Handlers{function: handle}, worker.Options{ID: id, Slots: 4, OnRegistered: func(worker.Registration) { once() }})
+		return worker.Run(l.ctx, conn, worker.Handlers{function: handle}, worker.Options{
+			ID: id, Slots: 4, DrainTimeout: 5 * time.Second, OnRegistered: func(worker.Registration) { once() },
+		})
 	})
 	testkit.Receive(s, id+" is registered", registered)
 	return l

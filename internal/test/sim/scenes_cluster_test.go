@@ -54,7 +54,7 @@ func TestCluster_BalancerIsKilled_TasksKeepTheirHistory(t *testing.T) {
 		a := s.balancer(0)
 		s.options.Dispatch.Balance.MaxDurableTasks = 5
 		b := s.balancer(1)
-		poison := s.enqueue(a, 1, "poison", time.Hour)[0]
+		poison := s.enqueue(a, 1, "poison", 8*time.Second)[0]
 		loseTwoWorkers := func(at *member) {
 			for range 2 {
 				before := s.runsOf(poison)

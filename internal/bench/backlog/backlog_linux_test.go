@@ -1,8 +1,9 @@
-// Package backlog measures a balancer with 512 MiB and a backlog of N and 10 N tasks, in each store:
+// Package backlog measures a balancer with 512 MiB and otherwise default flags. In each store, it fills
+// a backlog of N and of 10 N tasks, restarts the balancer, has another one adopt the tasks, and drains them:
 //
-//	go test ./internal/bench/backlog -bench . -timeout 1h [-tasks N]
+//	go test ./internal/bench/backlog -bench . -benchtime 1x -timeout 0 [-tasks N]
 //
-// docs/operate/sizing.md has the results.
+// docs/benchmarks.md has the results.
 package backlog
 
 import (
@@ -11,30 +12,27 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"reparto/client"
+	"reparto/client/admin"
 	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
 var (
-	tasks = flag.Int("tasks", 200_000, "the smaller backlog; at least 150,000")
+	tasks = flag.Int("tasks", 200_000, "the smaller backlog")
 	keys  = flag.Int("keys", 0, "how many keys the tasks have")
 )
 
 const (
 	batch = 5000
-	// small is a backlog that is all in memory. The rate of a large one is measured between two
-	// tasks that are cold.
-	small, firstCold, lastCold = 40_000, 60_000, 140_000
+	// patience is how long a phase may make no progress.
+	patience = 10 * time.Minute
 )
 
 func BenchmarkBacklog(b *testing.B) {
@@ -43,13 +41,12 @@ func BenchmarkBacklog(b *testing.B) {
 	for _, kind := range []string{"file", "postgres"} {
 		for _, n := range []int{*tasks, 10 * *tasks} {
 			b.Run(fmt.Sprintf("%s/%d", kind, n), func(b *testing.B) {
-				r := &run{b: b, programs: programs, store: "file:" + b.TempDir()}
-				if kind == "postgres" {
-					r.server = servers.NewPostgres(b)
-					r.store = r.server.Database(b)
+				r := &run{b: b, programs: programs, store: "file:" + b.TempDir(), tasks: int64(n)}
+				if r.shared = kind == "postgres"; r.shared {
+					r.store = servers.NewPostgres(b).Database(b)
 				}
 				for b.Loop() {
-					r.measure(n)
+					r.measure()
 				}
 				b.ReportMetric(0, "ns/op")
 			})
@@ -57,95 +54,135 @@ func BenchmarkBacklog(b *testing.B) {
 	}
 }
 
-// run is one store and the balancer that uses it.
+// run is one store and the balancer that is measured.
 type run struct {
 	b        *testing.B
 	programs *testkit.Binaries
 	store    string
-	server   *servers.Postgres // nil for the file store
+	shared   bool
+	tasks    int64
 
 	balancer *testkit.Process
 	address  string
 	client   *client.Client
+	reported time.Duration // the balancer's processor time in earlier phases
 }
 
-func (r *run) measure(n int) {
-	b := r.b
-	r.start()
-	ids := r.enqueue(small)
-	smallRate, smallCPU := r.drain(ids[batch], ids[small-1])
-	began := time.Now()
-	ids = r.enqueue(n)
-	b.ReportMetric(float64(n)/time.Since(began).Seconds(), "enqueued/s")
-	b.ReportMetric(r.peakMiB(), "filling-MiB")
+func (r *run) measure() {
+	queued := func(f *admin.Function) int64 { return f.Queued }
+	r.start("a")
+	r.fill()
+	r.report("fill")
 	r.balancer.Kill()
-	statements := r.countStatements()
-	began = time.Now()
-	r.start()
-	b.ReportMetric(time.Since(began).Seconds(), "start-s")
-	b.ReportMetric(r.cpu().Seconds(), "start-cpu-s")
-	b.ReportMetric(r.peakMiB(), "start-MiB")
-	if r.server != nil {
-		b.ReportMetric(float64(statements()), "start-statements")
+	r.start("a")
+	r.await(queued, r.tasks)
+	r.report("start")
+	if holder := r.balancer; r.shared {
+		r.start("b")
+		holder.Kill()
+		r.await(queued, r.tasks)
+		r.report("adopt")
 	}
-	if loaded := r.balancer.WaitLine(`durable tasks loaded.* tasks=(\d+)`)[1]; loaded != strconv.Itoa(n) {
-		b.Fatalf("the balancer counts %s of %d tasks", loaded, n)
-	}
-	rate, cpu := r.drain(ids[firstCold], ids[lastCold])
-	rate, cpu = rate*(lastCold-firstCold), cpu/(lastCold-firstCold)
-	b.ReportMetric(rate, "drained/s")
-	b.ReportMetric(rate/(smallRate*(small-batch)), "×small-rate")
-	b.ReportMetric(cpu/(smallCPU/(small-batch)), "×small-cpu")
-	b.ReportMetric(r.peakMiB(), "draining-MiB")
+	r.list()
+	r.report("list")
+	worker := testkit.Start(r.b, exec.Command(r.programs.Path(r.b, "worker"), "--balancer", r.address, "--slots=4096"))
+	defer worker.Kill()
+	r.await(func(f *admin.Function) int64 { return f.Succeeded }, r.tasks)
+	r.report("drain")
 }
 
-func (r *run) start() {
-	r.balancer, r.address = testkit.StartBalancer(r.b, r.programs.Path(r.b, "balancer"), "--store", r.store,
-		"--memory", strconv.Itoa(512<<20), "--max-durable-tasks", "100000000", "--max-function-keys", "1000000", "--store-limit", "1m")
+// start starts a balancer, and waits until it answers.
+func (r *run) start(node string) {
+	r.address, r.reported = testkit.FreePort(r.b), 0
+	args := []string{"--grpc", r.address, "--http=", "--legacy-clients=", "--legacy-workers=", "--store", r.store, "--memory", strconv.Itoa(512 << 20)}
+	if r.shared {
+		args = append(args, "--node", node)
+	}
+	r.balancer = testkit.Start(r.b, exec.Command(r.programs.Path(r.b, "balancer"), args...))
 	c, err := client.Dial(r.address)
 	if err != nil {
 		r.b.Fatal(err)
 	}
 	r.b.Cleanup(func() { _ = c.Close() })
 	r.client = c
+	r.await(func(*admin.Function) int64 { return 0 }, 0)
 }
 
-// enqueue enqueues n tasks of 100 bytes, and returns the IDs up to lastCold.
-func (r *run) enqueue(n int) (ids []string) {
-	all := make([]client.DurableTask, batch)
-	for done := 0; done < n; done += batch {
+// fill enqueues one task that no worker offers, and then the backlog, with payloads of 100 bytes.
+func (r *run) fill() {
+	r.enqueue([]client.DurableTask{{Function: "other"}})
+	all, payload := make([]client.DurableTask, batch), bytes.Repeat([]byte("x"), 100)
+	for done := 0; done < int(r.tasks); done += batch {
 		for i := range all {
-			if all[i] = (client.DurableTask{Function: "echo", Payload: bytes.Repeat([]byte("x"), 100)}); *keys > 0 {
+			if all[i] = (client.DurableTask{Function: "echo", Payload: payload}); *keys > 0 {
 				all[i].Key = strconv.Itoa((done + i) % *keys)
 			}
 		}
-		for _, e := range r.client.EnqueueAll(r.b.Context(), all[:min(batch, n-done)]) {
-			if e.Err != nil {
-				r.b.Fatal(e.Err)
-			}
-			if len(ids) <= lastCold {
-				ids = append(ids, e.ID)
-			}
-		}
+		r.enqueue(all[:min(batch, int(r.tasks)-done)])
 	}
-	return ids
 }
 
-// drain runs a worker until the task last has finished. It returns the reciprocal of the seconds since
-// the task first did, and the balancer's processor time meanwhile.
-func (r *run) drain(first, last string) (perSecond, cpuSeconds float64) {
-	worker := testkit.Start(r.b, exec.Command(r.programs.Path(r.b, "worker"), "--balancer", r.address, "--slots=1024"))
-	defer worker.Kill()
-	wait := func(id string) (time.Time, time.Duration) {
-		if _, err := r.client.Wait(r.b.Context(), id); err != nil {
-			r.b.Fatal(err)
+// enqueue repeats the tasks that fail, as they do if a busy machine lets a write run out of time.
+func (r *run) enqueue(all []client.DurableTask) {
+	for began := time.Now(); ; time.Sleep(time.Second) {
+		var again []client.DurableTask
+		var err error
+		for i, e := range r.client.EnqueueAll(r.b.Context(), all) {
+			if e.Err != nil {
+				again, err = append(again, all[i]), e.Err
+				again[len(again)-1].ID = e.ID
+			}
 		}
-		return time.Now(), r.cpu()
+		if all = again; err == nil {
+			return
+		}
+		if r.b.Logf("%d tasks have failed: %v", len(all), err); time.Since(began) > patience {
+			r.b.FailNow()
+		}
 	}
-	began, before := wait(first)
-	ended, after := wait(last)
-	time.Sleep(time.Second) // for the tasks that run beside the last
-	return 1 / ended.Sub(began).Seconds(), (after - before).Seconds()
+}
+
+// list asks 100 times for the running tasks, and for those of the other function.
+func (r *run) list() {
+	for range 100 {
+		for want, f := range []client.Filter{{State: client.Running}, {Function: "other"}} {
+			if found, next, err := r.client.ListPage(r.b.Context(), f, client.PageOptions{}); err != nil || len(found) != want || next != "" {
+				r.b.Errorf("%+v: %d tasks, next %q, error %v", f, len(found), next, err)
+				return
+			}
+		}
+	}
+}
+
+// await waits until a number of the backlog's function has a value.
+func (r *run) await(number func(*admin.Function) int64, want int64) {
+	last, changed := int64(0), time.Now()
+	for ; time.Since(changed) < patience; time.Sleep(time.Second) {
+		got := int64(0)
+		for f, err := range admin.New(r.client).Functions(r.b.Context()) {
+			if err != nil {
+				got = -1
+			} else if f.Name == "echo" {
+				got = number(&f)
+			}
+		}
+		if got == want {
+			return
+		}
+		if got != last {
+			last, changed = got, time.Now()
+		}
+	}
+	r.b.Fatalf("the balancer counts %d tasks, want %d", last, want)
+}
+
+// report reports the balancer's processor time in a phase, and its most memory so far.
+func (r *run) report(phase string) {
+	cpu, mib := r.cpu()-r.reported, r.peakMiB()
+	r.reported += cpu
+	r.b.ReportMetric(cpu.Seconds(), phase+"-cpu-s")
+	r.b.ReportMetric(mib, phase+"-MiB")
+	r.b.Logf("%s: %v, %.0f MiB", phase, cpu, mib)
 }
 
 func (r *run) proc(name string) string {
@@ -168,30 +205,4 @@ func (r *run) cpu() (sum time.Duration) {
 		sum += time.Duration(ticks) * tick
 	}
 	return sum
-}
-
-// countStatements has PostgreSQL log all statements until the returned function counts them.
-func (r *run) countStatements() func() int {
-	if r.server == nil {
-		return nil
-	}
-	logStatements := func(which string) int {
-		conn, err := pgx.Connect(r.b.Context(), r.store)
-		if err != nil {
-			r.b.Fatal(err)
-		}
-		defer func() { _ = conn.Close(r.b.Context()) }()
-		log, err := os.ReadFile(filepath.Join(r.server.Dir, "log"))
-		for _, sql := range []string{"ALTER SYSTEM SET log_statement = '" + which + "'", "SELECT pg_reload_conf()"} {
-			if err == nil {
-				_, err = conn.Exec(r.b.Context(), sql)
-			}
-		}
-		if err != nil {
-			r.b.Fatal(err)
-		}
-		return len(regexp.MustCompile(`LOG: +(statement|execute)`).FindAll(log, -1))
-	}
-	before := logStatements("all")
-	return func() int { return logStatements("none") - before }
 }

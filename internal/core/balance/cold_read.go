@@ -235,7 +235,7 @@ func (s *State) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limi
 	}
 	s.adaptPage(sh)
 	for i := range page {
-		if i == limit-1 {
+		if i == limit-1 || page[i].Cut {
 			from = page[i].OnShelf()
 			s.countIfUncounted(sh, &page[i])
 		} else if _, passed := s.load(now, &page[i]); !passed {
@@ -295,7 +295,7 @@ func (s *State) loadByWake(now time.Time, page []task.ColdRecord) {
 	until, from, used := nanos(now.Add(s.wall.ahead()+s.early())), afterAll, 0
 	for ; used < len(page); used++ {
 		r := &page[used]
-		if used == rd.query.ByWake.Limit-1 || r.Cold.Wake > until {
+		if used == rd.query.ByWake.Limit-1 || r.Cut || r.Cold.Wake > until {
 			break
 		}
 		e, passed := s.load(now, r)

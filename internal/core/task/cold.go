@@ -21,7 +21,7 @@ func (c *Content) Bytes() int { return len(c.Payload) + MetadataBytes(c.Metadata
 // and by Wake. All other unfinished tasks are warm.
 type Cold struct {
 	Shelf Shelf
-	// At orders the queued tasks of a Shelf. It is 0 for a delayed task.
+	// At orders the queued tasks of a Shelf. It is 0 for a SCHEDULED task.
 	At int64
 	// Wake is when the task is due or expires, in nanoseconds since 1970 by the wall clock.
 	Wake int64
@@ -29,12 +29,19 @@ type Cold struct {
 	Bytes int
 }
 
-// Shelf names cold tasks that are counted together: the end of one queue, or the delayed tasks of
-// a function and an owner. These have neither Key nor Priority.
+// Shelf names cold tasks that are counted together: the end of one queue or line, or the delayed
+// tasks of a function and an owner. These have neither Key nor Priority.
 type Shelf struct {
 	Function, Owner, Key string
 	Priority             int
 }
+
+// LinePriority is the Shelf.Priority of the end of a line, whose tasks are SCHEDULED and have any
+// priorities.
+const LinePriority = Idle + 1
+
+// OfLine reports whether the shelf holds tasks that wait behind others under StrictOrder.
+func (s Shelf) OfLine() bool { return s.Priority == LinePriority }
 
 // Delayed reports whether the shelf holds SCHEDULED tasks, which are found only by Cold.Wake.
 func (s Shelf) Delayed() bool { return s.Priority == 0 }
@@ -69,6 +76,8 @@ func (p Place) Compare(o Place) int {
 type ColdRecord struct {
 	Record
 	Cold Cold
+	// Cut says that the range ends with this task because of its size; see ColdQuery.RangeBytes.
+	Cut bool
 }
 
 // OnShelf returns the task's place among those of its Shelf.
@@ -96,11 +105,22 @@ type ColdQuery struct {
 	IDs     []string
 }
 
+// RangeBytes returns the size of attempts with which a range is Cut, though not at its first task.
+func (q *ColdQuery) RangeBytes() int { return PageBytes / (len(q.Shelves) + 1) }
+
+// CutAt ends a range with the task at which it reaches a size. Pass each task in turn, with its index
+// and the bytes that are left; CutAt returns those that are left afterwards.
+func (r *ColdRecord) CutAt(index, left int) int {
+	left -= r.FailureBytes()
+	r.Cut = index > 0 && left <= 0
+	return left
+}
+
 // ErrNoShelves means that a store can't keep cold tasks until its tables are changed.
 var ErrNoShelves = errors.New("the store has no index for cold tasks")
 
 // ColdPages answers a ColdQuery. The tasks of each range are in the order of their places, and
-// fewer than its Limit only if no more follow.
+// fewer than its Limit only if no more follow or the last is Cut.
 type ColdPages struct {
 	Shelves [][]ColdRecord // one page for each of ColdQuery.Shelves
 	ByWake  []ColdRecord
@@ -113,7 +133,7 @@ func (c *Change) Forgets(coldSeq uint64) bool { return c.Unfinished && c.Seq == 
 
 func (c *Change) checkCold() error {
 	want := Queued
-	if c.Cold.Shelf.Delayed() {
+	if c.Cold.Shelf.Delayed() || c.Cold.Shelf.OfLine() {
 		want = Scheduled
 	}
 	if c.Record == nil || c.Record.State != want || c.Cold.At < 0 || c.Cold.Wake < 0 {

@@ -14,6 +14,9 @@ type Note struct {
 	Body []byte
 }
 
+// MovedNoteBytes is how much of a task's stored notes a store may move when the task ends or is retried.
+const MovedNoteBytes = 16 << 10
+
 // NoteQuery selects the notes of some tasks, by a range of names.
 type NoteQuery struct {
 	TaskIDs []string // without duplicates

@@ -7,7 +7,10 @@ import (
 )
 
 // groupedPrefixes are the first bytes of the keys that a batch collects separately.
-const groupedPrefixes = "udrocqtUEDF"
+const groupedPrefixes = "udrocqtUEDFLO"
+
+// stateGroups is the number of further groups, for the keys in W: one for each state and order.
+const stateGroups = 8
 
 // batch collects the operations of one atomic commit, grouped by the prefix of their keys.
 //
@@ -16,7 +19,7 @@ const groupedPrefixes = "udrocqtUEDF"
 // same key keep their order.
 type batch struct {
 	main   *pebble.Batch
-	groups [len(groupedPrefixes)]pebble.Batch
+	groups [len(groupedPrefixes) + stateGroups]pebble.Batch
 }
 
 // begin starts an empty batch.
@@ -30,6 +33,9 @@ func (b *batch) begin(db *pebble.DB) {
 func (b *batch) group(key []byte) *pebble.Batch {
 	if i := strings.IndexByte(groupedPrefixes, key[0]); i >= 0 {
 		return &b.groups[i]
+	}
+	if key[0] == 'W' && len(key) >= stateHead {
+		return &b.groups[len(groupedPrefixes)+int(2*key[1]+key[2])%stateGroups]
 	}
 	return b.main
 }

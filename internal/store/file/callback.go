@@ -32,7 +32,7 @@ func (w *writer) withCallback(c *task.Change) error {
 func (w *writer) addCallback(r *task.Record) error {
 	delete(w.forgotten, r.ID)
 	w.note(r.ID, nil, nil)
-	if err := w.index(r, true); err != nil {
+	if err := w.index(r, task.None, true); err != nil {
 		return err
 	}
 	w.s.key, w.s.value = appendKey(w.s.key[:0], unfinishedPrefix, r.ID), record.Append(w.s.value[:0], r, false)

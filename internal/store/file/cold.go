@@ -100,8 +100,9 @@ func (s *Store) Shelves(ctx context.Context) ([]task.ShelfCount, error) {
 // damaged record, so that they don't stop their queue. It blocks for the disk.
 func (s *Store) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPages, error) {
 	shelves, byWake, ids := slices.Clone(q.Shelves), q.ByWake, slices.Clone(q.IDs) // they may still be read after ctx has ended
+	rangeBytes := q.RangeBytes()
 	return reading(ctx, s, func(in *instance) (p *task.ColdPages, err error) {
-		c := &coldSearch{in: in}
+		c := &coldSearch{in: in, rangeBytes: rangeBytes}
 		if c.records, err = in.view.NewIter(&pebble.IterOptions{LowerBound: []byte(coldPrefix), UpperBound: after(coldPrefix)}); err != nil {
 			return nil, err
 		}
@@ -132,6 +133,7 @@ type coldSearch struct {
 	records, index *pebble.Iterator
 	dec            record.Decoder
 	key            []byte
+	rangeBytes     int
 }
 
 // page returns a range of the index whose keys have this prefix.
@@ -141,9 +143,15 @@ func (c *coldSearch) page(prefix []byte, want task.ColdRange) (page []task.ColdR
 	}
 	page = make([]task.ColdRecord, 0, want.Limit)
 	c.index.SetBounds(appendPlace(slices.Clone(prefix), want.From), append(slices.Clone(prefix), 0xff)) // no time is negative
+	left := c.rangeBytes
 	for ok := c.index.First(); ok && len(page) < want.Limit && err == nil; ok = c.index.Next() {
-		key := c.index.Key()
+		key, i := c.index.Key(), len(page)
 		page, err = c.add(page, string(key[min(len(prefix)+placeHead, len(key)):]))
+		if len(page) > i {
+			if left = page[i].CutAt(i, left); page[i].Cut {
+				break
+			}
+		}
 	}
 	return page, errors.Join(err, c.index.Error())
 }

@@ -24,6 +24,9 @@ func (w *writer) write() error {
 	log := &w.in.segments.writer
 	log.Discard() // the bodies of a Write whose caller has left
 	w.b.begin(w.in.db)
+	if err := w.adjustGroups(); err != nil {
+		return err
+	}
 	if w.job != nil {
 		if err := w.job(w); err != nil {
 			return err

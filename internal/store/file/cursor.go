@@ -26,7 +26,8 @@ type cursor struct {
 	it     *pebble.Iterator
 	head   int // length of a key before the position
 	order  task.ListOrder
-	sorted []listed // ascending
+	of     task.State // the state of an index in W, else None
+	sorted []listed   // ascending
 }
 
 // move sets at to the iterator's entry, if it is valid.
@@ -34,6 +35,12 @@ func (c *cursor) move(valid bool) error {
 	if !valid {
 		c.at.position = ""
 		return c.it.Error()
+	}
+	if c.of != task.None {
+		var err error
+		if _, c.head, err = functionIn(c.it.Key()); err != nil {
+			return err
+		}
 	}
 	c.at.position = string(c.it.Key()[c.head:])
 	if c.order == task.ByID {
@@ -76,6 +83,25 @@ func (s *search) close() (err error) {
 	return err
 }
 
+// functions implements listing.Functions.
+func (s *search) functions(state task.State) (names []string, _ error) {
+	prefix := appendIndexPrefix(nil, &listing.Range{State: state})
+	it, err := s.records.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{LowerBound: prefix, UpperBound: after(string(prefix))}})
+	if err != nil {
+		return nil, err
+	}
+	s.opened = append(s.opened, it)
+	for ok := it.Last(); ok && len(names) <= listing.MaxFunctions; {
+		name, head, err := functionIn(it.Key())
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, string(name))
+		ok = it.SeekLT(slices.Clone(it.Key()[:head]))
+	}
+	return names, it.Error()
+}
+
 // cursors returns the cursors of a source, each at its first task.
 func (s *search) cursors(source listing.Source) (all []*cursor, err error) {
 	for _, r := range source.Narrow {
@@ -99,7 +125,7 @@ func (s *search) open(r listing.Range) (all []*cursor, err error) {
 	prefixes := map[string]task.State{}
 	switch {
 	case r.Before != "" && r.From >= r.Before:
-	case r.Order != task.ByID:
+	case r.Order != task.ByID || !r.Finished && r.State != task.None:
 		prefixes[string(appendIndexPrefix(nil, &r))] = task.None
 	case !r.Finished:
 		prefixes[unfinishedPrefix] = task.None
@@ -116,7 +142,7 @@ func (s *search) open(r listing.Range) (all []*cursor, err error) {
 	for prefix, state := range prefixes {
 		before := r.Before
 		if before == "" {
-			before = "\xff" // above all IDs and times
+			before = "\xff\xff" // above all IDs, times and lengths
 		}
 		bounds := &pebble.IterOptions{LowerBound: []byte(prefix + r.From), UpperBound: []byte(prefix + before)}
 		it, err := s.records.Clone(pebble.CloneOptions{IterOptions: bounds})
@@ -125,6 +151,9 @@ func (s *search) open(r listing.Range) (all []*cursor, err error) {
 		}
 		s.opened = append(s.opened, it)
 		c := &cursor{at: listed{state: state}, it: it, head: len(prefix), order: r.Order}
+		if !r.Finished {
+			c.of = r.State
+		}
 		if err := c.move(it.Last()); err != nil {
 			return nil, err
 		}
@@ -185,7 +214,7 @@ func (s *search) record(c *cursor) (id string, value []byte, err error) {
 		id = id[task.PositionTimeSize:]
 	}
 	switch {
-	case c.it != nil && c.order == task.ByID:
+	case c.it != nil && c.order == task.ByID && c.of == task.None:
 		value, err = c.it.ValueAndErr()
 		return id, value, err
 	case c.at.state == task.None:

@@ -29,7 +29,10 @@ import (
 //
 // Format 7 has an index of dependents, which an older balancer would not keep up. The indexer adds older
 // data to it.
-const format = 7
+//
+// Format 8 has indexes of the unfinished tasks by state, key and owner, to which the indexer adds older
+// data. It may have cold tasks in lines, whose shelves an older balancer can't read.
+const format = 8
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -52,6 +55,7 @@ var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 		}
 		return b.Set([]byte(unlinkedKey), []byte(notePrefix), nil)
 	},
+	7: func(_ *pebble.DB, b *pebble.Batch) error { return b.Delete([]byte(groupedKey), nil) },
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses
@@ -62,7 +66,7 @@ func checkFormat(db *pebble.DB) error {
 		return err
 	}
 	if has == 0 {
-		return db.Set([]byte(versionKey), binary.AppendUvarint(nil, format), pebble.NoSync)
+		return errors.Join(db.Set([]byte(versionKey), binary.AppendUvarint(nil, format), pebble.NoSync), db.Set([]byte(groupedKey), []byte(noGroups), pebble.NoSync))
 	}
 	if has > format {
 		return fmt.Errorf("reparto-data is of format %d, this balancer knows up to %d: use a newer balancer", has, format)

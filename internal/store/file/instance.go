@@ -31,6 +31,8 @@ type instance struct {
 	interim   bool        // see startInterim
 	uncounted bool        // an old balancer has written the database without numbering its commits
 	linked    atomic.Bool // all dependencies are in the index of dependents
+	grouped   atomic.Bool // the indexer has nothing to add to the groups
+	groups    groups
 	indexed   atomic.Bool // all tasks are in the indexes; see indexer
 	segments  segments
 	gap       gap

@@ -32,6 +32,7 @@ import (
 //	b/<segment>          a segment's valid and used bytes; all three have 8 bytes.
 //	                     Values in p/ and o/ may refer to one; see segments
 //	i                    the key of the next record that the indexer must add, or indexedAll
+//	h                    the same for the groups W, L and O, or noGroups
 //	v                    the format of the database
 //	e                    the epoch of the commits; see segment.Mark
 //	w                    the number of the last commit
@@ -40,9 +41,13 @@ import (
 // 1970, and <number> 4 bytes; both are big-endian. An id is in u/, in c/, or under one
 // state in d/, never in two of them.
 //
-// The indexes of package listing have keys that end with <time><id>; see task.ListOrder.Position:
+// The indexes of package listing have keys that end with a position; see task.ListOrder.Position:
 //
 //	U                    unfinished tasks by enqueue
+//	W<state><order><length><function>
+//	                     those of a state and a function
+//	L<length><key>       those of a key, by enqueue
+//	O<length><owner>     those of an owner, by enqueue
 //	E, D                 finished tasks by enqueue, and by finish
 //	S<state><order>      those of a state other than SUCCEEDED
 //	F<length><function>  those of a function, by enqueue
@@ -57,6 +62,7 @@ const (
 	countPrefix      = "n/"
 	finishedPrefix   = "d/"
 	indexedKey       = "i"
+	groupedKey       = "h"
 	resultPrefix     = "o/"
 	messagePrefix    = "m/"
 	notePrefix       = "a/"

@@ -57,15 +57,19 @@ func readPage(ctx context.Context, s *Store, f func(*instance) ([]task.Record, s
 }
 
 func (in *instance) list(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
-	sources, err := listing.Plan(&q, in.indexed.Load())
-	if err != nil {
-		return nil, "", err
-	}
 	s := &search{q: &q}
 	if s.records, err = in.view.NewIter(nil); err != nil {
 		return nil, "", err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
+	var functions listing.Functions
+	if s.hasGroups() {
+		functions = s.functions
+	}
+	sources, err := listing.Plan(&q, in.indexed.Load(), functions)
+	if err != nil {
+		return nil, "", err
+	}
 	var cursors []*cursor
 	for _, source := range sources {
 		some, err := s.cursors(source)
@@ -96,6 +100,7 @@ func (in *instance) fillPage(ctx context.Context, s *search, cursors []*cursor) 
 		if value != nil && err == nil {
 			matches, err = matching(&s.dec, value, &r, s.q)
 		}
+		matches = matches && (c.of == task.None || c.of == r.State) // else the entry is left over
 		if matches && err == nil && len(s.q.Metadata) > 0 {
 			var read int
 			matches, read, err = in.matchesMetadata(&s.dec, &r, s.q)

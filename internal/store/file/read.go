@@ -23,8 +23,9 @@ var errPageFull = errors.New("the page is full")
 
 func (in *instance) load(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
 	var d record.Decoder
+	size := 0
 	err = in.scan(ctx, unfinishedPrefix, p.After, func(id string, value []byte) error {
-		if len(page) >= max(p.Limit, 1) {
+		if len(page) >= max(p.Limit, 1) || size >= task.PageBytes {
 			return errPageFull
 		}
 		r := task.Record{Task: task.Task{ID: id}}
@@ -38,7 +39,7 @@ func (in *instance) load(ctx context.Context, p task.Page) (page []task.Record, 
 		if err != nil {
 			return fmt.Errorf("load task %s: %w", id, err)
 		}
-		page = append(page, r)
+		page, size = append(page, r), size+r.FailureBytes()
 		return nil
 	})
 	if errors.Is(err, errPageFull) {

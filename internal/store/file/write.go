@@ -303,8 +303,8 @@ func (w *writer) record(c *task.Change) error {
 	} else if err := w.setUnfinished(c); err != nil {
 		return err
 	}
-	missed := c.Cold != nil && !w.in.indexed.Load() // the indexer does not read c/
-	if err := w.index(r, c.New || looks || missed); err != nil || !c.New {
+	missed := !w.in.grouped.Load() // the task may move to a key that the indexer has passed
+	if err := w.index(r, c.Was, c.New || looks || missed); err != nil || !c.New {
 		return err
 	}
 	w.s.key = appendKey(w.s.key[:0], contentPrefix, r.ID) // also without content, because checkID relies on this key

@@ -3,6 +3,8 @@
 //
 //	tasks                             by ID   by enqueue   by finish
 //	unfinished                          x         x
+//	unfinished, by state and function   x         x
+//	unfinished, of a key or an owner              x
 //	finished                            x         x            x
 //	failed, cancelled or expired        x         x            x
 //	finished, of a function                       x
@@ -12,17 +14,29 @@
 // If a condition has an index in another order, and few tasks meet it, the store sorts these instead.
 package listing
 
-import "reparto/internal/core/task"
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+)
 
 // MaxNarrow is the number of tasks up to which a store sorts a range.
 const MaxNarrow = 10_000
 
-// Range is a part of an index. At most one of State, Function and Key is set, and only with Finished.
+// MaxFunctions is the number of functions up to which a store merges their ranges of a state.
+const MaxFunctions = 16
+
+// Functions returns the functions that have tasks in an unfinished state. It may stop once it has
+// more than MaxFunctions.
+type Functions func(task.State) ([]string, error)
+
+// Range is a part of an index. At most one of State, Function, Key and Owner is set, except that
+// unfinished tasks have their Function with their State. Their range of a State alone is in no order.
 type Range struct {
-	Finished      bool
-	State         task.State
-	Function, Key string
-	Order         task.ListOrder
+	Finished             bool
+	State                task.State
+	Function, Key, Owner string
+	Order                task.ListOrder
 	// From is the first position, and Before the one after the last; empty: no limit.
 	From, Before string
 }
@@ -38,7 +52,8 @@ type Source struct {
 
 // Plan returns the sources of a query. If the store is not indexed yet, Plan uses only the order
 // by ID of all unfinished and all finished tasks, and returns task.ErrUnindexed for another order.
-func Plan(q *task.Query, indexed bool) ([]Source, error) {
+// functions is nil until the unfinished tasks are indexed by state, key and owner.
+func Plan(q *task.Query, indexed bool, functions Functions) ([]Source, error) {
 	if !indexed && q.Order != task.ByID {
 		return nil, task.ErrUnindexed
 	}
@@ -47,8 +62,14 @@ func Plan(q *task.Query, indexed bool) ([]Source, error) {
 		all := Range{Finished: part == task.FinishedStates}
 		switch {
 		case q.States()&part == 0:
+		case indexed && all.Finished:
+			sources = append(sources, indexedSource(q, all, failures(q), all.groups(q)))
 		case indexed:
-			sources = append(sources, indexedSource(q, all))
+			s, err := unfinishedSource(q, functions)
+			if err != nil {
+				return nil, err
+			}
+			sources = append(sources, s)
 		default:
 			sources = append(sources, Source{Ordered: []Range{all.page(q)}})
 		}
@@ -56,14 +77,54 @@ func Plan(q *task.Query, indexed bool) ([]Source, error) {
 	return sources, nil
 }
 
-func indexedSource(q *task.Query, all Range) (s Source) {
-	groups := all.groups(q)
+// failures returns the ranges of the final states of a query, or nil if it includes SUCCEEDED.
+func failures(q *task.Query) (parts []Range) {
+	for state := task.Failed; state <= task.Expired && !q.States().Has(task.Succeeded); state++ {
+		if q.States().Has(state) {
+			parts = append(parts, Range{Finished: true, State: state})
+		}
+	}
+	return parts
+}
+
+func unfinishedSource(q *task.Query, functions Functions) (Source, error) {
+	var all Range
+	if functions == nil {
+		return indexedSource(q, all, nil, nil), nil
+	}
+	states := slices.DeleteFunc([]task.State{task.Scheduled, task.Queued, task.Running}, func(s task.State) bool {
+		return !q.States().Has(s) || q.Waiting && s != task.Scheduled
+	})
+	var names []string
+	var err error
+	if q.Function != "" {
+		names = []string{q.Function}
+	} else if len(states) == 1 {
+		if names, err = functions(states[0]); len(names) == 0 || err != nil {
+			return Source{}, err
+		}
+	}
+	if len(names) > MaxFunctions {
+		s := indexedSource(q, all, nil, all.groups(q))
+		s.Narrow = append(s.Narrow, Range{State: states[0], Order: task.ByEnqueued})
+		return s, nil
+	}
+	var parts []Range
+	for _, name := range names {
+		for _, state := range states {
+			parts = append(parts, Range{State: state, Function: name})
+		}
+	}
+	return indexedSource(q, all, parts, all.groups(q)), nil
+}
+
+// indexedSource chooses among ranges that contain the tasks of a query: all does, the parts together
+// do if there are any, and each of the groups does. Groups have only the order by enqueue.
+func indexedSource(q *task.Query, all Range, parts, groups []Range) (s Source) {
 	switch {
-	case all.Finished && !q.States().Has(task.Succeeded):
-		for state := task.Failed; state <= task.Expired; state++ {
-			if q.States().Has(state) {
-				s.Ordered = append(s.Ordered, Range{Finished: true, State: state}.page(q))
-			}
+	case len(parts) > 0:
+		for _, r := range parts {
+			s.Ordered = append(s.Ordered, r.page(q))
 		}
 	case len(groups) > 0 && q.Order == task.ByEnqueued:
 		s.Ordered, groups = []Range{groups[0].page(q)}, groups[1:]
@@ -83,10 +144,13 @@ func indexedSource(q *task.Query, all Range) (s Source) {
 	return s
 }
 
-// groups returns the indexes of the query's key and function.
+// groups returns the indexes of the query's key, and of its owner or function.
 func (r Range) groups(q *task.Query) (groups []Range) {
-	if r.Finished && q.Key != "" {
-		groups = append(groups, Range{Finished: true, Key: q.Key})
+	if q.Key != "" {
+		groups = append(groups, Range{Finished: r.Finished, Key: q.Key})
+	}
+	if !r.Finished && q.Owner != "" {
+		groups = append(groups, Range{Owner: q.Owner})
 	}
 	if r.Finished && q.Function != "" {
 		groups = append(groups, Range{Finished: true, Function: q.Function})

@@ -37,9 +37,9 @@ func (s *Store) ReadCold(ctx context.Context, q *task.ColdQuery) (*task.ColdPage
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	p := &task.ColdPages{ByWake: s.coldPage(q.ByWake, func(c task.Cold) (int64, bool) { return c.Wake, true })}
+	p := &task.ColdPages{ByWake: s.coldPage(q.ByWake, q.RangeBytes(), func(c task.Cold) (int64, bool) { return c.Wake, true })}
 	for _, want := range q.Shelves {
-		p.Shelves = append(p.Shelves, s.coldPage(want.ColdRange, func(c task.Cold) (int64, bool) { return c.At, c.Shelf == want.Shelf }))
+		p.Shelves = append(p.Shelves, s.coldPage(want.ColdRange, q.RangeBytes(), func(c task.Cold) (int64, bool) { return c.At, c.Shelf == want.Shelf }))
 	}
 	for _, id := range q.IDs {
 		if cold, is := s.cold[id]; is && s.holds(s.tasks[id]) {
@@ -60,7 +60,7 @@ func (s *Store) eachCold(yield func(*task.Record, task.Cold) bool) {
 
 // coldPage returns a range of an index. at returns the Place.At of a task there, or false if the index
 // lacks it. The caller holds s.mu.
-func (s *Store) coldPage(want task.ColdRange, at func(task.Cold) (int64, bool)) (page []task.ColdRecord) {
+func (s *Store) coldPage(want task.ColdRange, bytes int, at func(task.Cold) (int64, bool)) (page []task.ColdRecord) {
 	if want.Limit == 0 {
 		return nil
 	}
@@ -72,8 +72,11 @@ func (s *Store) coldPage(want task.ColdRange, at func(task.Cold) (int64, bool)) 
 		}
 	}
 	slices.SortFunc(places, task.Place.Compare)
-	for _, p := range places[:min(len(places), want.Limit)] {
+	for i, p := range places[:min(len(places), want.Limit)] {
 		page = append(page, task.ColdRecord{Record: loaded(s.tasks[p.ID]), Cold: s.cold[p.ID]})
+		if bytes = page[i].CutAt(i, bytes); page[i].Cut {
+			break
+		}
 	}
 	return page
 }

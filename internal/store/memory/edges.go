@@ -40,8 +40,8 @@ func (s *Store) link(id string, n task.Note) {
 
 // dropNotes deletes the notes of a task with their edges. The caller holds s.mu.
 func (s *Store) dropNotes(id string) {
-	for name, body := range s.notes[id] {
-		if e, is := (task.Note{Name: name, Body: body}).Edge(id); is {
+	for _, n := range s.notes[id] {
+		if e, is := n.Edge(id); is {
 			if delete(s.edges[e.Dependency], id); len(s.edges[e.Dependency]) == 0 {
 				delete(s.edges, e.Dependency)
 			}

@@ -33,7 +33,7 @@ type content struct {
 	tasks    map[string]*task.Record
 	ids      []string // ids of tasks, ascending
 	cold     map[string]task.Cold
-	notes    map[string]map[string][]byte    // by task and name
+	notes    map[string][]task.Note          // by task, in the order of their names
 	edges    map[string]map[string]task.Edge // by dependency and dependent
 	settings map[settingKey]task.Setting
 	journals map[uint32]*journal
@@ -48,7 +48,7 @@ type settingKey struct {
 
 // New returns an empty store. It need not be closed.
 func New() *Store {
-	c := &content{tasks: map[string]*task.Record{}, notes: map[string]map[string][]byte{}, edges: map[string]map[string]task.Edge{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
+	c := &content{tasks: map[string]*task.Record{}, notes: map[string][]task.Note{}, edges: map[string]map[string]task.Edge{}, cold: map[string]task.Cold{}, settings: map[settingKey]task.Setting{}, journals: map[uint32]*journal{}}
 	return c.open()
 }
 

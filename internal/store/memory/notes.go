@@ -3,8 +3,8 @@ package memory
 import (
 	"bytes"
 	"context"
-	"maps"
 	"slices"
+	"strings"
 
 	"reparto/internal/core/task"
 )
@@ -19,11 +19,13 @@ func (s *Store) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.
 	found := map[string][]task.Note{}
 	for i, id := range q.TaskIDs {
 		size := 0
-		for _, name := range slices.Sorted(maps.Keys(s.notes[id])) {
-			if name >= q.FromOf(i) && (q.Before == "" || name < q.Before) && !q.Full(size) {
-				size += len(name) + len(s.notes[id][name])
-				found[id] = append(found[id], task.Note{Name: name, Body: bytes.Clone(s.notes[id][name])})
+		from, _ := findNote(s.notes[id], q.FromOf(i))
+		for _, n := range s.notes[id][from:] {
+			if q.Before != "" && n.Name >= q.Before || q.Full(size) {
+				break
 			}
+			size += len(n.Name) + len(n.Body)
+			found[id] = append(found[id], task.Note{Name: n.Name, Body: bytes.Clone(n.Body)})
 		}
 	}
 	return found, nil
@@ -34,11 +36,20 @@ func (s *Store) setNotes(c *task.Change) {
 	id := c.Key()
 	for _, n := range c.Notes {
 		s.link(id, n)
-		if s.notes[id] == nil {
-			s.notes[id] = map[string][]byte{}
-		}
-		if s.notes[id][n.Name] = bytes.Clone(n.Body); len(n.Body) == 0 {
-			delete(s.notes[id], n.Name)
+		notes := s.notes[id]
+		n.Body = bytes.Clone(n.Body)
+		switch i, found := findNote(notes, n.Name); {
+		case len(n.Body) > 0 && found:
+			notes[i] = n
+		case len(n.Body) > 0:
+			s.notes[id] = slices.Insert(notes, i, n)
+		case found: // mostly the oldest, so the few before it move
+			copy(notes[1:], notes[:i])
+			notes[0], s.notes[id] = task.Note{}, notes[1:]
 		}
 	}
+}
+
+func findNote(notes []task.Note, name string) (i int, found bool) {
+	return slices.BinarySearchFunc(notes, name, func(n task.Note, name string) int { return strings.Compare(n.Name, name) })
 }

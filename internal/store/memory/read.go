@@ -29,15 +29,16 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 	if found {
 		i++
 	}
+	size := 0
 	for _, id := range s.ids[i:] {
 		r := s.tasks[id]
 		if _, cold := s.cold[id]; cold || r.State.Terminal() || !s.holds(r) || p.Journal != 0 && p.Journal != r.Journal.ID {
 			continue
 		}
-		if len(page) >= max(p.Limit, 1) {
+		if len(page) >= max(p.Limit, 1) || size >= task.PageBytes {
 			return page, page[len(page)-1].ID, nil
 		}
-		page = append(page, loaded(r))
+		page, size = append(page, loaded(r)), size+r.FailureBytes()
 	}
 	return page, "", nil
 }

@@ -13,7 +13,7 @@ import (
 // countShelves counts the cold tasks of the journals. If an older balancer has held one, it first repairs
 // that, which takes a step for each of its cold tasks.
 func countShelves(ctx context.Context, db *pgxpool.Pool, journals []int32) ([]task.ShelfCount, error) {
-	rows, err := db.Query(ctx, "SELECT id FROM reparto.journal WHERE id = ANY($1) AND counted IS DISTINCT FROM epoch", journals)
+	rows, err := db.Query(ctx, "SELECT id FROM reparto.journal WHERE id = ANY($1) AND abs(counted) IS DISTINCT FROM epoch", journals)
 	if err != nil {
 		return nil, err
 	}
@@ -43,8 +43,8 @@ WHERE journal = ANY($1) AND tasks > 0 GROUP BY shelf`, journals)
 	})
 }
 
-// recount makes the tasks warm that have left the state in which they became cold, and corrects the
-// counts by a difference, so that writes can go on meanwhile.
+// recount makes the tasks warm that have left the state in which they became cold, and those in
+// lines. It corrects the counts by a difference, so that writes can go on meanwhile.
 func recount(ctx context.Context, db *pgxpool.Pool, journal int32) error {
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, "SET LOCAL statement_timeout = 0"); err != nil {
@@ -58,7 +58,7 @@ WHERE journal + 0 = $1 AND wake IS NOT NULL AND state <> CASE WHEN place IS NULL
 		b.Queue(`INSERT INTO reparto.shelf AS s SELECT $1::int, shelf, sum(tasks), sum(bytes), max(seq) FROM (
 	SELECT shelf, 1 AS tasks, bytes, seq FROM reparto.task WHERE journal + 0 = $1 AND wake IS NOT NULL
 	UNION ALL SELECT shelf, -tasks, -bytes, last_seq FROM reparto.shelf WHERE journal = $1) x GROUP BY shelf`+addToCounts, journal)
-		b.Queue("UPDATE reparto.journal SET counted = epoch WHERE id = $1", journal)
+		b.Queue("UPDATE reparto.journal SET counted = -epoch WHERE id = $1", journal)
 		return tx.SendBatch(ctx, &b).Close()
 	})
 }

@@ -16,20 +16,26 @@ import (
 // warmOfJournal replaces "journal = $1" in a statement that loads a journal.
 const warmOfJournal = "journal + 0 = $1 AND wake IS NULL"
 
-// Each statement selects the number of its range, then these columns. $1 are the journals.
+// Each statement selects the number of its range, these columns, and whether the row is Cut.
+// $1 are the journals.
 const (
 	coldColumns = `t.id, t.journal, t.record, t.messages, t.shelf, coalesce(t.place, 0), t.wake, t.bytes`
 
-	selectShelves = `SELECT q.n - 1, t.* FROM unnest($2::bytea[], $3::bigint[], $4::bigint[], $5::text[], $6::int[]) WITH ORDINALITY q (shelf, place, seq, id, most, n),
-unnest($1::int[]) j (journal), LATERAL (SELECT ` + coldColumns + ` FROM reparto.task t
+	// A range is between these two, which cut it at $2 bytes.
+	beginRange = `SELECT ` + coldColumns + `, number > 1 AND total >= $2 FROM (
+SELECT *, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS number, ` + runningSize + ` FROM (SELECT *`
+	endRange = `) t) t WHERE number <= 2 OR total - size < $2`
+
+	selectShelves = `SELECT q.n - 1, t.* FROM unnest($3::bytea[], $4::bigint[], $5::bigint[], $6::text[], $7::int[]) WITH ORDINALITY q (shelf, place, seq, id, most, n),
+unnest($1::int[]) j (journal), LATERAL (` + beginRange + ` FROM reparto.task t
 	WHERE t.journal + 0 = j.journal AND t.shelf = q.shelf AND t.place IS NOT NULL AND (t.place, t.seq, t.id COLLATE "POSIX") >= (q.place, q.seq, q.id)
-	ORDER BY t.place, t.seq, t.id COLLATE "POSIX" LIMIT q.most) t`
+	ORDER BY t.place, t.seq, t.id COLLATE "POSIX" LIMIT q.most` + endRange + `) t`
 
-	selectByWake = `SELECT 0::bigint, t.* FROM unnest($1::int[]) j (journal), LATERAL (SELECT ` + coldColumns + ` FROM reparto.task t
-	WHERE t.journal + 0 = j.journal AND t.wake IS NOT NULL AND (t.wake, t.seq, t.id COLLATE "POSIX") >= ($2::bigint, $3::bigint, $4::text)
-	ORDER BY t.wake, t.seq, t.id COLLATE "POSIX" LIMIT $5) t`
+	selectByWake = `SELECT 0::bigint, t.* FROM unnest($1::int[]) j (journal), LATERAL (` + beginRange + ` FROM reparto.task t
+	WHERE t.journal + 0 = j.journal AND t.wake IS NOT NULL AND (t.wake, t.seq, t.id COLLATE "POSIX") >= ($3::bigint, $4::bigint, $5::text)
+	ORDER BY t.wake, t.seq, t.id COLLATE "POSIX" LIMIT $6` + endRange + `) t`
 
-	selectColdByID = `SELECT 0::bigint, ` + coldColumns + ` FROM reparto.task t WHERE t.id = ANY($2::text[]) AND t.shelf IS NOT NULL AND t.journal + 0 = ANY($1::int[])`
+	selectColdByID = `SELECT 0::bigint, ` + coldColumns + `, false FROM reparto.task t WHERE t.id = ANY($2::text[]) AND t.shelf IS NOT NULL AND t.journal + 0 = ANY($1::int[])`
 )
 
 // readCold answers a query about the journals in one round trip.
@@ -46,10 +52,10 @@ func (s *Store) readCold(ctx context.Context, journals []int32, q *task.ColdQuer
 			limits.AddInt32(int32(want.Limit))
 			shelves[i] = make([]task.ColdRecord, 0, want.Limit)
 		}
-		b.Queue(selectShelves, journals, &names, &places, &seqs, &ids, &limits).Query(s.intoPages(shelves))
+		b.Queue(selectShelves, journals, q.RangeBytes(), &names, &places, &seqs, &ids, &limits).Query(s.intoPages(shelves))
 	}
 	if want := q.ByWake; want.Limit > 0 {
-		b.Queue(selectByWake, journals, want.From.At, int64(want.From.Seq), want.From.ID, want.Limit).Query(s.intoPages(others[:1]))
+		b.Queue(selectByWake, journals, q.RangeBytes(), want.From.At, int64(want.From.Seq), want.From.ID, want.Limit).Query(s.intoPages(others[:1]))
 	}
 	if len(q.IDs) > 0 {
 		b.Queue(selectColdByID, journals, pgarray.Strings(q.IDs)).Query(s.intoPages(others[1:]))
@@ -71,7 +77,7 @@ func (s *Store) intoPages(pages [][]task.ColdRecord) func(pgx.Rows) error {
 		var w row
 		var shelf pgtype.DriverBytes
 		var r task.ColdRecord
-		_, err := pgx.ForEachRow(rows, []any{&n, &w.id, &w.journal, &w.record, &w.messages, &shelf, &r.Cold.At, &r.Cold.Wake, &r.Cold.Bytes}, func() (err error) {
+		_, err := pgx.ForEachRow(rows, []any{&n, &w.id, &w.journal, &w.record, &w.messages, &shelf, &r.Cold.At, &r.Cold.Wake, &r.Cold.Bytes, &r.Cut}, func() (err error) {
 			if r.Cold.Shelf, err = d.Shelf(shelf); err == nil {
 				r.Record, err = w.task(s, &d, record.All)
 			}
@@ -88,6 +94,11 @@ func merged(page []task.ColdRecord, limit int, place func(*task.ColdRecord) task
 		if place(&page[i-1]).Compare(place(&page[i])) > 0 {
 			slices.SortFunc(page, func(a, b task.ColdRecord) int { return place(&a).Compare(place(&b)) })
 			break
+		}
+	}
+	for i := range page {
+		if page[i].Cut {
+			limit = min(limit, i+1)
 		}
 	}
 	return page[:min(len(page), limit)]

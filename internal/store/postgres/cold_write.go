@@ -15,6 +15,9 @@ import (
 // A balancer of an older release loads these rows like all others, and keeps neither the columns nor
 // the counts. It shows by an epoch of the journal that is not journal.counted; see countShelves.
 //
+// journal.counted is negated here, so that 0.3.0 counts each journal again that it takes over. That makes
+// the tasks in lines warm, whose shelves it can't read.
+//
 // "journal + 0" keeps the server from using the index task_journal instead of those for cold tasks.
 
 // Statements for tasks of which some are or were cold. The last parameters are marks.Args.
@@ -46,7 +49,7 @@ const (
 )
 
 // keepCounted must follow each statement that raises the epochs of the journals $1.
-const keepCounted = `UPDATE reparto.journal SET counted = epoch WHERE id = ANY($1::int[]) AND holder = $2 AND counted = epoch - 1`
+const keepCounted = `UPDATE reparto.journal SET counted = -epoch WHERE id = ANY($1::int[]) AND holder = $2 AND abs(counted) = epoch - 1`
 
 // marks are the index entries of the tasks of one statement. They cost nothing while all are warm.
 type marks struct {

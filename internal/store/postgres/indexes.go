@@ -9,12 +9,16 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// taskIndexes are the indexes of reparto.task that schema/3.sql creates only if the table is small.
+// taskIndexes are the indexes of reparto.task that the steps create only if the table is small.
 var taskIndexes = []struct{ name, definition string }{
 	{"task_by_enqueued", `(enqueued, id COLLATE "POSIX")`},
 	{"task_warm", `((journal + 0), id COLLATE "POSIX") WHERE wake IS NULL`},
 	{"task_by_shelf", `((journal + 0), shelf, place, seq, id COLLATE "POSIX") WHERE place IS NOT NULL`},
 	{"task_by_wake", `((journal + 0), wake, seq, id COLLATE "POSIX") WHERE wake IS NOT NULL`},
+	{"task_by_state", `(state, function COLLATE "C", (id || ''))`},
+	{"task_by_state_enqueued", `((state + 0), function COLLATE "POSIX", (enqueued + 0), id COLLATE "POSIX")`},
+	{"task_by_key", `(reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX") WHERE record >= '\x06'`},
+	{"task_by_owner", `(owner, (enqueued - 0), id COLLATE "POSIX") WHERE owner <> ''`},
 }
 
 // missingParts selects each index of the outcomes with each partition that lacks it.
@@ -25,10 +29,16 @@ AND NOT EXISTS (SELECT FROM pg_inherits i JOIN pg_index c ON c.indexrelid = i.in
 
 const withoutTime = "SELECT id FROM reparto.task WHERE enqueued IS NULL"
 
-// indexesReady reports whether the tables have version 3, and whether they also have all indexes.
-func indexesReady(ctx context.Context, db querier) (upgraded, indexed bool, err error) {
-	err = db.QueryRow(ctx, `SELECT version >= 3, to_jsonb(m) @> '{"indexed": true}' FROM reparto.meta m`).Scan(&upgraded, &indexed)
-	return upgraded, indexed, err
+// tables has the version of the tables, and whether they have all indexes of versions 3 and 5.
+type tables struct {
+	version          int
+	indexed, grouped bool
+}
+
+func readTables(ctx context.Context, db querier) (t tables, err error) {
+	const meta = `SELECT version, to_jsonb(m) @> '{"indexed": true}', to_jsonb(m) @> '{"grouped": true}' FROM reparto.meta m`
+	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped)
+	return t, err
 }
 
 // errAgain means that the call must be repeated: another session builds an index, or has locked rows.
@@ -38,7 +48,7 @@ var errAgain = errors.New("the indexes are not complete yet")
 // for transactions that are open. After an error, another call continues with the rest. It calls
 // checkSession before it changes the settings of the session.
 func buildIndexes(ctx context.Context, conn *pgx.Conn, checkSession func() error) error {
-	if _, indexed, err := indexesReady(ctx, conn); indexed || err != nil {
+	if t, err := readTables(ctx, conn); t.indexed && t.grouped || err != nil {
 		return err
 	}
 	if err := checkSession(); err != nil {
@@ -76,7 +86,7 @@ func addIndexes(ctx context.Context, conn *pgx.Conn) error {
 			return err
 		}
 	}
-	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
+	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true, grouped = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
 	if err == nil && tag.RowsAffected() == 0 {
 		return errAgain
 	}

@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"reparto/internal/core/task"
+	"reparto/internal/store/listing"
 	"reparto/internal/store/record"
 )
 
 // List returns a page of records in the order of the query, without payloads, metadata, results
 // and attempts. next continues the list as Query.Before, and is empty at the end. List reads a
-// limited number of tasks, so a page may be short. It takes one or two statements.
+// limited number of tasks, so a page may be short. It takes up to three statements.
 func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	ctx, end, err := s.begin(ctx)
 	if err != nil {
@@ -23,7 +24,7 @@ func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, nex
 		if err := s.noticeUpgrade(ctx); err != nil {
 			return err
 		}
-		list, err := planList(ctx, s.reads, &q, s.indexed.Load())
+		list, err := s.planList(ctx, &q)
 		if err == nil && list.SQL != "" {
 			found, next, err = s.candidates(ctx, &q, list)
 		}
@@ -91,11 +92,29 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 // noticeUpgrade finds out whether the tables have got their last step and their indexes, which
 // another process may have added.
 func (s *Store) noticeUpgrade(ctx context.Context) error {
-	if s.indexed.Load() {
+	if s.indexed.Load() && s.grouped.Load() {
 		return nil
 	}
-	upgraded, indexed, err := indexesReady(ctx, s.reads)
-	s.upgraded.CompareAndSwap(false, upgraded)
-	s.indexed.CompareAndSwap(false, indexed)
+	t, err := readTables(ctx, s.reads)
+	s.upgraded.CompareAndSwap(false, t.version >= 3)
+	s.indexed.CompareAndSwap(false, t.indexed)
+	s.keepsNotes.CompareAndSwap(false, t.version >= 5)
+	s.grouped.CompareAndSwap(false, t.grouped)
 	return err
+}
+
+// selectFunctions takes one step in the index for each function with tasks in the state $1.
+const selectFunctions = `WITH RECURSIVE found (name) AS (SELECT '' COLLATE "C" UNION ALL SELECT t.* FROM found, LATERAL (
+	SELECT function COLLATE "C" FROM reparto.task WHERE state = $1 AND function COLLATE "C" > name ORDER BY 1 LIMIT 1) t)
+SELECT ARRAY(SELECT name FROM found OFFSET 1 LIMIT $2)`
+
+// functions returns the argument for listing.Plan.
+func (s *Store) functions(ctx context.Context) listing.Functions {
+	if !s.grouped.Load() {
+		return nil
+	}
+	return func(state task.State) (names []string, err error) {
+		err = s.reads.QueryRow(ctx, selectFunctions, int16(state), listing.MaxFunctions+1).Scan(&names)
+		return names, err
+	}
 }

@@ -19,6 +19,9 @@ const (
 	maxDecoding = 1000
 )
 
+// maxPages is how many pages of candidates the ranges of a source return together.
+const maxPages = 4
+
 // listStatement reads the candidates for a page. They may fail conditions that the server can't check.
 //
 // Its columns are: whether the row's range was cut after it, and may have further candidates;
@@ -35,33 +38,35 @@ func (s *listStatement) arg(value any, sqlType string) string {
 }
 
 // planList returns the statement for a page of q. It may first ask the server for the sizes of ranges.
-// indexed is the result of indexesReady.
-func planList(ctx context.Context, db querier, q *task.Query, indexed bool) (*listStatement, error) {
-	sources, err := listing.Plan(q, indexed)
+func (s *Store) planList(ctx context.Context, q *task.Query) (*listStatement, error) {
+	indexed := s.indexed.Load()
+	sources, err := listing.Plan(q, indexed, s.functions(ctx))
 	if err != nil {
 		return nil, err
 	}
-	narrow, err := chooseNarrow(ctx, db, sources)
+	narrow, err := chooseNarrow(ctx, s.reads, sources)
 	if err != nil {
 		return nil, err
 	}
-	s := &listStatement{}
+	list := &listStatement{}
 	var parts []string
 	for i, source := range sources {
 		if narrow[i] < 0 {
+			share := *q
+			share.Limit = q.Limit * maxPages / max(len(source.Ordered), maxPages)
 			for _, r := range source.Ordered {
-				parts = append(parts, s.candidates(q, r, s.from(r), indexed))
+				parts = append(parts, list.candidates(&share, r, list.from(r), indexed))
 			}
 			continue
 		}
 		r := source.Narrow[narrow[i]]
 		page := listing.Range{Finished: r.Finished, Order: q.Order, Before: q.Before}
 		// OFFSET keeps the server from reading the index of the order instead.
-		from := fmt.Sprintf("(SELECT * FROM %s OFFSET 0) narrow WHERE %s", s.from(r), s.bounds(page))
-		parts = append(parts, s.candidates(q, page, from, indexed))
+		from := fmt.Sprintf("(SELECT * FROM %s OFFSET 0) narrow WHERE %s", list.from(r), list.bounds(page))
+		parts = append(parts, list.candidates(q, page, from, indexed))
 	}
-	s.SQL = strings.Join(parts, "\nUNION ALL ")
-	return s, nil
+	list.SQL = strings.Join(parts, "\nUNION ALL ")
+	return list, nil
 }
 
 // chooseNarrow returns for each source the number of its first small range, or -1.
@@ -99,7 +104,7 @@ func (s *listStatement) candidates(q *task.Query, r listing.Range, from string, 
 	}
 	time, order := "0::bigint", idOf(r)+" DESC"
 	if r.Order != task.ByID {
-		time = timeOf(r.Finished, r.Order)
+		time = timeOf(r)
 		order = time + " DESC, " + order
 	}
 	const rows = "row_number() OVER (ROWS UNBOUNDED PRECEDING)"
@@ -133,7 +138,7 @@ func (s *listStatement) matches(q *task.Query, finished, timed bool) string {
 		if !q.EnqueuedBefore.IsZero() {
 			last = task.ListTime(q.EnqueuedBefore)
 		}
-		all += fmt.Sprintf(" AND %s BETWEEN %s AND %s", timeOf(finished, task.ByEnqueued), s.arg(task.ListTime(q.EnqueuedFrom), "bigint"), s.arg(last, "bigint"))
+		all += fmt.Sprintf(" AND %s BETWEEN %s AND %s", timeOf(listing.Range{Finished: finished, Order: task.ByEnqueued}), s.arg(task.ListTime(q.EnqueuedFrom), "bigint"), s.arg(last, "bigint"))
 	}
 	return all
 }
@@ -143,7 +148,7 @@ func (s *listStatement) from(r listing.Range) string {
 	table := "reparto.outcome WHERE "
 	switch {
 	case !r.Finished:
-		table = "reparto.task WHERE "
+		table = "reparto.task WHERE " + s.group(r)
 	case r.State != task.None: // no parameter, since the index is partial
 		table += fmt.Sprintf("state = %d AND ", r.State)
 	case r.Function != "":
@@ -152,6 +157,23 @@ func (s *listStatement) from(r listing.Range) string {
 		table += "get_byte(record, 0) >= 6 AND reparto.record_key(record) = " + s.arg([]byte(r.Key), "bytea") + " AND "
 	}
 	return table + s.bounds(r)
+}
+
+// group returns the conditions of a range of unfinished tasks, each followed by AND.
+func (s *listStatement) group(r listing.Range) string {
+	switch {
+	case r.Function != "" && r.Order == task.ByID:
+		return fmt.Sprintf(`state = %d AND function COLLATE "C" = %s AND `, r.State, s.arg(r.Function, "text"))
+	case r.Function != "":
+		return fmt.Sprintf(`state + 0 = %d AND function COLLATE "POSIX" = %s AND `, r.State, s.arg(r.Function, "text"))
+	case r.State != task.None:
+		return fmt.Sprintf("state + 0 = %d AND ", r.State)
+	case r.Key != "":
+		return `record >= '\x06' AND reparto.record_key(record) = ` + s.arg([]byte(r.Key), "bytea") + " AND "
+	case r.Owner != "":
+		return "owner <> '' AND owner = " + s.arg([]byte(r.Owner), "bytea") + " AND "
+	}
+	return ""
 }
 
 // bounds returns the conditions on the positions of a range.
@@ -166,7 +188,7 @@ func (s *listStatement) bounds(r listing.Range) string {
 		before, id = math.MaxInt64, aboveIDs
 	}
 	return fmt.Sprintf("%[1]s >= %[2]s AND (%[1]s, %[3]s) < (%[4]s, %[5]s)",
-		timeOf(r.Finished, r.Order), s.arg(from, "bigint"), idOf(r), s.arg(before, "bigint"), s.arg(id, "text"))
+		timeOf(r), s.arg(from, "bigint"), idOf(r), s.arg(before, "bigint"), s.arg(id, "text"))
 }
 
 // idOf returns the ID in the collation of a range's index.
@@ -174,15 +196,22 @@ func idOf(r listing.Range) string {
 	if r.Order == task.ByID && r.State == task.None {
 		return "id"
 	}
+	if r.Order == task.ByID && !r.Finished {
+		return "(id || '')"
+	}
 	return `id COLLATE "POSIX"`
 }
 
-// timeOf returns the indexed expression for the time of an order.
-func timeOf(finished bool, order task.ListOrder) string {
+// timeOf returns the indexed expression for the time of a range.
+func timeOf(r listing.Range) string {
 	switch {
-	case !finished:
+	case !r.Finished && r.State != task.None:
+		return "(enqueued + 0)"
+	case !r.Finished && r.Key+r.Owner != "":
+		return "(enqueued - 0)"
+	case !r.Finished:
 		return "enqueued"
-	case order == task.ByFinished:
+	case r.Order == task.ByFinished:
 		return "coalesce(finished, reparto.record_time(record, true))"
 	}
 	return "coalesce(enqueued, reparto.record_time(record, false))"

@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -32,6 +34,9 @@ func (s *Store) HasNotes() bool { return s.upgraded.Load() }
 
 // notesOf collects the tasks with notes in these columns; see taskNotes.Add.
 func (s *Store) notesOf(unsure bool, all ...*columns) (w taskNotes) {
+	if w.most = maxFolded; !s.keepsNotes.Load() {
+		w.most = math.MaxInt64
+	}
 	for _, c := range all {
 		for _, e := range c.entries {
 			if e.change.Record.HasNotes() && s.HasNotes() {
@@ -43,14 +48,23 @@ func (s *Store) notesOf(unsure bool, all ...*columns) (w taskNotes) {
 }
 
 // The notes of an unfinished task are rows of reparto.note. With its outcome they are folded into
-// two arrays in that row, so that dropping a partition deletes them too. A transaction that may
-// change a finished task unfolds its notes first:
+// two arrays in that row, so that dropping a partition deletes them too. More than maxFolded stay
+// where they are, and the arrays are empty; see notes_sweep.go. A transaction that may change a finished
+// task unfolds its notes first:
 //
 //	var w taskNotes
 //	w.Add(change, encodedRecord)  // for each task that has notes
 //	w.QueueUnfold(batch)
 //	…                             // the statements that store the tasks
 //	w.QueueChanges(batch)
+
+const (
+	// maxFolded is the size up to which the notes of a task are folded. Each counts noteRowBytes more
+	// than its body.
+	maxFolded    = task.MovedNoteBytes
+	noteRowBytes = 64
+	aboveNames   = "\x7f"
+)
 
 // "length(record) > 0" is always true. It keeps the server from reading all of an index that merely has
 // the IDs, which seems cheap after a vacuum of a nearly empty table.
@@ -60,8 +74,13 @@ const (
 cleared AS (UPDATE reparto.outcome SET note_names = NULL, note_bodies = NULL WHERE id = ANY(ARRAY(SELECT id FROM folded)))
 INSERT INTO reparto.note (task, name, body) SELECT id, unnest(note_names), unnest(note_bodies) FROM folded ON CONFLICT DO NOTHING`
 
-	foldNotes = `WITH moved AS (
-	DELETE FROM reparto.note WHERE task = ANY(ARRAY(SELECT id FROM reparto.outcome WHERE id = ANY($1::text[]) AND length(record) > 0)) RETURNING task, name, body)
+	// foldNotes takes the tasks ($1), the bytes up to which it folds ($2), and those of a row ($3).
+	foldNotes = `WITH sized AS MATERIALIZED (
+	SELECT o.id, (SELECT sum(length(body) + $3::int) FROM (SELECT body FROM reparto.note WHERE task = ANY(ARRAY[o.id]) LIMIT $2::bigint / $3::int + 1) n) AS bytes
+	FROM reparto.outcome o WHERE id = ANY($1::text[]) AND length(record) > 0),
+sorted AS (SELECT array_agg(id) FILTER (WHERE bytes > $2) AS large, array_agg(id) FILTER (WHERE bytes <= $2) AS small FROM sized),
+kept AS (UPDATE reparto.outcome SET note_names = '{}', note_bodies = '{}' WHERE id = ANY((SELECT large FROM sorted)::text[])),
+moved AS (DELETE FROM reparto.note WHERE task = ANY((SELECT small FROM sorted)::text[]) RETURNING task, name, body)
 UPDATE reparto.outcome o SET note_names = m.names, note_bodies = m.bodies
 FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m (task, names, bodies) WHERE o.id = ANY(ARRAY[m.task])`
 
@@ -79,25 +98,27 @@ FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m 
 	setNotes    = `INSERT INTO reparto.note (task, name, body) SELECT * FROM changed ON CONFLICT (task, name) DO UPDATE SET body = excluded.body`
 	removeNotes = `DELETE FROM reparto.note n USING changed c WHERE n.task = ANY(ARRAY[c.task]) AND n.name = c.name`
 
-	deleteOrphans = `DELETE FROM reparto.note WHERE task = ANY(ARRAY(
-	SELECT unnest($1::text[]) EXCEPT SELECT id FROM reparto.task WHERE id = ANY($1::text[]) AND length(record) > 0))`
-
 	// selectNotes takes the tasks ($1), the lowest name of each ($2), the name above the highest ($3), and
 	// the bytes after which the notes of a task end ($4). NOT EXISTS spares an unfinished task the search
-	// in every partition.
+	// in every partition, and the recursion reads no row beyond the page.
 	selectNotes = `SELECT u.id, n.name, n.body FROM unnest($1::text[], $2::text[]) u (id, lowest), LATERAL (
-	SELECT name, body, sum(length(name) + length(body)) OVER (ORDER BY name ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM (
-		SELECT name, body FROM reparto.note WHERE task = ANY(ARRAY[u.id]) AND name >= u.lowest COLLATE "C"
-		UNION ALL SELECT unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome
-		WHERE id = ANY(ARRAY[u.id]) AND NOT EXISTS (SELECT FROM reparto.task WHERE id = ANY(ARRAY[u.id]) AND length(record) > 0)) a
-	WHERE name >= u.lowest COLLATE "C" AND ($3 = '' OR name < $3)) n
-WHERE $4::bigint = 0 OR coalesce(n.before, 0) < $4`
+	WITH RECURSIVE page (name, body, bytes) AS (
+		(SELECT name, body, (length(name) + length(body))::bigint FROM reparto.note WHERE task = u.id AND name >= u.lowest AND name < $3 ORDER BY name LIMIT 1)
+		UNION ALL SELECT n.* FROM page p, LATERAL (SELECT name, body, p.bytes + length(name) + length(body) FROM reparto.note
+			WHERE task = u.id AND name > p.name AND name < $3 ORDER BY name LIMIT 1) n WHERE p.bytes < $4::bigint)
+	SELECT name, body, 0 AS before FROM page
+	UNION ALL SELECT name, body, sum(length(name) + length(body)) OVER (ORDER BY name ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) FROM (
+		SELECT unnest(note_names) COLLATE "C", unnest(note_bodies) FROM reparto.outcome
+		WHERE id = ANY(ARRAY[u.id]) AND NOT EXISTS (SELECT FROM reparto.task WHERE id = ANY(ARRAY[u.id]) AND length(record) > 0)) folded (name, body)
+	WHERE name >= u.lowest COLLATE "C" AND name < $3) n
+WHERE coalesce(n.before, 0) < $4`
 )
 
 // taskNotes collects the tasks with notes in one transaction. Its zero value queues nothing.
 type taskNotes struct {
 	unfinished, finished noteChanges
 	unfolded, folded     []string
+	most                 int64 // bytes of a task that are folded
 }
 
 // noteChanges are the changed notes of the tasks in one table.
@@ -163,7 +184,7 @@ func (w *taskNotes) QueueChanges(b *pgx.Batch) {
 	w.unfinished.queue(b, changedTasks, w.unfinished.records)
 	w.finished.queue(b, changedOutcomes, w.finished.records)
 	if len(w.folded) > 0 {
-		b.Queue(foldNotes, w.folded)
+		b.Queue(foldNotes, w.folded, w.most, noteRowBytes)
 	}
 }
 
@@ -180,28 +201,13 @@ func (c *noteChanges) queue(b *pgx.Batch, selection string, condition any) {
 	queue(removeNotes, &c.removed)
 }
 
-// queueNoteDeletion deletes the notes of those tasks that are no longer in reparto.task. It must follow
-// their deletion.
-func queueNoteDeletion(b *pgx.Batch, ids []string) {
-	if len(ids) > 0 {
-		b.Queue(deleteOrphans, ids)
-	}
-}
-
-// sweepNotes deletes the rows of tasks that are not unfinished. A balancer that knows no notes leaves those
-// when it finishes a task with output.
-func sweepNotes(ctx context.Context, db *pgxpool.Pool) error {
-	_, err := db.Exec(ctx, "DELETE FROM reparto.note n WHERE NOT EXISTS (SELECT FROM reparto.task t WHERE t.id = n.task)")
-	return err
-}
-
 // readNotes returns the selected notes of each task that has some, in ascending order of their names.
 func readNotes(ctx context.Context, db *pgxpool.Pool, q task.NoteQuery) (map[string][]task.Note, error) {
 	from := make([]string, len(q.TaskIDs))
 	for i := range from {
 		from[i] = q.FromOf(i)
 	}
-	rows, err := db.Query(ctx, selectNotes, q.TaskIDs, from, q.Before, q.Bytes)
+	rows, err := db.Query(ctx, selectNotes, q.TaskIDs, from, cmp.Or(q.Before, aboveNames), cmp.Or(q.Bytes, math.MaxInt))
 	if err != nil {
 		return nil, err
 	}

@@ -155,3 +155,42 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 		t.Error("all partitions were searched for outcomes of new IDs")
 	}
 }
+
+// rowsOf adds up the rows that all steps of the plans have returned.
+func rowsOf(plans []string) (sum int) {
+	for _, found := range regexp.MustCompile(`rows=([\d.]+) loops=(\d+)|Rows Removed by [A-Za-z ]+: (\d+)`).FindAllStringSubmatch(strings.Join(plans, ""), -1) {
+		rows, _ := strconv.ParseFloat(found[1]+found[3], 64)
+		loops, _ := strconv.Atoi(found[2])
+		sum += int(rows * float64(max(loops, 1)))
+	}
+	return sum
+}
+
+func TestList_TenTimesTheBacklog_ReadsTheSameRows(t *testing.T) {
+	var rows []int
+	for _, n := range []int{300, 3000} {
+		url := database(t)
+		s := open(t, url, "a")
+		execute(t, url, "VACUUM (ANALYZE) reparto.task")
+		queries := storetest.LongBacklog(t, s, n)
+		for order := task.ByID; order <= task.ByEnqueued; order++ {
+			queries = append(queries, task.Query{State: task.Queued, Order: order, Limit: 5}, task.Query{Function: "f", Order: order, Limit: 5})
+		}
+		rows = append(rows, rowsOf(plans(t, url, s, func() {
+			for _, q := range queries {
+				if page, _, err := s.List(t.Context(), q); err != nil || len(page) == 0 {
+					t.Errorf("%+v: %d tasks, error %v", q, len(page), err)
+				}
+			}
+		})))
+	}
+	if t.Log("rows:", rows); rows[0] == 0 || rows[1] > rows[0]*5/4 {
+		t.Errorf("the server has handled %d rows, and then %d", rows[0], rows[1])
+	}
+}
+
+func TestProbe_HealthyTables_Succeeds(t *testing.T) {
+	if err := probe(t.Context(), open(t, database(t), "a").writes); err != nil {
+		t.Error(err)
+	}
+}

@@ -94,6 +94,7 @@ func (s *Store) settings() string {
 		// lease, which frees the session lock.
 		fmt.Sprintf("SET tcp_keepalives_idle = %d; SET tcp_keepalives_interval = 1; SET tcp_keepalives_count = %[1]d", silence),
 		fmt.Sprintf("SET tcp_user_timeout = %d", 2000*silence),
+		"SET reparto.keeps_notes = on", // see schema/5.sql
 		// The fence needs a new snapshot for each statement.
 		"SET default_transaction_isolation = 'read committed'",
 		// To compile or to plan a statement would take longer than to run it. But a plan may

@@ -84,8 +84,9 @@ type Store struct {
 
 	// upgraded means that the tables have version 3, and indexed that they also have all its indexes.
 	// Neither is ever cleared; see noticeUpgrade.
-	upgraded, indexed atomic.Bool
-	linked            atomic.Bool // see hasEdges
+	upgraded, indexed   atomic.Bool
+	keepsNotes, grouped atomic.Bool // the same for version 5
+	linked              atomic.Bool // see hasEdges
 
 	writing chan struct{} // holds a value while a Write runs, which guards unsure and sorted
 	sorted  sortedTasks   // empty between Writes, which reuse its memory

@@ -102,6 +102,11 @@ UNION ALL SELECT id, journal, record FROM reparto.outcome WHERE id = ANY($1::tex
 	return found, s.explain(ctx, "get tasks", err)
 }
 
+// runningSize selects the size of each row's attempts, and the total up to that row. The server need not
+// read long values for that.
+const runningSize = `length(record) + coalesce(length(messages), 0) AS size,
+sum(length(record) + coalesce(length(messages), 0)) OVER (ROWS UNBOUNDED PRECEDING) AS total`
+
 // Load returns a page of the warm tasks of a journal, or of all that this Store
 // holds, by journal and ID. Payloads and metadata are left out, but PayloadBytes is set.
 func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next string, err error) {
@@ -133,15 +138,18 @@ func (s *Store) Load(ctx context.Context, p task.Page) (page []task.Record, next
 		ofJournal = warmOfJournal
 	}
 	page = p.Reuse[:0]
+	bytes := 0
 	for _, journal := range journals {
 		page, err = s.query(ctx, page, record.All,
-			func(w *row) []any { return []any{&w.id, &w.journal, &w.record, &w.messages, &w.size} },
-			`SELECT id, journal, record, messages, coalesce(octet_length(payload), 0) FROM reparto.task
-WHERE `+ofJournal+` AND id COLLATE "POSIX" > $2 ORDER BY id COLLATE "POSIX" LIMIT $3`, journal, after, limit-len(page))
+			func(w *row) []any { return []any{&w.id, &w.journal, &w.record, &w.messages, &w.size, &bytes} },
+			`SELECT id, journal, record, messages, payload, total + $4 FROM (SELECT *, `+runningSize+` FROM (
+SELECT id, journal, record, messages, coalesce(octet_length(payload), 0) AS payload FROM reparto.task
+WHERE `+ofJournal+` AND id COLLATE "POSIX" > $2 ORDER BY id COLLATE "POSIX" LIMIT $3) t) t WHERE total + $4 - size < $5`,
+			journal, after, limit-len(page), bytes, task.PageBytes)
 		if err != nil {
 			return nil, "", s.explain(ctx, "load tasks", err)
 		}
-		if after = ""; len(page) == limit {
+		if after = ""; len(page) == limit || bytes >= task.PageBytes {
 			return page, fmt.Sprintf("%d/%s", journal, page[len(page)-1].ID), nil
 		}
 	}

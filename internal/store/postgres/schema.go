@@ -30,6 +30,7 @@ var steps = []step{
 	{file("2.sql"), 1},
 	{file("3.sql"), 1},
 	{file("4.sql"), 1},
+	{file("5.sql"), 1},
 }
 
 // oldestUsable is the oldest version of the tables that this balancer can work with.
@@ -93,7 +94,7 @@ func (s *Store) checkTables(ctx context.Context) error {
 		s.upgradeAside(ctx)
 		return nil
 	case from >= oldestUsable:
-		s.o.Log.Warn(`the tables have an older version or lack indexes: a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
+		s.o.Log.Warn(`the tables have an older version or lack indexes: listings and large output are slow, before version 4 a task may be deleted while a dependent needs it, before version 3 tasks can't be listed by time, and version 1 does not work with a publication; run "client store migrate"`, "database", s.Database, "version", from, "newest_version", to)
 		return nil
 	case !s.o.Migrate:
 		return fmt.Errorf("the tables have version %d (0: none), and this balancer needs %d: run \"client store migrate\", or let the balancer do it with --migrate auto", from, oldestUsable)
@@ -107,9 +108,9 @@ func (s *Store) checkTables(ctx context.Context) error {
 
 // hasIndexes reports whether the tables are known to have all their indexes.
 func hasIndexes(ctx context.Context, db querier) bool {
-	_, indexed, err := indexesReady(ctx, db)
+	tables, err := readTables(ctx, db)
 	linked, _ := edgesReady(ctx, db)
-	return indexed && linked && err == nil
+	return tables.indexed && tables.grouped && linked && err == nil
 }
 
 func tooNew(version int) error {

@@ -117,9 +117,6 @@ func (t *transaction) queueDeletions() {
 	if len(t.unfinished) > 0 {
 		t.queueSparingCold(deleteUnfinished, isWarmOrOfSeq, []any{t.unfinished, t.journals}, t.unfinishedSeqs)
 	}
-	if t.s.upgraded.Load() {
-		queueNoteDeletion(&t.batch, slices.Concat(t.deleted, t.unfinished))
-	}
 }
 
 func (t *transaction) queueSettings() {

@@ -167,6 +167,7 @@ func (s *Store) transact(ctx context.Context, conn *pgxpool.Conn, entries []*ent
 	t.queueReaders(entries)
 	t.notes.Queue(&t.batch, t.journals)
 	t.queueDeletions()
+	t.queueOrphans(entries)
 	notes := s.notesOf(false, &t.fresh, &t.moved, &t.ended, &t.revived, &t.changedOutcomes)
 	notes.QueueUnfold(&t.batch)
 	t.queueSettings()
@@ -212,7 +213,7 @@ func probe(ctx context.Context, db *pgxpool.Pool) error {
 	var b pgx.Batch
 	id := uuid.NewString()
 	b.Queue("SELECT reparto.fence('{}', '{}')")
-	b.Queue("INSERT INTO reparto.task (id, journal, function, owner, state, record) SELECT $1, id, 'probe', '', 2, '' FROM reparto.journal LIMIT 1", id)
+	b.Queue("INSERT INTO reparto.task (id, journal, function, owner, state, record) SELECT $1, id, 'probe', '', 2, '\\x00' FROM reparto.journal LIMIT 1", id)
 	b.Queue("UPDATE reparto.task SET state = 3 WHERE id = $1 AND NOT EXISTS (SELECT FROM reparto.outcome WHERE id = $1)", id)
 	b.Queue(`WITH ended AS (DELETE FROM reparto.task WHERE id = $1 RETURNING id, journal, function, owner, record)
 INSERT INTO reparto.outcome (id, journal, function, owner, record, state, forget_at, drop_on) SELECT *, 4, now(), reparto.drop_on(now()) FROM ended`, id)

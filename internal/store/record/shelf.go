@@ -20,7 +20,7 @@ func (d *Decoder) Shelf(value []byte) (task.Shelf, error) {
 		for _, part := range [...]*string{&s.Function, &s.Owner, &s.Key} {
 			*part = string(d.take(d.uvarint()))
 		}
-		if d.err != nil || s.Priority > task.Idle {
+		if d.err != nil || s.Priority > task.LinePriority {
 			return s, ErrDamaged
 		}
 		last.encoded, last.name = string(value), s

@@ -31,6 +31,7 @@ func coldOf(s Store) coldStore {
 // The shelves of Cold.
 var (
 	QueueShelf   = task.Shelf{Function: "f", Owner: "o", Key: "k\x00é", Priority: 3}
+	LineShelf    = task.Shelf{Function: "f", Owner: "o", Key: "k", Priority: task.LinePriority}
 	DelayedShelf = task.Shelf{Function: "f", Owner: "o"}
 )
 
@@ -39,7 +40,7 @@ var (
 func Cold(id string, shelf task.Shelf, n int) task.Change {
 	c := New(Full(id, task.Queued))
 	c.Record.Seq, c.Cold = uint64(n), &task.Cold{Shelf: shelf, At: int64(n), Wake: int64(1000 - n), Bytes: 100}
-	if shelf.Delayed() {
+	if shelf.Delayed() || shelf.OfLine() {
 		c.Record.State, c.Cold.At = task.Scheduled, 0
 	}
 	return c

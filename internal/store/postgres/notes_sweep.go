@@ -1,0 +1,63 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// A row of reparto.note is an orphan if its task is gone, or has an outcome without arrays. Dropping a
+// partition leaves orphans, as does the deletion of tasks with very many notes, and a balancer that
+// knows no notes.
+
+// orphanStep is how many notes one statement deletes, and how many tasks it looks at in a sweep.
+const orphanStep = 1000
+
+const (
+	deleteOrphans = `WITH noted AS (SELECT ARRAY(SELECT u FROM unnest($1::text[]) u, LATERAL (SELECT FROM reparto.note WHERE task = u LIMIT 1) n) AS ids)
+DELETE FROM reparto.note WHERE ctid = ANY(ARRAY(SELECT ctid FROM reparto.note WHERE task = ANY(ARRAY(SELECT unnest(ids) FROM noted
+	EXCEPT SELECT id FROM reparto.task WHERE id = ANY((SELECT ids FROM noted)::text[]) AND length(record) > 0
+	EXCEPT SELECT id FROM reparto.outcome WHERE id = ANY((SELECT ids FROM noted)::text[]) AND note_names IS NOT NULL)) LIMIT $2))`
+
+	// selectNoted takes one step in the index for each task with notes after the ID $1.
+	selectNoted = `WITH RECURSIVE found (id) AS (SELECT $1::text COLLATE "C" UNION ALL SELECT n.task FROM found, LATERAL (
+	SELECT task FROM reparto.note WHERE task > id ORDER BY task LIMIT 1) n)
+SELECT ARRAY(SELECT id FROM found OFFSET 1 LIMIT $2)`
+)
+
+// queueOrphans deletes a step of the notes of the deleted tasks, and all that a new task would inherit
+// with its ID. It must follow the deletions, and precede the other changes of tasks.
+func (t *transaction) queueOrphans(entries []*entry) {
+	if ids := slices.Concat(t.deleted, t.finished, t.unfinished); len(ids) > 0 && t.s.HasNotes() {
+		t.batch.Queue(deleteOrphans, ids, orphanStep)
+	}
+	var reused []string
+	now := time.Now()
+	for _, e := range entries {
+		if c := &e.change; c.New && mayBeUsed(&c.Record.Task, now) {
+			reused = append(reused, c.Record.ID)
+		}
+	}
+	if len(reused) > 0 && t.s.keepsNotes.Load() {
+		t.batch.Queue("SELECT reparto.delete_orphan_notes($1)", reused)
+	}
+}
+
+// sweepNotes deletes all orphans, some at a time.
+func sweepNotes(ctx context.Context, db *pgxpool.Pool) error {
+	for after := ""; ; {
+		var ids []string
+		if err := db.QueryRow(ctx, selectNoted, after, orphanStep).Scan(&ids); err != nil || len(ids) == 0 {
+			return err
+		}
+		tag, err := db.Exec(ctx, deleteOrphans, ids, orphanStep)
+		if err != nil {
+			return err
+		}
+		if tag.RowsAffected() < orphanStep {
+			after = ids[len(ids)-1]
+		}
+	}
+}

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"math"
 	"os"
+	"runtime"
 
 	"github.com/spf13/pflag"
 
 	"reparto/internal/cli"
+	"reparto/internal/engine/account"
 	"reparto/internal/host/heap"
 )
 
@@ -59,6 +62,7 @@ func (o *settings) size() error {
 	set(&b.MaxFunctionQueuedBytes, min(l.FunctionTasks, b.MaxBytes))
 	set(&b.MaxResident, l.Resident)
 	set(&b.MaxKeptBytes, l.Kept)
+	b.MaxMemory = o.accountLimit(l)
 	if w := o.RPC.Window; w < minStreamWindow || w > maxStreamWindow {
 		return cli.Usagef("--stream-window is %d; give %d to %d, or 0", w, minStreamWindow, maxStreamWindow)
 	}
@@ -66,6 +70,24 @@ func (o *settings) size() error {
 		return cli.Usagef("--intake-limit is %d; give at least %d, or 0", o.RPC.IntakeLimit, minIntakeLimit)
 	}
 	return nil
+}
+
+// accountLimit returns the limit of the memory account. It grows with each limit that was set above the
+// derived one, which could otherwise not be reached.
+func (o *settings) accountLimit(l heap.Limits) int {
+	const warmTask = 1536 // bytes, with a key of its own
+	b := &o.Dispatch.Balance
+	above := func(set, derived int) float64 { return float64(max(set-derived, 0)) }
+	sum := float64(l.Account) + above(b.MaxBytes, l.Tasks) + above(b.MaxResident, l.Resident) + above(b.MaxKeptBytes, l.Kept) +
+		above(o.Dispatch.Output.MaxMemory, l.Output) + warmTask*above(b.MaxWarmTasks, l.DurableTasks)
+	return int(min(sum, math.MaxInt/2))
+}
+
+// watchHeap makes the account full at the latest when the live heap reaches the collector's limit.
+func (o *settings) watchHeap(l heap.Limits, collectorLimit int) {
+	const least = 32 << 20 // for the idle program and one large message
+	beside := max(collectorLimit, l.Heap, o.RPC.IntakeLimit) - l.Account + max(o.Disk.Memory-l.Store, 0)
+	o.Heap = &account.Heap{Live: heap.Live, Collect: runtime.GC, Allowance: max(beside, least+o.Disk.Memory)}
 }
 
 // limitMemory sets the garbage collector's limit, and logs all limits that depend on the
@@ -77,8 +99,11 @@ func (o *settings) limitMemory() {
 	if b.BoundedByDisk {
 		durable = 0
 	}
+	l := heap.Derive(bytes)
+	collectorLimit := heap.LimitHeap(l.Heap)
+	o.watchHeap(l, collectorLimit)
 	o.Log.Info("limits derived from the memory", "memory", bytes, "source", source,
-		"gomemlimit", heap.LimitHeap(heap.Derive(bytes).Heap),
+		"gomemlimit", collectorLimit, "account", b.MaxMemory,
 		"intake-limit", o.RPC.IntakeLimit, "stream-window", o.RPC.Window,
 		"max-bytes", b.MaxBytes, "max-function-queued-bytes", b.MaxFunctionQueuedBytes,
 		"max-enqueue-bytes", o.API.MaxEnqueueBytes, "max-resident", b.MaxResident, "max-kept-bytes", b.MaxKeptBytes,

@@ -145,8 +145,9 @@ func (s *Services) limitOwners() {
 	if s.opt.Directory == nil {
 		return
 	}
+	derived := usual(admission.Limits{}, s.backend.Limits()).QueuedBytes // it stands for memory, which copies of results don't take
 	bounds := func(l admission.Limits) dispatch.OwnerLimits {
-		return dispatch.OwnerLimits{Tasks: l.TasksInFlight, Bytes: int(l.QueuedBytes)}
+		return dispatch.OwnerLimits{Tasks: l.TasksInFlight, Bytes: int(l.QueuedBytes), Soft: l.QueuedBytes == derived}
 	}
 	s.owners.Lock()
 	defer s.owners.Unlock()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 )
 
 // maxChangesBytes limits the approximate size of the changes that wait for one client.
@@ -24,7 +25,8 @@ type changes struct {
 	taken int            // how many entries were taken; the index of the first one in at
 	at    map[string]int // by task ID, where its entry is
 	bytes int
-	over  bool // there were too many
+	over  bool            // there were too many
+	held  account.Holding // for the entries; all watches share the records
 }
 
 type change struct {
@@ -51,13 +53,28 @@ func (c *changes) Changed(r *task.Record, since time.Time) {
 		c.queue = append(c.queue, change{r, since})
 		c.bytes += sizeOfRecord(r)
 	}
-	if c.bytes > maxChangesBytes && len(c.queue) > 1 {
-		c.over, c.queue, c.at = true, nil, nil
+	if c.bytes > maxChangesBytes && len(c.queue) > 1 || c.held.Resize(c.entryBytes()) != nil {
+		c.drop()
 	}
 	select {
 	case c.ready <- struct{}{}:
 	default:
 	}
+}
+
+// entryBytes returns the memory of the entries, in steps, so that a watch that keeps up needs none.
+func (c *changes) entryBytes() int { return len(c.queue) / 64 * (8 << 10) }
+
+// drop empties the queue for good. The caller holds c.mu.
+func (c *changes) drop() {
+	c.over, c.queue, c.at = true, nil, nil
+	c.held.Release()
+}
+
+func (c *changes) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.drop()
 }
 
 // take returns the oldest entry, or nil if there is none. The client then has every
@@ -77,6 +94,7 @@ func (c *changes) take() (r *task.Record, since time.Time, err error) {
 	c.taken++
 	c.bytes -= sizeOfRecord(r)
 	delete(c.at, r.ID)
+	c.held.Overdraw(c.entryBytes())
 	if len(c.queue) > 0 {
 		return r, c.queue[0].since, nil
 	}

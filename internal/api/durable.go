@@ -12,6 +12,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -171,6 +172,11 @@ func (s *Tasks) WaitTask(ctx context.Context, req *pb.WaitTaskRequest) (*pb.Wait
 	if err != nil {
 		return nil, err
 	}
+	held, err := s.takeMemory(ctx, account.Calls, callBytes)
+	if err != nil {
+		return nil, err
+	}
+	defer held.Release()
 	var r *task.Record
 	t, err := s.about(ctx, req.GetTaskId(), view, func(ctx context.Context, id string) (_ *task.Record, err error) {
 		r, err = s.await(ctx, id, wait)

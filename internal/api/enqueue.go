@@ -35,7 +35,7 @@ func (e *enqueues) hold(bytes, most int) error {
 	e.release(bytes)
 	return &refusal{
 		code: codes.ResourceExhausted, reason: string(reason.QueueFull), retryAfter: retryHint,
-		message:  fmt.Sprintf("the limit of %d bytes in Enqueue calls that wait for the disk is reached; try again later", most),
+		message:  fmt.Sprintf("the limit of %d bytes in Enqueue calls that wait for the disk is reached (--max-enqueue-bytes); try again later", most),
 		metadata: map[string]string{"limit": strconv.Itoa(most)},
 	}
 }

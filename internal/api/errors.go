@@ -21,6 +21,7 @@ import (
 	"reparto/internal/api/admission"
 	"reparto/internal/api/textpeers"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/scheduler"
 	"reparto/internal/engine/waits"
@@ -150,6 +151,9 @@ func Refuse(err error) error {
 			code: codes.ResourceExhausted, reason: string(reason.QueueFull), message: full.Error(), retryAfter: retryHint,
 			metadata: map[string]string{"limit": strconv.Itoa(full.Max)},
 		}
+	}
+	if full, ok := errors.AsType[*account.FullError](err); ok {
+		return memoryFull(full)
 	}
 	if over, ok := errors.AsType[*dispatch.LimitError](err); ok {
 		return overLimit(over)

@@ -8,6 +8,7 @@ import (
 
 	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/payloads"
 	"reparto/internal/engine/scheduler"
@@ -28,6 +29,8 @@ type Options struct {
 	// MaxEnqueueBytes limits the bytes of tasks in Enqueue calls that wait for the disk.
 	// A call above the limit is refused, unless it is the only one.
 	MaxEnqueueBytes int
+	// Account is the memory that calls share with the tasks of the backend. Default: they are not counted.
+	Account *account.Account
 	// TextPeersFor is the retention of the text-peer inventory.
 	TextPeersFor time.Duration
 	// Directory holds the principals and their rights. Default: callers are not

@@ -16,6 +16,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
 	"reparto/internal/wire/feature"
@@ -28,8 +29,13 @@ func (s *Tasks) StreamOutput(ctx context.Context, req *pb.ReadOutputRequest, sen
 	if err != nil {
 		return err
 	}
+	held, err := s.takeMemory(ctx, account.Readers, streamBytes)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	return s.stream(ctx, func(ctx context.Context) error {
-		o := &outputStream{s: s, id: req.GetTaskId(), send: send, changed: taskChanged{ready: make(chan struct{}, 1)}}
+		o := &outputStream{s: s, id: req.GetTaskId(), send: send, held: &held, changed: taskChanged{ready: make(chan struct{}, 1)}}
 		if req.GetFollow() {
 			defer s.backend.Follow(&o.changed, dispatch.Followed{IDs: []string{o.id}})()
 		}
@@ -117,6 +123,8 @@ type outputStream struct {
 	s         *Tasks
 	id, owner string
 	reader    output.Cursor
+	held      *account.Holding
+	queued    int // bytes of the last batch, which the transport may still have
 	changed   taskChanged
 	send      func(*pb.ReadOutputResponse) error
 	sent      time.Time   // when the last response was sent
@@ -151,6 +159,7 @@ func (o *outputStream) run(ctx context.Context, r *task.Record, follow bool) err
 // sendReady sends all items that are there now.
 func (o *outputStream) sendReady(ctx context.Context) error {
 	for {
+		from := o.reader.Position()
 		b, ok, err := o.reader.Next(ctx)
 		if err != nil {
 			if _, store := errors.AsType[*dispatch.StoreError](err); !store && ctx.Err() == nil {
@@ -159,12 +168,41 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 			return failed(ctx, o.s.log.log, err)
 		}
 		if !ok {
-			return nil
+			return o.rest()
+		}
+		// A few lines fit into what the stream has anyway.
+		encoded := output.MemoryBytes(b.Items)
+		need := max(streamBytes-fewBytes+o.queued+o.reader.Buffered()+2*encoded+len(b.Items)*itemBytes, streamBytes)
+		if o.held.Resize(need) != nil {
+			o.reader.Rewind(from)
+			if err := o.rest(); err != nil {
+				return err
+			}
+			if err := pace(ctx, o.held, need); err != nil {
+				return err
+			}
+			continue
 		}
 		if err := o.put(&pb.ReadOutputResponse{Items: itemsToWire(b.Items), Restarted: b.Restarted, Skipped: b.Skipped}); err != nil {
 			return err
 		}
+		o.queued = encoded
 	}
+}
+
+// sendWindow is how many bytes gRPC queues for a stream before a send blocks.
+const sendWindow = 64 << 10
+
+// rest gives back the memory for responses. A large one may still be queued for the client; an empty one
+// can only be sent once that has gone.
+func (o *outputStream) rest() error {
+	if o.queued > sendWindow {
+		if err := o.put(&pb.ReadOutputResponse{}); err != nil {
+			return err
+		}
+	}
+	o.queued = 0
+	return o.held.Resize(streamBytes)
 }
 
 // wait blocks until there may be further items. It returns the task if that has changed.
@@ -198,6 +236,9 @@ func (o *outputStream) wait(ctx context.Context) (*task.Record, error) {
 
 func (o *outputStream) sendOutcome(ctx context.Context, r *task.Record) error {
 	t, err := o.s.withResult(ctx, r)
+	if err == nil {
+		err = pace(ctx, o.held, streamBytes+resultBytes(t))
+	}
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -34,6 +35,11 @@ func (s *Tasks) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.RunTas
 	}
 	s.log.received(ctx, &t)
 	size := t.Bytes()
+	held, err := s.takeMemory(ctx, account.Calls, callBytes+size)
+	if err != nil {
+		return nil, err
+	}
+	defer held.Release()
 	if err := s.enqueues.hold(size, s.opt.MaxEnqueueBytes); err != nil {
 		return nil, err
 	}

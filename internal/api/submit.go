@@ -10,6 +10,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -88,6 +89,11 @@ func (s *Tasks) submitAndWait(ctx context.Context, c *call, linger time.Duration
 		return Refuse(err)
 	}
 	defer caller.Release(1, len(t.Payload))
+	held, err := s.takeMemory(ctx, account.Calls, callBytes)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	s.log.received(ctx, t)
 	s.backend.Submit(c, c.batch[:])
 	if s.mayRepeat(t, c.batch[0].Err) {

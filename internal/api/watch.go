@@ -12,6 +12,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 )
 
@@ -35,7 +36,14 @@ func (s *Tasks) Watch(ctx context.Context, req *pb.WatchTasksRequest, send func(
 	if err := checkWatch(req); err != nil {
 		return err
 	}
+	held, err := s.takeMemory(ctx, account.Readers, streamBytes+len(req.GetTaskIds())*watchedBytes)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	w := &watch{s: s, who: admission.From(ctx), send: send, changes: changes{ready: make(chan struct{}, 1)}, silence: s.silence()}
+	w.changes.held = s.opt.Account.Open(account.Readers, w.who.Owner())
+	defer w.changes.close()
 	return s.stream(ctx, func(ctx context.Context) error { return w.run(ctx, req) })
 }
 
@@ -296,6 +304,9 @@ func (w *watch) put(t *pb.Task) error {
 			withhold(w.who, t)
 		}
 	}
+	held := w.s.opt.Account.Open(account.Readers, w.who.Owner())
+	defer held.Release()
+	held.Overdraw(resultBytes(t))
 	w.sent = time.Now()
 	return w.send(&pb.WatchTasksResponse{Seq: w.seq, Task: t})
 }

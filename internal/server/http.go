@@ -71,6 +71,7 @@ func (s *Server) serveHTTP(failed chan<- error) (end func()) {
 	}
 	s.o.Log.Info("listening for HTTP", "address", s.web.Addr().String())
 	l := admission.LimitAddresses(s.web, s.o.API.AddressLimits.Connections, s.o.Log)
+	l = admission.CountConnections(l, s.dispatch.Account(), s.o.Log)
 	if s.o.HTTP.TLS {
 		l = tls.NewListener(l, s.o.TLS.HTTPConfig())
 	}

@@ -16,11 +16,13 @@ import (
 	"time"
 
 	"reparto/internal/api"
+	"reparto/internal/api/admission"
 	"reparto/internal/api/auth"
 	"reparto/internal/border/grpcport"
 	"reparto/internal/border/httpport"
 	"reparto/internal/border/textport"
 	"reparto/internal/border/textport/inprocess"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/host/listen"
@@ -55,6 +57,8 @@ type Options struct {
 	Dispatch dispatch.Options
 	API      api.Options
 	RPC      grpcport.Options
+	// Heap is the memory of the process, if the balancer is all that runs in it. Default: it is not watched.
+	Heap *account.Heap
 	// Legacy configures the text protocol, which is off if no address is set. Fields that
 	// the other options determine, such as Log, are overwritten.
 	Legacy textport.Options
@@ -258,11 +262,16 @@ func (s *Server) open(ctx context.Context) (err error) {
 	if s.o.API.Node = s.o.Cluster.Node; s.o.API.Node == "" && strings.HasPrefix(s.o.Store, "file:") {
 		s.o.API.Node, _ = os.Hostname() // without a name, workers know the balancer by its store
 	}
+	s.o.API.Account = s.dispatch.Account()
 	s.services = api.New(backend, s.o.API)
 	s.rpc = grpcport.NewServer(s.services, s.o.RPC)
 	s.openBorder()
+	if s.legacy != nil {
+		s.legacy.WrapListeners(func(l net.Listener) net.Listener { return admission.CountConnections(l, s.dispatch.Account(), s.o.Log) })
+	}
 	if s.metrics != nil {
 		s.metrics.Watch(s.dispatch, s.services)
+		s.metrics.WatchMemory(s.dispatch.Account())
 		s.metrics.WatchOutput(s.dispatch.Outputs().Stats)
 	}
 	s.border.Store(s.rpc)
@@ -323,6 +332,9 @@ func (s *Server) Inspect() (dispatch.Counts, error) {
 	return s.dispatch.Info().Counts, s.dispatch.Check()
 }
 
+// Memory returns what counts against the memory account.
+func (s *Server) Memory() account.Usage { return s.dispatch.Account().Usage() }
+
 // Legacy returns the text adapter; nil if it is off.
 func (s *Server) Legacy() *textport.Adapter { return s.legacy }
 
@@ -349,6 +361,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 		serving.Go(func() { s.services.Run(outlive) })
 	}
 	serving.Go(func() { s.watchFunctions(outlive) })
+	if s.o.Heap != nil {
+		serving.Go(func() { s.dispatch.Account().Audit(outlive, *s.o.Heap) })
+	}
 	if s.cluster != nil {
 		serving.Go(func() {
 			if err := s.cluster.Run(outlive); err != nil {

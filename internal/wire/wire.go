@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto" // registers the library's codec
 	"google.golang.org/grpc/mem"
+	protobuf "google.golang.org/protobuf/proto"
 
 	pb "reparto/gen/reparto/v1"
 )
@@ -48,7 +49,7 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	w := writer{share: c.Share}
 	size := w.hintOf(v)
 	if w.useLibrary {
-		return library.Marshal(v)
+		return marshalByLibrary(v)
 	}
 	if c.Share && size > minShared {
 		size -= sharedOf(v)
@@ -56,7 +57,7 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	if mem.IsBelowBufferPoolingThreshold(size) {
 		w.b = make([]byte, 0, size)
 		if w.write(v); w.useLibrary {
-			return library.Marshal(v)
+			return marshalByLibrary(v)
 		}
 		return w.buffers(mem.SliceBuffer(w.b)), nil
 	}
@@ -64,7 +65,7 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 	w.b = (*buf)[:0]
 	if w.write(v); w.useLibrary {
 		frames.Put(buf)
-		return library.Marshal(v)
+		return marshalByLibrary(v)
 	}
 	*buf = w.b // it may have grown; the pool accepts that
 	return w.buffers(mem.NewBuffer(buf, &frames)), nil
@@ -105,4 +106,16 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return nil
 	}
 	return library.Unmarshal(data, v)
+}
+
+// largestSmallBuffer is the size above which gRPC's own pool has only buffers of 1 MiB.
+const largestSmallBuffer = 32 << 10
+
+// marshalByLibrary gives a large message a buffer of its own size, since a slow client may keep it for long.
+func marshalByLibrary(v any) (mem.BufferSlice, error) {
+	if m, ok := v.(protobuf.Message); ok && protobuf.Size(m) > largestSmallBuffer {
+		b, err := protobuf.MarshalOptions{UseCachedSize: true}.Marshal(m)
+		return mem.BufferSlice{mem.SliceBuffer(b)}, err
+	}
+	return library.Marshal(v)
 }

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -69,4 +70,15 @@ type countedConn struct {
 func (c *countedConn) Close() error {
 	c.once.Do(c.done)
 	return c.Conn.Close()
+}
+
+// Uncounted returns the connection that c wraps, from which the caller may read directly.
+func (c *countedConn) Uncounted() net.Conn { return c.Conn }
+
+// CloseWrite closes the sending side, if the connection has one of its own.
+func (c *countedConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
 }

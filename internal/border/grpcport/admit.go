@@ -40,6 +40,11 @@ func (s *Server) admitStream(service any, stream grpc.ServerStream, info *grpc.S
 		return s.services.Refusals.Call(ctx, err)
 	}
 	defer caller.Leave()
+	held, err := s.services.HoldStream(ctx, info.FullMethod)
+	if err != nil {
+		return s.services.Refusals.Call(ctx, err)
+	}
+	defer held.Release()
 	stream = &admittedStream{ServerStream: stream, ctx: ctx}
 	if caller.Ended() == nil {
 		return s.services.Refusals.Call(ctx, handler(service, stream))

@@ -79,14 +79,14 @@ func NewServer(services *api.Services, o Options) *Server {
 	s := &Server{services: services, backend: b, health: health.NewServer(), opt: o}
 	s.events.draining, s.events.log = make(chan struct{}), o.Log
 	if o.IntakeLimit > 0 {
-		s.intake = intake.Open(intake.Options{Limit: o.IntakeLimit, Window: o.Window, Log: o.Log})
+		s.intake = intake.Open(intake.Options{Limit: o.IntakeLimit, Window: o.Window, Held: shared.Account.Counted, Log: o.Log})
 		if o.Credentials != nil {
 			o.Credentials = s.intake.Credentials(o.Credentials)
 		}
 	}
 	s.streams = watchStreams(func() { s.grpc = grpc.NewServer(s.options(o)...) })
 	info, register := b.Info(), registrar{s.grpc}
-	pb.RegisterTaskServiceServer(register, &taskService{Tasks: services.Tasks, backend: b, limits: l, maxMessage: shared.MaxMessage, opt: o, events: &s.events, serverID: info.ID})
+	pb.RegisterTaskServiceServer(register, &taskService{Tasks: services.Tasks, backend: b, limits: l, account: shared.Account, maxMessage: shared.MaxMessage, opt: o, events: &s.events, serverID: info.ID})
 	ack := &pb.Ack{
 		HeartbeatIntervalMs: l.Heartbeat.Milliseconds(), ServerId: info.ID,
 		ReconnectWindowMs: l.ReconnectWindow.Milliseconds(), ClaimWindowMs: l.ClaimWindow.Milliseconds(),
@@ -196,6 +196,7 @@ func (s *Server) options(o Options) []grpc.ServerOption {
 // several listeners, each in its own goroutine.
 func (s *Server) Serve(l net.Listener) error {
 	l = admission.LimitAddresses(l, s.services.Options().AddressLimits.Connections, s.opt.Log)
+	l = admission.CountConnections(l, s.services.Options().Account, s.opt.Log)
 	if s.intake != nil && s.opt.Credentials == nil {
 		l = s.intake.Listener(l)
 	}

@@ -11,6 +11,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/wire/table"
 )
@@ -31,6 +32,9 @@ type clientStream struct {
 	flights  table.Of[flight] // by the client's task numbers
 	out      []api.Answer
 	outBytes int
+	// unread is the memory of out, and of the sendBytes that the writer has taken from there.
+	unread    account.Holding
+	sendBytes int
 	// The backend's last error and its refusal: under load many tasks are refused with
 	// the same error, which is then converted only once.
 	refusedFor, refused error
@@ -56,6 +60,7 @@ type taskService struct {
 	*api.Tasks
 	backend    api.Submitter
 	maxMessage int
+	account    *account.Account // may be nil
 	limits     dispatch.Limits
 	opt        Options
 	events     *lifecycle
@@ -67,6 +72,7 @@ func (s *taskService) SubmitStream(stream pb.TaskService_SubmitStreamServer) err
 		s: s, stream: stream, caller: admission.From(stream.Context()),
 		ready: make(chan struct{}, 1), room: make(chan struct{}, 1), slow: make(chan struct{}, 1), sent: time.Now(),
 	}
+	c.unread = s.account.Open(account.Responses, c.caller.Owner())
 	read, wrote := make(chan error, 1), make(chan error, 1)
 	s.events.run(stream.Context(), read, c.read)
 	s.events.run(stream.Context(), wrote, c.write)
@@ -140,6 +146,7 @@ func (c *clientStream) keepAlive(silence time.Duration) {
 func (c *clientStream) abandonAll() {
 	c.mu.Lock()
 	c.ended = true
+	c.unread.Release()
 	bytes := 0
 	left := make(leaving, 1)
 	left[0] = make([]dispatch.Ticket, 0, c.flights.Len())
@@ -389,7 +396,21 @@ func (c *clientStream) Done(finished []dispatch.Finished) {
 func (c *clientStream) put(a api.Answer) {
 	c.out = append(c.out, a)
 	c.outBytes += a.Size()
-	if c.outBytes > c.s.opt.MaxOutbox {
+	if c.countUnread() || c.outBytes > c.s.opt.MaxOutbox {
 		signal(c.slow)
 	}
+}
+
+// unreadStep is the unit in which unread outcomes are counted, so that small ones cost no booking.
+const unreadStep = 64 << 10
+
+// countUnread updates c.unread. It reports whether the client must give that memory up, since there is no
+// more, and it has read nothing for a second. The caller holds c.mu.
+func (c *clientStream) countUnread() (tooSlow bool) {
+	if c.ended {
+		return false
+	}
+	bytes := (c.outBytes + c.sendBytes) / unreadStep * unreadStep
+	c.unread.Overdraw(bytes)
+	return bytes > dispatch.MaxFrameBytes && c.s.account.Full() && !c.sending.IsZero() && time.Since(c.sending) >= time.Second
 }

@@ -49,11 +49,12 @@ func (c *clientStream) write() error {
 func (c *clientStream) take(empty []api.Answer) ([]api.Answer, bool, error) {
 	for {
 		c.mu.Lock()
-		c.sending = time.Time{}
+		c.sending, c.sendBytes = time.Time{}, 0
+		c.countUnread()
 		out, over := c.out, c.flights.Len() == 0
 		switch {
 		case len(out) > 0 || c.beat && !over || c.pinged:
-			c.out, c.outBytes = empty[:0], 0
+			c.out, c.outBytes, c.sendBytes = empty[:0], 0, c.outBytes
 			c.beat, c.pinged = false, false
 			c.sending = time.Now()
 			c.sent = c.sending

@@ -27,6 +27,7 @@ type Adoption struct {
 	// A round has a choice for the reserve, and the IDs that RecallLeftOut has added meanwhile.
 	choice   *selection
 	recalled map[string]struct{}
+	counts   leftOutCounts // what a round has left out
 	// Cooling counts the added tasks that leave memory with their next write. The caller resets it.
 	Cooling int
 }
@@ -102,6 +103,9 @@ func (a *Adoption) Add(now time.Time, page []task.Record) (added, left int) {
 			continue
 		}
 		e := s.tasks.get(s.Restore(now, r, a.claimUntil))
+		if a.choice != nil {
+			s.countLeftOut(&s.rotation.counts, r, -1)
+		}
 		a.review(e, r)
 		s.offer(e)
 		if a.Cooling += btoi(e.d.offered); e.state == task.Queued && !e.parked() {
@@ -119,6 +123,8 @@ func (a *Adoption) fits(r *task.Record) bool {
 	s, most := a.s, a.s.opt.MaxWarmTasks
 	if s.cold.enabled && !staysWarm(&r.Task, s.functions[r.Function]) {
 		most += s.sixteenths(1) / 2
+	} else if s.fillsMemory() {
+		most = 0
 	}
 	return s.occupied()-a.Cooling < most || r.State == task.Running // a worker may claim that
 }

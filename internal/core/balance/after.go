@@ -117,6 +117,10 @@ func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {
 			return
 		}
 	}
+	if quota, over := s.copyExceedsQuota(e, end); over {
+		s.finish(now, e, task.Outcome{State: task.Failed, Failure: copyOverQuota(end, e.task.Owner, quota)}, string(reason.NotesTooLarge))
+		return
+	}
 	if w.resolved == nil {
 		w.resolved = map[int]struct{}{}
 	}
@@ -132,15 +136,46 @@ func (s *State) Resolve(now time.Time, ref Ref, index int, end *task.Ending) {
 
 // closeDependency gives e its new After, with one open dependency less.
 func (s *State) closeDependency(e *entry, a task.After) {
-	payload := int(e.size) - e.task.InputBytes()
 	a.Open--
+	s.setAfter(e, a)
+	s.waits.open--
+	s.changes.touch(e)
+}
+
+// setAfter replaces the After of a task that is in no queue, and updates its size and its owner's bytes.
+func (s *State) setAfter(e *entry, a task.After) {
+	old, payload := e.task.After(), int(e.size)-e.task.InputBytes()
+	more := (a.Open-old.Open)*task.DependencyBytes + s.copiedBytes(&a) - s.copiedBytes(old)
 	e.task.SetAfter(a)
 	e.size = int32(min(payload+e.task.InputBytes(), maxSize))
-	s.waits.open--
-	if e.bytes -= task.DependencyBytes; e.ownerUsage != nil {
-		e.ownerUsage.bytes -= task.DependencyBytes
+	if e.bytes += more; e.ownerUsage != nil {
+		e.ownerUsage.bytes += more
 	}
-	s.changes.touch(e)
+}
+
+// copiedBytes returns the size of the results that were copied for a task. a may be nil.
+func (s *State) copiedBytes(a *task.After) int {
+	if a == nil || a.OmitResults || a.Bytes > s.opt.MaxInputBytes { // such a result is in the blob store
+		return 0
+	}
+	return a.Bytes
+}
+
+// copyExceedsQuota reports whether the owner of e has no room for the copy of an outcome. A small one
+// takes the place of the open dependency.
+func (s *State) copyExceedsQuota(e *entry, end *task.Ending) (quota int, exceeds bool) {
+	more := end.Bytes - task.DependencyBytes
+	if e.ownerUsage == nil || len(end.Note) <= task.DependencyBytes || end.Cause != nil {
+		return 0, false
+	}
+	l := s.owners.limitsOf(e.task.Owner)
+	return l.Bytes, l.Bytes > 0 && !l.Soft && s.usageOf(e.task.Owner).bytes+more > l.Bytes
+}
+
+func copyOverQuota(end *task.Ending, owner string, quota int) *task.Failure {
+	return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
+		"its copy of the result of %s has %d bytes, and the tasks of principal %s may have %d in all: retry it when others have finished, set omit_results, or raise queued_bytes or --principal-bytes",
+		end.TaskID, end.Bytes, owner, quota)}
 }
 
 // endWait queues a task whose dependencies have ended, or schedules it for its RunAt.

@@ -35,7 +35,7 @@ func (s *State) AwaitAgain(ref Ref, outdated []OutdatedInput) {
 	if e == nil || e.state != task.Scheduled || e.waitsForTasks() {
 		return
 	}
-	w, a, payload := &wait{}, *e.task.After(), int(e.size)-e.task.InputBytes()
+	w, a := &wait{}, *e.task.After()
 	if old := s.waits.byEntry[e]; old != nil {
 		w = old
 	}
@@ -43,11 +43,7 @@ func (s *State) AwaitAgain(ref Ref, outdated []OutdatedInput) {
 		w.notes, a.Bytes = append(w.notes, task.OpenNote(in.Index, in.TaskID)), max(a.Bytes-in.Bytes, 0)
 	}
 	a.Open = len(outdated)
-	e.task.SetAfter(a)
-	e.size = int32(min(payload+e.task.InputBytes(), maxSize))
-	if e.bytes += a.Open * task.DependencyBytes; e.ownerUsage != nil {
-		e.ownerUsage.bytes += a.Open * task.DependencyBytes
-	}
+	s.setAfter(e, a)
 	s.addWait(e, w)
 	s.schedule(e, e.task.Deadline)
 	s.changes.touch(e)

@@ -56,9 +56,13 @@ func (s *State) AddCallback(now time.Time, stored *task.Record) bool {
 	return true
 }
 
-// MayRevive returns a *QueueFullError if a finished task has a callback and there is no space for
-// another task. Otherwise, retrying and cancelling it in turn would add callbacks without limit.
+// MayRevive returns a *QueueFullError if there is no memory for a finished task, or if it has a callback
+// and there is no space for another task. Otherwise, retrying and cancelling it in turn would add
+// callbacks without limit.
 func (s *State) MayRevive(r *task.Record) error {
+	if err := s.admitMemory(&r.Task, s.functions[r.Function]); err != nil {
+		return err
+	}
 	switch {
 	case r.OnFinish() == nil:
 		return nil

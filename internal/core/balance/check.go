@@ -71,7 +71,7 @@ func (s *State) Check() error {
 			c.Scheduled, waiting[sh.fn] = c.Scheduled+sh.tasks, waiting[sh.fn]+sh.tasks
 		}
 	}
-	if err := s.checkCold(); err != nil {
+	if err := cmp.Or(s.checkCold(), s.checkMemory()); err != nil {
 		return err
 	}
 	if durables != s.counts.durables || unsettled != s.counts.unsettled || resident != s.counts.resident {
@@ -95,6 +95,7 @@ func (s *State) Check() error {
 	for _, ses := range s.sessions.byWorker {
 		c.Sessions += btoi(!ses.remote())
 	}
+	c.Queued, c.Scheduled = c.Queued+s.rotation.counts.all.queued, c.Scheduled+s.rotation.counts.all.scheduled
 	if got := s.Counts(); got != c {
 		return fmt.Errorf("counts are %+v, the tables hold %+v", got, c)
 	}

@@ -26,9 +26,14 @@ func (s *State) window() int { return max(min(s.opt.Window, s.opt.MaxWarmTasks/4
 // sixteenths returns a part of MaxWarmTasks.
 func (s *State) sixteenths(n int) int { return int(float64(s.opt.MaxWarmTasks) * float64(n) / 16) }
 
-// pressure returns the memory of the waiting durable tasks, in tasks.
+// pressure returns the memory of the waiting durable tasks, in tasks. If memory is short, it is as large a
+// part of MaxWarmTasks, whatever has taken it.
 func (s *State) pressure() int {
-	return s.counts.waitingDurables() - s.cold.tasks + shelfWeight*s.cold.shelves
+	tasks := s.counts.waitingDurables() - s.cold.tasks + shelfWeight*s.cold.shelves
+	if s.memoryShort() {
+		return max(tasks, s.sixteenths(min(s.memoryUsed(), 16)))
+	}
+	return tasks
 }
 
 // longestWarm returns how long a queue may be before its end becomes cold.

@@ -39,6 +39,9 @@ type durable struct {
 	// cold is its index entry in the last write. wasCold says that the store may have one.
 	wasCold bool
 	cold    *task.Cold
+
+	charge   charge
+	abridged int32 // bytes of its attempts that are only in the store
 }
 
 // attemptRange is the attempts from a number on; none if that is 0.
@@ -71,6 +74,8 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
 		c.Callback, c.Notes = s.callbackOf(r), s.waits.take(e)
+		c.Abridged = int(e.d.abridged)
+		s.tasks.recharge(e)
 		changes = append(changes, c)
 	}
 	s.markCold(changes[len(changes)-len(s.changes.writing):])
@@ -116,6 +121,9 @@ func (s *State) Written(now time.Time) {
 		} else if isNew {
 			s.makeAbsent(e)
 			s.supersede(now, e)
+		} else {
+			s.makeAbsent(e) // a retry has brought the payload back
+			s.abridge(e)
 		}
 	}
 	s.evictWritten(now)
@@ -259,13 +267,13 @@ func (e *entry) residentBytes() int {
 	if e.d.absent {
 		return 0
 	}
-	return len(e.task.Payload)
+	return len(e.task.Payload) + metadataBytes(e.task.Metadata)
 }
 
 // makeAbsent drops the payload of a stored task from memory if the payloads there
-// exceed MaxResident.
+// exceed MaxResident, or if memory is short.
 func (s *State) makeAbsent(e *entry) {
-	if s.counts.resident > s.opt.MaxResident && e.state != task.Running && !e.d.absent {
+	if (s.counts.resident > s.opt.MaxResident || s.memoryShort()) && e.state != task.Running && !e.d.absent {
 		s.counts.resident -= e.residentBytes()
 		e.d.absent = true
 		e.task.Payload, e.task.Metadata = nil, nil

@@ -25,6 +25,7 @@ type fairQueue struct {
 	named   int             // keys in all ownerQueue.byKey
 	surplus int             // those of them with keyQueue.surplus
 	maxKeys *int            // Options.MaxKeys, which may change
+	allKeys *int            // taskCounts.keys
 	waiting []*keyQueue     // all that have tasks, ready or not
 }
 
@@ -107,6 +108,7 @@ func (s *fairQueue) findOrAddKey(e *entry) *keyQueue {
 		k.surplus = !s.hasRoomForKey(h.name)
 		h.byKey[k.name] = k
 		s.named, s.surplus = s.named+1, s.surplus+btoi(k.surplus)
+		*s.allKeys++
 	}
 	return k
 }
@@ -146,6 +148,7 @@ func (s *fairQueue) dropIfIdle(k *keyQueue) {
 	if k.name != "" && k.idle() {
 		delete(k.owner.byKey, k.name)
 		s.named, s.surplus = s.named-1, s.surplus-btoi(k.surplus)
+		*s.allKeys--
 	}
 }
 

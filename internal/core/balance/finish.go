@@ -100,8 +100,11 @@ func (s *State) keep(now time.Time, e *entry, o task.Outcome, end time.Time) {
 		until = end
 	}
 	e.completion = &completion{outcome: o, finished: now, keptUntil: until}
+	s.tasks.discharge(e)
 	e.task.Payload, e.task.Metadata, e.fn = nil, nil, nil
-	e.bytes = o.Bytes()
+	if e.bytes = o.Bytes(); e.d != nil {
+		e.bytes += failuresBytes(e.d.attempts)
+	}
 	s.tasks.kept.pushBack(e)
 	for s.tasks.kept.bytes > s.opt.MaxKeptBytes {
 		s.tasks.dropKept(s.tasks.kept.head)

@@ -61,6 +61,11 @@ func (s *State) hasFew(t *task.Task, f *function, headroom int) bool {
 	if u := s.owners.usage[t.Owner]; t.Owner != "" && (u == nil || u.tasks < share) {
 		return true
 	}
+	return s.keyHasFew(t, f, share)
+}
+
+// keyHasFew reports whether the key of a new task has fewer tasks than share, and its owner fewer keys.
+func (s *State) keyHasFew(t *task.Task, f *function, share int) bool {
 	if !f.lined() && (t.Open() > 0 || t.Durable.Delayed) { // its key would not count it
 		return false
 	}

@@ -22,6 +22,9 @@ type Options struct {
 	// MaxBytes is how many bytes all tasks that wait or run may have in total. Default 1
 	// GiB.
 	MaxBytes int
+	// MaxMemory is how many bytes the State and the rest of the balancer may hold; see memory.go.
+	// Default: any number.
+	MaxMemory int
 	// MaxLost is after how many lost workers a submitted task has FAILED, because it is
 	// assumed to be the cause; MaxLostDurable is the same for a durable task. A loss
 	// counts only if the worker could have started the task: see Leaving. Defaults 3 and

@@ -4,7 +4,9 @@ package balance
 // durable or not. 0 means no limit.
 type OwnerLimits struct {
 	Tasks int
-	Bytes int // counted by task.Bytes
+	Bytes int // counted by task.Bytes, and the results that were copied for them
+	// Soft lets such copies exceed Bytes. Otherwise the task fails whose copy does not fit.
+	Soft bool
 }
 
 // LimitOwners sets the limits of the named owners, and the default ones of all others. A
@@ -50,13 +52,19 @@ func (t *ownerTable) limitsOf(owner string) OwnerLimits {
 	return t.defaults
 }
 
+// usageOf counts all tasks of an owner that have no outcome, also those that an Adoption has left out.
+func (s *State) usageOf(owner string) ownerUsage {
+	left := s.rotation.counts.byOwner[owner]
+	has := ownerUsage{owner, left.tasks(), left.bytes}
+	if h := s.owners.usage[owner]; h != nil {
+		has.tasks, has.bytes = has.tasks+h.tasks, has.bytes+h.bytes
+	}
+	return has
+}
+
 // checkOwnerLimits returns an error if the task exceeds a limit of its owner.
 func (s *State) checkOwnerLimits(owner string, bytes int) error {
-	l := s.owners.limitsOf(owner)
-	var has ownerUsage
-	if h := s.owners.usage[owner]; h != nil {
-		has = *h
-	}
+	l, has := s.owners.limitsOf(owner), s.usageOf(owner)
 	switch {
 	case l.Tasks > 0 && has.tasks >= l.Tasks:
 		return s.ownerFull("tasks without an outcome of principal ", owner, l.Tasks)

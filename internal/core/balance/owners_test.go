@@ -29,10 +29,10 @@ func TestOwnerLimits_Exceeded_RefuseTask(t *testing.T) {
 	ses := s.Join(start, Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1})
 	mustSubmit(t, s, start, ownedTask("usual", "1", 0))
 	mustSubmit(t, s, start, ownedTask("usual", "2", 0))
-	wantFull(t, s, ownedTask("usual", "3", 0), "2 tasks without an outcome of principal usual")
+	wantFull(t, s, ownedTask("usual", "3", 0), "2 tasks without an outcome of principal usual (its tasks_in_flight, or --principal-tasks)")
 	mustSubmit(t, s, start, ownedTask("big", "4", 10))
 	mustSubmit(t, s, start, ownedTask("big", "5", 0))
-	wantFull(t, s, ownedTask("big", "6", 0), fmt.Sprint(2*least+10, " bytes in tasks without an outcome of principal big"))
+	wantFull(t, s, ownedTask("big", "6", 0), fmt.Sprint(2*least+10, " bytes in tasks without an outcome of principal big (its queued_bytes, or --principal-bytes)"))
 	for i := range 5 {
 		mustSubmit(t, s, start, ownedTask("free", fmt.Sprint("free", i), 0))
 		mustSubmit(t, s, start, ownedTask("", fmt.Sprint("nobody", i), 0))
@@ -55,7 +55,7 @@ func TestOwnerLimits_DurableTasks_Count(t *testing.T) {
 	old := ownedTask("o", "2", 0)
 	old.Durable = kept.Durable
 	s.Restore(start, &task.Record{Task: *old, Seq: 9, State: task.Queued, Enqueued: start, Due: start}, start)
-	wantFull(t, s, ownedTask("o", "3", 0), "2 tasks without an outcome of principal o")
+	wantFull(t, s, ownedTask("o", "3", 0), "2 tasks without an outcome of principal o (its tasks_in_flight, or --principal-tasks)")
 	ref, _ := s.Find("2")
 	s.Cancel(start, ref, task.CancelClientGone)
 	mustSubmit(t, s, start, ownedTask("o", "3", 0))

@@ -12,7 +12,7 @@ import (
 // its worker to reclaim it. No task is assigned before a worker joins.
 func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref {
 	e, changed := s.tasks.add(), len(s.changes.changed)
-	e.task, e.bytes = r.Task, max(r.Task.Bytes(), s.cold.loadingBytes)
+	e.task, e.bytes = r.Task, max(s.storedBytes(r), s.cold.loadingBytes)
 	e.size = max(sizeOf(&r.Task), int32(min(r.PayloadBytes+r.InputBytes(), maxSize)))
 	if e.task.Priority == 0 {
 		e.task.Priority = task.DefaultPriority
@@ -64,11 +64,22 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 	}
 	e.d.changed = false // it is as stored
 	s.changes.truncate(changed)
+	s.tasks.recharge(e)
+	s.abridge(e)
 	if e.fn.lined() {
 		s.lineUp(now, e)
 	}
 	s.joinRivals(now, e)
 	return e.ref
+}
+
+// storedBytes is task.Bytes for a stored task, with its payload and the results that were copied for it.
+func (s *State) storedBytes(r *task.Record) int {
+	n := r.Bytes() + s.copiedBytes(r.After())
+	if r.Payload == nil && r.Blob == nil {
+		n += r.PayloadBytes
+	}
+	return n
 }
 
 // Restored reports that all records have been restored. It sorts the queues by how long

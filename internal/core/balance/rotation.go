@@ -29,7 +29,8 @@ import (
 
 // rotation is what the State knows of the tasks that were left out.
 type rotation struct {
-	tasks    int                 // an upper bound; 0 only if there are none
+	tasks    int // an upper bound; 0 only if there are none
+	counts   leftOutCounts
 	reserved map[string]struct{} // the IDs of the tasks in the reserve
 	last     unit                // the last one that has had its turn
 	// departures counts the tasks that have left memory, by a hash of their IDs; see Departures.
@@ -134,8 +135,11 @@ func (a *Adoption) leaveOut(now time.Time, r *task.Record) {
 	}
 	if a.Left++; a.choice == nil {
 		s.rotation.tasks++
+		s.function(r.Function)
+		s.countLeftOut(&s.rotation.counts, r, 1)
 		return
 	}
+	s.countLeftOut(&a.counts, r, 1)
 	a.propose(f, r, true)
 }
 
@@ -161,6 +165,7 @@ func (a *Adoption) propose(f *function, r *task.Record, leftOut bool) {
 func (a *Adoption) Rotate(now time.Time) {
 	s := a.s
 	s.deferAssigning()
+	s.replaceLeftOut(a.counts)
 	a.choice.trim()
 	chosen := a.choice.kept
 	a.emptyReserve(now, chosen)
@@ -175,7 +180,9 @@ func (a *Adoption) Rotate(now time.Time) {
 			s.setIncomplete(now, f, false)
 		}
 	}
-	s.rotation.tasks = a.Left
+	if s.rotation.tasks = a.Left; a.Left == 0 {
+		s.replaceLeftOut(leftOutCounts{})
+	}
 	s.assignDeferred(now)
 }
 
@@ -193,7 +200,7 @@ func (a *Adoption) emptyReserve(now time.Time, chosen []candidate) {
 	var lines []*line
 	for _, id := range slices.Sorted(maps.Keys(s.rotation.reserved)) {
 		e := s.tasks.byID[id]
-		if !e.isUnsettled() || s.occupied() < s.opt.MaxWarmTasks {
+		if !e.isUnsettled() || s.occupied() < s.opt.MaxWarmTasks && !s.fillsMemory() {
 			delete(s.rotation.reserved, id)
 			continue
 		}
@@ -211,6 +218,7 @@ func (a *Adoption) emptyReserve(now time.Time, chosen []candidate) {
 			gaps[m.line] = min(gap, e.seq)
 		}
 		a.Left++
+		s.countLeftOut(&s.rotation.counts, s.Record(e.ref), 1)
 		s.unload(now, e)
 	}
 	for _, l := range lines {
@@ -254,6 +262,7 @@ func (s *State) addToReserve(now time.Time, r *task.Record, verified bool) *entr
 		defer func() { f.lines.incomplete = true }()
 	}
 	e := s.tasks.get(s.Restore(now, r, now))
+	s.countLeftOut(&s.rotation.counts, r, -1)
 	if s.rotation.reserved == nil {
 		s.rotation.reserved = map[string]struct{}{}
 	}

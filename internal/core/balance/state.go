@@ -26,7 +26,6 @@ package balance
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"reparto/internal/core/task"
@@ -38,20 +37,6 @@ var (
 	ErrDraining   = errors.New("the balancer is stopping and takes no new tasks")
 	ErrIDConflict = errors.New("the task id is in use for a task with other content")
 )
-
-// QueueFullError reports the limit that a task would exceed. Don't modify it: several
-// refusals may share one value.
-type QueueFullError struct {
-	Limit string // e.g. "tasks waiting for function sum"
-	Max   int
-	// Own reports that the limit is the owner's own: tasks of others may still be
-	// accepted.
-	Own bool
-}
-
-func (e *QueueFullError) Error() string {
-	return fmt.Sprintf("the queue is full: at most %d %s", e.Max, e.Limit)
-}
 
 // Ref identifies an accepted task until its Finish has been taken. Index is small and
 // is reused for later tasks, each with a new Generation.
@@ -80,6 +65,7 @@ type State struct {
 	waits       waitTable
 	adoption    *Adoption // the present one, or nil
 	rotation    rotation
+	outside     Outside
 
 	functions        map[string]*function
 	functionsInOrder ordered[*function] // for listings
@@ -122,6 +108,7 @@ type function struct {
 	running    int
 	waiting    int // SCHEDULED
 	dependents int // those of them that wait for other tasks
+	charged    int // the memory of its durable tasks; see charge
 	paused     bool
 	loading    bool      // see State.SetLoading
 	handoverAt time.Time // when a task may go to a remote session; zero if not in State.handovers
@@ -154,7 +141,7 @@ type Totals struct {
 func (s *State) function(name string) *function {
 	f := s.functions[name]
 	if f == nil {
-		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys}}
+		f = &function{name: name, queue: fairQueue{maxKeys: &s.opt.MaxKeys, allKeys: &s.counts.keys}}
 		s.measure(f)
 		s.functions[name] = f
 		s.functionsInOrder.add(name)
@@ -165,7 +152,7 @@ func (s *State) function(name string) *function {
 // dropIfUnused drops a function that has no sessions, tasks or limits and is not paused,
 // so that names use memory only while they are needed.
 func (s *State) dropIfUnused(f *function) {
-	if f.sessions == 0 && f.tasks+len(f.shelves) == 0 && !f.paused && !f.loading && f.queue.limits == nil && s.functions[f.name] == f {
+	if f.sessions == 0 && f.tasks+len(f.shelves)+s.leftOutOf(f).tasks() == 0 && !f.paused && !f.loading && f.queue.limits == nil && s.functions[f.name] == f {
 		delete(s.functions, f.name)
 		if f.measure != &s.measures.others {
 			f.measure.Totals = f.measure.Totals.plus(f.totals, 1)

@@ -41,6 +41,9 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 	if err := s.checkLimits(now, t, f, bytes, free); err != nil {
 		return Ref{}, err
 	}
+	if err := s.admitMemory(t, f); err != nil {
+		return Ref{}, err
+	}
 	if f == nil {
 		f = s.function(t.Function)
 	}
@@ -115,7 +118,8 @@ func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 func (s *State) acceptDurable(now time.Time, e *entry) {
 	e.d = &durable{}
 	s.counts.durables++
-	s.counts.resident += len(e.task.Payload)
+	s.counts.resident += e.residentBytes()
+	s.tasks.recharge(e)
 	if e.fn.lined() {
 		s.joinLine(now, e)
 	}
@@ -206,17 +210,6 @@ func (s *State) checkLimits(now time.Time, t *task.Task, f *function, bytes int,
 		return s.queueFull("bytes, the last for keys with few, waiting for function ", name, size)
 	}
 	return nil
-}
-
-// queueFull returns the error for a refused task. It returns the previous error again
-// if that says the same, so that a client that is refused all the time costs little.
-func (s *State) queueFull(limit, name string, most int) *QueueFullError {
-	e := s.lastFull
-	if e == nil || e.Max != most || len(e.Limit) != len(limit)+len(name) || e.Limit[:len(limit)] != limit || e.Limit[len(limit):] != name {
-		e = &QueueFullError{Limit: limit + name, Max: most}
-		s.lastFull = e
-	}
-	return e
 }
 
 // Waiter returns a pointer through which the caller sets a task's waiter, or nil if the

@@ -16,6 +16,7 @@ type taskTable struct {
 	foreign    map[uint64]*entry // tasks of other balancers that lost their worker's session, by token
 	timers     timers
 	kept       queue  // finished entries that a client may repeat, oldest first
+	charged    Memory // the sum of the durable tasks' charges
 	lastSeq    uint64 // the highest entry.seq so far
 	generation uint32 // the last one given to a task or an assignment
 }
@@ -73,6 +74,7 @@ const maxPooledEntries = 4096
 
 // free removes a finished entry from the tables.
 func (t *taskTable) free(e *entry) {
+	t.discharge(e)
 	if e.indexed {
 		delete(t.byID, e.task.ID)
 	}
@@ -168,7 +170,9 @@ type taskCounts struct {
 	durables        int // durable tasks that have no outcome on disk
 	unsettled       int // those of them that have an outcome
 	runningDurables int
-	resident        int // bytes of durable payloads in memory
+	resident        int // bytes of durable payloads and metadata in memory
+
+	keys int // in use, of all functions
 }
 
 func (c *taskCounts) addQueued(e *entry, sign int) {

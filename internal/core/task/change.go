@@ -23,6 +23,9 @@ type Change struct {
 	// Resumed means that an attempt from FromAttempt on was stored as ended, and now runs
 	// again, has ended differently or has lost its stack. The store must discard the stored end.
 	Resumed bool
+	// Abridged is how many bytes of the stored attempts Record lacks. The dispatcher adds them with
+	// CompleteAttempts, so stores ignore it.
+	Abridged int
 	// Callback is a QUEUED task, with its payload and metadata, that is stored if and only if the
 	// outcome in Record is, even after an error or a crash. It replaces a task of its ID, so the
 	// change can be repeated, and it needs no room for new tasks. In a Write, no other change of

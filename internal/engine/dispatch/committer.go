@@ -38,7 +38,7 @@ type committer struct {
 
 func newCommitter(o *Options) committer {
 	ctx, cancel := context.WithCancel(context.Background()) // writes last as long as the Dispatcher
-	return committer{store: o.Store, limit: o.StoreLimit, ctx: ctx, cancel: cancel, dirty: make(chan struct{}, 1), stop: make(chan struct{})}
+	return committer{store: completingStore{o.Store, o.MaxReads, o.Log}, limit: o.StoreLimit, ctx: ctx, cancel: cancel, dirty: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
 // join returns the group of the next write, and wakes the goroutine if the group is new.
@@ -102,7 +102,7 @@ func (c *committer) write(changes []task.Change) (verdicts []task.Verdict, err e
 			if r := changes[to].Record; r != nil {
 				bytes += len(r.Payload) + len(r.Outcome.Result)
 			}
-			bytes += task.NoteBytes(changes[to].Notes)
+			bytes += task.NoteBytes(changes[to].Notes) + completionBytes(&changes[to])
 			if r := changes[to].Callback; r != nil {
 				bytes += len(r.Payload)
 			}

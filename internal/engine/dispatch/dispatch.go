@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"reparto/internal/core/balance"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/output"
 	"reparto/internal/engine/stall"
 	"reparto/internal/engine/waits"
@@ -54,7 +55,8 @@ type Dispatcher struct {
 	cold     *coldReader    // has its own lock
 	waits    *waits.Tracker // has its own lock
 
-	stalls  stall.Board // has its own lock
+	stalls  stall.Board     // has its own lock
+	account account.Account // has its own lock
 	notices notices
 	// graceFrom is when the stored tasks were loaded. It does not change afterwards.
 	graceFrom time.Time
@@ -115,6 +117,7 @@ func Open(o Options) (*Dispatcher, error) {
 	d.homes = newHomeTable(d.shared(), func(function string, loading bool) { d.state.SetLoading(d.now(), function, loading) })
 	d.forwarder = newForwarder(d.LateResults)
 	d.promoter = newPromoter(d.reader.ctx, d, &d.mu, &d.opt)
+	d.account.SetLimit(o.Balance.MaxMemory)
 	d.replaceLimits(&d.limits.file, o.FileLimits)
 	if err := d.load(); err != nil {
 		d.reader.cancel()
@@ -180,6 +183,7 @@ func (d *Dispatcher) settle() {
 		g.effects = append(g.effects, *e)
 	}
 	d.delivery.flush()
+	d.reconcile()
 	if d.state.WantsCold() {
 		d.cold.wake()
 	}
@@ -230,6 +234,7 @@ func (d *Dispatcher) tick() time.Time {
 	if standstill := d.clock.ran(now, d.opt.Heartbeat/2); standstill > 0 { // the clock never sleeps that long
 		d.log.Warn("the balancer stood still; that time does not count as silence of its workers", "for", standstill)
 	}
+	d.account.Set(account.Output, d.Outputs().Stats().Bytes)
 	d.state.Tick(now)
 	d.settle()
 	d.expireJoined(now) // after the tasks' own deadlines

@@ -176,6 +176,7 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.checkWallClock() // so that scheduled times are compared with the current wall clock
+	d.reconcile()
 	storeErr := d.storeProblem()
 	var broken brokenLines
 	for i := range batch {

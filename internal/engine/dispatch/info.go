@@ -23,6 +23,7 @@ type WorkerInfo struct {
 // Info describes the balancer at one moment.
 type Info struct {
 	balance.Counts
+	Cold     int // the tasks that are only in the store
 	ID       string
 	Uptime   time.Duration
 	Draining bool
@@ -39,7 +40,7 @@ type Info struct {
 func (d *Dispatcher) Info() Info {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return Info{Counts: d.state.Counts(), ID: d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: d.health.notAccepting(), Stalls: d.stalls.List()}
+	return Info{Counts: d.state.Counts(), Cold: d.state.Cold() + d.state.LeftOut(), ID: d.id, Uptime: d.now().Sub(d.clock.started.Round(0)), Draining: d.phase.draining, Store: d.opt.StoreName, Durable: d.opt.Store != nil, StoreError: d.health.notAccepting(), Stalls: d.stalls.List()}
 }
 
 // Stalls returns the board on which all parts of the balancer report that they can't make progress.

@@ -49,6 +49,7 @@ func (d *Dispatcher) SetLimits(o Options) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.state.SetLimits(o.Balance)
+	d.account.SetLimit(o.Balance.MaxMemory)
 	d.opt.Balance = d.state.Options()
 	return nil
 }

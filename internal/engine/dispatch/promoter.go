@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/wire/loop"
 )
 
@@ -86,9 +87,13 @@ var (
 	errLeftAlone = errors.New("the client has left, and the task goes on")
 )
 
+// promotedBytes is the memory of the goroutine that follows a promoted task.
+const promotedBytes = 8 << 10
+
 // submit accepts a submitted task, or sets its Err. The caller holds p.mu.
-func (p *promoter) submit(w Waiter, b *Submission) {
+func (p *promoter) submit(w Waiter, b *Submission, memory *account.Account) {
 	limits, size := &p.opt.Balance, b.Task.Bytes()
+	held := memory.Open(account.Calls, b.Task.Owner)
 	switch {
 	case p.serving.Err() != nil:
 		b.Err = ErrDraining
@@ -96,6 +101,8 @@ func (p *promoter) submit(w Waiter, b *Submission) {
 		b.Err = &QueueFullError{Limit: "submitted tasks that wait for their homes", Max: limits.MaxQueuedTasks}
 	case p.bytes+size > limits.MaxBytes:
 		b.Err = &QueueFullError{Limit: "bytes in submitted tasks that wait for their homes", Max: limits.MaxBytes}
+	default:
+		b.Err = held.Resize(size + promotedBytes)
 	}
 	if b.Err != nil {
 		return
@@ -122,6 +129,7 @@ func (p *promoter) submit(w Waiter, b *Submission) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.tasks, p.bytes = p.tasks-1, p.bytes-size
+		held.Release()
 	})
 }
 

@@ -82,12 +82,13 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 	d.ids.assignIDs(batch, started)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.reconcile()
 	now, homes := d.now(), d.Homes()
 	d.promoter.requests++
 	for i := range batch {
 		b := &batch[i]
 		if _, has := homes[b.Task.Function]; has && b.Task.Foreign == 0 {
-			d.promoter.submit(w, b)
+			d.promoter.submit(w, b, &d.account)
 			continue
 		}
 		b.Task.Deadline = d.deadline(b.Task.Deadline)

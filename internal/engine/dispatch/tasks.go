@@ -13,8 +13,9 @@ import (
 func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) {
 	d.mu.Lock()
 	var live *task.Record
+	abridged := false
 	if ref, ok := d.state.Find(id); ok {
-		live = d.state.Record(ref)
+		live, abridged = d.state.Record(ref), d.state.Abridged(ref)
 	}
 	storeErr := cmp.Or(d.health.err, d.health.postponed.of(id))
 	d.mu.Unlock()
@@ -30,7 +31,7 @@ func (d *Dispatcher) Task(ctx context.Context, id string) (*task.Record, error) 
 			live.Payload, live.Metadata = r.Payload, r.Metadata
 		}
 	}
-	return live, nil
+	return d.completeRecord(ctx, live, abridged)
 }
 
 // outcomeWaiter waits for one outcome.
@@ -65,12 +66,12 @@ func (d *Dispatcher) WaitTask(ctx context.Context, id string) (*task.Record, err
 	}
 	d.Abandon(w, t)
 	d.mu.Lock()
-	r := d.state.Record(ref)
+	r, abridged := d.state.Record(ref), d.state.Abridged(ref)
 	d.mu.Unlock()
 	if r == nil || r.State.Terminal() {
 		return d.stored(context.WithoutCancel(ctx), id)
 	}
-	return r, nil
+	return d.completeRecord(context.WithoutCancel(ctx), r, abridged)
 }
 
 // ListTasks returns a page of stored tasks; see Store.List. Like Task, it leaves out those whose

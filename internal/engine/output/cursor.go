@@ -12,5 +12,7 @@ type Cursor interface {
 	Ready() <-chan struct{}
 	Saw(r *task.Record)
 	Position() Position
+	Buffered() int
+	Rewind(to Position)
 	Close()
 }

@@ -74,6 +74,17 @@ func (r *Reader) Close() {
 // Ready returns a channel that receives when Next may have more.
 func (r *Reader) Ready() <-chan struct{} { return r.ready }
 
+// Buffered returns the memory of the items that Next has read but not returned, in bytes.
+func (r *Reader) Buffered() int { return MemoryBytes(r.buf) }
+
+// Rewind goes back to an earlier result of Position, and frees the items that were read since.
+func (r *Reader) Rewind(to Position) {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	r.pos, r.scanned, r.buf, r.stale = to, to, nil, true
+	r.left += 2 * maxBatchBytes // at least what the last Batch has used
+}
+
 // Position returns the position after the last Batch.
 func (r *Reader) Position() Position { return r.pos }
 

@@ -86,7 +86,7 @@ type Tracker struct {
 	watcher *watch.Watcher // nil unless the store is shared
 	log     *slog.Logger
 	ready   chan struct{} // wakes Run
-	active  atomic.Bool   // dependencies is not empty
+	awaited atomic.Int64  // len(dependencies)
 
 	mu           sync.Mutex // guards what follows
 	waiters      map[uint64]*waiter
@@ -126,6 +126,9 @@ func New(h Holder, w *watch.Watcher, log *slog.Logger) *Tracker {
 	return &Tracker{holder: h, watcher: w, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
 }
 
+// Awaited returns how many tasks others wait for.
+func (t *Tracker) Awaited() int { return int(t.awaited.Load()) }
+
 // Add begins to look for the outcomes of a task's open dependencies. It ignores a known Key.
 func (t *Tracker) Add(added Task) {
 	t.mu.Lock()
@@ -161,7 +164,7 @@ func (t *Tracker) subscribe(w *waiter, ids []string) {
 		w.left++
 		t.readSoon(d)
 	}
-	t.active.Store(len(t.dependencies) > 0)
+	t.awaited.Store(int64(len(t.dependencies)))
 }
 
 // Remove ends the subscriptions of a task. It ignores an unknown key.
@@ -207,8 +210,10 @@ func (t *Tracker) tidy(d *dependency) {
 	case d.live == 0:
 		d.subscribers = nil
 		d.foreign.Stop()
-		delete(t.dependencies, d.id)
-		t.active.Store(len(t.dependencies) > 0)
+		if delete(t.dependencies, d.id); len(t.dependencies) == 0 {
+			t.dependencies = map[string]*dependency{} // a map never shrinks
+		}
+		t.awaited.Store(int64(len(t.dependencies)))
 	case d.live < len(d.subscribers)/2:
 		d.subscribers = slices.DeleteFunc(d.subscribers, func(s subscriber) bool { return !s.live() })
 	}
@@ -217,7 +222,7 @@ func (t *Tracker) tidy(d *dependency) {
 // Written returns what follows from the changes of a write, which must be on disk. The caller
 // passes that on to the waiting tasks.
 func (t *Tracker) Written(changes []task.Change) (resolved []Resolution) {
-	if !t.active.Load() {
+	if t.Awaited() == 0 {
 		return nil
 	}
 	t.mu.Lock()

@@ -14,3 +14,9 @@ func LimitHeap(bytes int) int {
 	}
 	return int(debug.SetMemoryLimit(-1))
 }
+
+// Live returns the bytes of heap and stacks that were in use at the last collection.
+func Live() int {
+	_, inUse, _ := readGC()
+	return int(inUse)
+}

@@ -10,6 +10,8 @@ type Limits struct {
 	Heap int
 	// Intake is the heap size above which large messages wait before they are received.
 	Intake int
+	// Account limits all that tasks, calls and connections hold together.
+	Account int
 	// Window is how much of a message is received before the server decides about it.
 	Window int
 	// Tasks limits all queued and running tasks, and FunctionTasks the queued tasks of
@@ -55,6 +57,7 @@ func Derive(memory int) Limits {
 	part := func(divisor, least, most int) int { return max(least, min(memory/divisor, most)) }
 	l := Limits{
 		Intake:        memory / 2,
+		Account:       memory / 5 * 2,
 		Window:        part(4096, 64<<10, mib),
 		Tasks:         part(5, 8*mib, gib),
 		FunctionTasks: part(8, 8*mib, 256*mib),

@@ -22,7 +22,7 @@ func TestDerive_LargeMachine_HasLargestLimits(t *testing.T) {
 	unknown := Derive(0)
 	for _, memory := range []int{8 * gib, 1024 * gib} {
 		l := Derive(memory)
-		l.Heap, l.Intake = unknown.Heap, unknown.Intake
+		l.Heap, l.Intake, l.Account = unknown.Heap, unknown.Intake, unknown.Account
 		if l != unknown {
 			t.Errorf("%d GiB: %+v, want %+v", memory/gib, l, unknown)
 		}

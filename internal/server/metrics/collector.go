@@ -46,6 +46,7 @@ var (
 	slots     = describe("slots", "Slots of workers that are not leaving.")
 	freeSlots = describe("free_slots", "Of these, those without a task.")
 	heldBytes = describe("held_bytes", "Bytes of all tasks that wait or run.")
+	coldTasks = describe("cold_tasks", "Unfinished tasks that are only in the store.")
 	draining  = describe("draining", "1 while the balancer is stopping, else 0.")
 	storeUp   = describe("store_up", "1 while the store can be written to, else 0.")
 	stalls    = describe("stalls", "Reasons why the balancer can't make progress.", "kind")
@@ -106,6 +107,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		counter(ended, float64(n), string(reason))
 	}
 	gauge(heldBytes, float64(info.Bytes))
+	gauge(coldTasks, float64(info.Cold))
 	gauge(draining, one(info.Draining))
 	gauge(storeUp, one(info.StoreError == nil))
 	stalled := map[stall.Kind]float64{}

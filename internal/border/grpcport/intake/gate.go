@@ -34,6 +34,10 @@ type Options struct {
 	// Window is the server's flow-control window per stream, in bytes. Messages above
 	// this size are large.
 	Window int
+	// Held returns the bytes that tasks and calls hold. Waiting does not free these, so if the heap has
+	// little else, one message at a time is admitted whatever Limit says. Otherwise overdue messages are
+	// admitted slowly, so that their calls get an answer. Default: only Limit counts.
+	Held func() int
 	// Log receives a warning when messages wait for more than 10 s.
 	Log *slog.Logger
 
@@ -42,6 +46,8 @@ type Options struct {
 }
 
 const (
+	// idleHeap is the heap of a balancer that holds nothing, without the cache of its store.
+	idleHeap = 12 << 20
 	// stalled is how long an admitted message counts at most, so that a client that
 	// announces messages but does not send them cannot block others for longer.
 	stalled = 5 * time.Second
@@ -65,6 +71,7 @@ type Gate struct {
 	waiting []*message // in order of arrival
 	coming  int        // memory that admitted messages will still take, in bytes
 	warned  time.Time
+	lastLet time.Time // when a message was last admitted
 }
 
 // place identifies a message: a stream receives one at a time.
@@ -132,12 +139,18 @@ func (g *Gate) admit(c *conn, stream uint32, n int) bool {
 
 // fits reports whether there is memory for a message. The caller holds g.mu.
 func (g *Gate) fits(m *message) bool {
-	return g.coming+min(2*m.size, g.o.Limit/2)+g.o.heap() <= g.o.Limit
+	heap := g.o.heap()
+	if g.coming+min(2*m.size, g.o.Limit/2)+heap <= g.o.Limit {
+		return true
+	}
+	overdue := time.Since(m.since) >= stalled && time.Since(g.lastLet) >= time.Second
+	return g.coming == 0 && g.o.Held != nil && (heap-g.o.Held() <= g.o.Limit/4+idleHeap || overdue)
 }
 
 // letIn marks a message as admitted and counts its memory. The caller holds g.mu.
 func (g *Gate) letIn(m *message) {
 	m.let, m.since = true, time.Now()
+	g.lastLet = m.since
 	g.coming += 2 * m.size
 }
 

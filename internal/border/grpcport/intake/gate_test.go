@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -200,4 +201,24 @@ func TestGate_AnnouncedAndNotSent_CountsNoLongerAfterAWhile(t *testing.T) {
 	if g.coming != 0 || len(g.known) != 1 {
 		t.Errorf("%d bytes are coming, %d messages known; want 0, and the one that waits", g.coming, len(g.known))
 	}
+}
+
+func TestGate_HeapStaysFull_NoMessageWaitsForever(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		held := 10 * limit
+		g := &Gate{o: Options{Limit: limit, Held: func() int { return held }, heap: func() int { return 10 * limit }}}
+		m := &message{size: large, since: time.Now()}
+		if !g.fits(m) {
+			t.Error("a message waits for memory that tasks hold")
+		}
+		if held = 0; g.fits(m) {
+			t.Error("a message does not wait for memory that may become free")
+		}
+		if time.Sleep(stalled); !g.fits(m) {
+			t.Error("an overdue message still waits")
+		}
+		if g.letIn(&message{size: large}); g.fits(m) {
+			t.Error("two messages are admitted beyond the limit")
+		}
+	})
 }

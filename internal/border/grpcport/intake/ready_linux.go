@@ -13,7 +13,7 @@ import (
 // itself does this only for unwrapped connections; without readyTCP, each idle connection
 // would hold a buffer. Only one goroutine may read.
 type readyTCP struct {
-	*net.TCPConn
+	net.Conn
 	raw syscall.RawConn
 	try func(fd uintptr) bool // created once, so that a read allocates no memory
 
@@ -26,7 +26,7 @@ type readyTCP struct {
 
 // ready returns c with a ReadOnReady method if possible, and c otherwise.
 func ready(c net.Conn) net.Conn {
-	t, ok := c.(*net.TCPConn)
+	t, ok := uncounted(c).(*net.TCPConn)
 	if !ok {
 		return c
 	}
@@ -34,9 +34,17 @@ func ready(c net.Conn) net.Conn {
 	if err != nil {
 		return c
 	}
-	r := &readyTCP{TCPConn: t, raw: raw}
+	r := &readyTCP{Conn: c, raw: raw}
 	r.try = r.read
 	return r
+}
+
+// uncounted returns the connection behind those wrappers that only count it.
+func uncounted(c net.Conn) net.Conn {
+	if counted, ok := c.(interface{ Uncounted() net.Conn }); ok {
+		return uncounted(counted.Uncounted())
+	}
+	return c
 }
 
 // ReadOnReady implements readyReader.

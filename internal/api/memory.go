@@ -1,0 +1,70 @@
+package api
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/admission"
+	"reparto/internal/engine/account"
+)
+
+// What calls take in memory, with their goroutines, in bytes: measured, and rounded up.
+const (
+	callBytes    = 12 << 10
+	streamBytes  = 24 << 10
+	fewBytes     = 6 << 10 // the part of streamBytes for small responses
+	watchedBytes = 512     // each task that a watch names
+	itemBytes    = 192     // an item of output in a response, without its content
+)
+
+// takeMemory takes memory for the call of ctx, or returns its refusal.
+func (s *shared) takeMemory(ctx context.Context, kind account.Kind, bytes int) (account.Holding, error) {
+	held, err := s.opt.Account.Take(kind, admission.From(ctx).Owner(), bytes)
+	return held, Refuse(err)
+}
+
+// HoldStream takes memory for a stream that a border serves itself, or returns its refusal.
+func (s *Services) HoldStream(ctx context.Context, method string) (account.Holding, error) {
+	if method == pb.TaskService_WatchTasks_FullMethodName || method == pb.TaskService_ReadOutput_FullMethodName {
+		return account.Holding{}, nil // they take theirs at every border
+	}
+	return s.takeMemory(ctx, account.Streams, streamBytes)
+}
+
+func memoryFull(full *account.FullError) *refusal {
+	why := reason.StreamLimit
+	if full.Kind == account.Calls {
+		why = reason.QueueFull
+	}
+	return &refusal{
+		code: codes.ResourceExhausted, reason: string(why), message: full.Error(), retryAfter: retryHint,
+		metadata: map[string]string{"limit": strconv.Itoa(full.Limit)},
+	}
+}
+
+// resultBytes returns the memory that a stream needs to send a task, beyond streamBytes. t may be nil.
+func resultBytes(t *pb.Task) int { return max(len(t.GetResult())-fewBytes, 0) }
+
+// A reader waits this long for the memory of its next response, and asks at this interval.
+const paceLimit, paceInterval = 2 * time.Second, 20 * time.Millisecond
+
+// pace resizes the memory of an open stream. Readers that start together take turns that way. If slow
+// ones keep the memory, it returns a refusal.
+func pace(ctx context.Context, held *account.Holding, bytes int) error {
+	for end := time.Now().Add(paceLimit); ; {
+		if err := held.Resize(bytes); err == nil || time.Now().After(end) {
+			return Refuse(err)
+		}
+		select {
+		case <-time.After(paceInterval):
+		case <-ctx.Done():
+			return status.FromContextError(ctx.Err()).Err()
+		}
+	}
+}

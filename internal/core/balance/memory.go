@@ -1,0 +1,210 @@
+package balance
+
+import (
+	"fmt"
+
+	"reparto/internal/core/task"
+)
+
+// The State counts its part of the balancer's memory, and its caller reports the rest with SetOutside.
+// As the sum nears Options.MaxMemory, the State first frees what the store has too: payloads, the
+// history of attempts (abridge.go), and whole tasks (cool.go). Then it refuses new tasks.
+//
+// A feature that keeps memory for a durable task adds it to entry.cost.
+
+// What things take in memory beside their texts, in bytes: measured, and rounded up.
+const (
+	durableBytes  = 720
+	memberBytes   = 112 // a place in a line
+	waitBytes     = 560 // a task's After, with its subscription
+	edgeBytes     = 48  // one of its dependencies; see also Outside.Awaited
+	keyBytes      = 560
+	functionBytes = 2048
+	ownerBytes    = 1024
+	shelfBytes    = 1400
+	attemptBytes  = 112
+	failureBytes  = 112
+	pastBytes     = 160
+	// A map of metadata, and each of its entries.
+	mapBytes, mapEntryBytes = 280, 64
+)
+
+// Memory is what a State holds, in bytes.
+type Memory struct{ Tasks, Keys, Attempts, Dependencies, Outcomes int }
+
+func (m Memory) total() int { return m.Tasks + m.Keys + m.Attempts + m.Dependencies + m.Outcomes }
+
+// Outside is what the rest of the balancer holds.
+type Outside struct {
+	// Bytes count against Options.MaxMemory. Reserved of them don't count against its headroom.
+	Bytes, Reserved int
+	// Awaited is the number of tasks that others wait for.
+	Awaited int
+}
+
+// SetOutside reports what the rest of the balancer holds now.
+func (s *State) SetOutside(o Outside) { s.outside = o }
+
+// Memory returns what the State holds.
+func (s *State) Memory() Memory {
+	m := s.tasks.charged
+	m.Tasks += s.counts.bytes + s.counts.resident
+	m.Keys = s.counts.keys*keyBytes + s.cold.shelves*shelfBytes + len(s.functions)*functionBytes + len(s.owners.usage)*ownerBytes
+	m.Dependencies += s.outside.Awaited * task.DependencyBytes
+	m.Outcomes = s.tasks.kept.bytes
+	return m
+}
+
+// memoryUsed returns how many sixteenths of Options.MaxMemory are in use; 0 without a limit.
+func (s *State) memoryUsed() int {
+	if s.opt.MaxMemory == 0 {
+		return 0
+	}
+	return (s.Memory().total() + s.outside.Bytes) / max(s.opt.MaxMemory/16, 1)
+}
+
+// memoryShort reports whether the State should free what it can.
+func (s *State) memoryShort() bool { return s.memoryUsed() >= 12 }
+
+// fillsMemory reports whether the State alone has reached Options.MaxMemory.
+func (s *State) fillsMemory() bool {
+	return s.opt.MaxMemory > 0 && s.Memory().total() >= s.opt.MaxMemory
+}
+
+// charge is the memory of one durable task, without its payload and metadata.
+type charge struct{ task, attempts, dependencies int32 }
+
+func (c charge) total() int { return int(c.task + c.attempts + c.dependencies) }
+
+// costOf returns the charge of a durable task without attempts. f may be nil.
+func costOf(t *task.Task, f *function) (c charge) {
+	n := durableBytes + len(t.ID) + 2*len(t.Key) + len(t.Durable.Unknown)
+	if f != nil && (f.lined() || f.keepsLatest()) {
+		n += memberBytes
+	}
+	if callback := t.OnFinish(); callback != nil {
+		n += mapBytes + metadataBytes(callback.Metadata)
+	}
+	if a := t.After(); a != nil {
+		c.dependencies = int32(waitBytes + btoi(a.Open > 0)*a.Count*edgeBytes)
+		for _, id := range a.IDs[:min(len(a.IDs), task.ListedDependencies)] {
+			c.dependencies += int32(16 + len(id))
+		}
+	}
+	c.task = int32(n)
+	return c
+}
+
+func (e *entry) cost() charge {
+	c := costOf(&e.task, e.fn)
+	c.attempts = int32(len(e.d.attempts)*attemptBytes + failuresBytes(e.d.attempts) + len(e.past())*pastBytes)
+	return c
+}
+
+func failuresBytes(attempts []task.Attempt) (n int) {
+	for i := range attempts {
+		if f := attempts[i].Failure; f != nil {
+			n += failureBytes + len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType)
+		}
+	}
+	return n
+}
+
+func metadataBytes(m map[string]string) int {
+	if len(m) == 0 {
+		return 0
+	}
+	return mapBytes + len(m)*mapEntryBytes + task.MetadataBytes(m)
+}
+
+// recharge counts a durable task as it is now. That happens when it arrives, and with each write.
+func (t *taskTable) recharge(e *entry) { t.setCharge(e, e.cost()) }
+
+// discharge ends the count of a task, if it has one.
+func (t *taskTable) discharge(e *entry) {
+	if e.d != nil && e.d.charge != (charge{}) {
+		t.setCharge(e, charge{})
+	}
+}
+
+func (t *taskTable) setCharge(e *entry, c charge) {
+	t.charged.add(e.d.charge, -1)
+	t.charged.add(c, 1)
+	e.fn.charged += c.total() - e.d.charge.total()
+	e.d.charge = c
+}
+
+func (m *Memory) add(c charge, sign int) {
+	m.Tasks += sign * int(c.task)
+	m.Attempts += sign * int(c.attempts)
+	m.Dependencies += sign * int(c.dependencies)
+}
+
+// admitMemory returns an error if there is no memory for another task. f may be nil.
+//
+// Tasks that can become cold, and those of a function, an owner or a key that holds little, may exceed
+// the limit by an eighth. Attempts grow without asking, so they don't count against that headroom.
+func (s *State) admitMemory(t *task.Task, f *function) error {
+	most := s.opt.MaxMemory
+	if most == 0 {
+		return nil
+	}
+	m, need, awaited := s.Memory(), 0, t.Open()*task.DependencyBytes
+	if t.Durable == nil {
+		need = t.Bytes()
+	} else { // its payload leaves memory with the write
+		need = costOf(t, f).total() + awaited
+	}
+	// The rest of the memory is for the tasks themselves, which must get there to end a wait.
+	if all := awaited + s.outside.Awaited*task.DependencyBytes; awaited > 0 && all > most/4 && (all > most/4+most/16 || !s.holdsLittle(t, f, need)) {
+		return s.queueFull(limitAwaited, "", most/4/task.DependencyBytes)
+	}
+	used := m.total() + s.outside.Bytes + need
+	if used <= most {
+		return nil
+	}
+	over := used - m.Attempts - s.outside.Reserved - most
+	cools := t.Durable != nil && s.cold.enabled && f != nil && !staysWarm(t, f)
+	if cools && over <= most/16 || over <= most/8 && s.holdsLittle(t, f, need) {
+		return nil
+	}
+	return s.queueFull(limitMemory, "", most)
+}
+
+// holdsLittle reports whether the function, the owner or the key of a task is below its share of the
+// headroom. The last task may exceed the share, so that one of any size gets in.
+func (s *State) holdsLittle(t *task.Task, f *function, need int) bool {
+	share := s.opt.MaxMemory / 32
+	if f == nil || f.charged+f.queue.submittedBytes+f.queue.named*keyBytes < share {
+		return true
+	}
+	if u := s.owners.usage[t.Owner]; t.Owner != "" && (u == nil || u.bytes < share) {
+		return true
+	}
+	return t.Durable != nil && s.keyHasFew(t, f, share/need)
+}
+
+// checkMemory verifies the sums of the charges, and the count of the keys.
+func (s *State) checkMemory() error {
+	var all Memory
+	byFunction, keys := map[*function]int{}, 0
+	for _, e := range s.tasks.entries {
+		if !e.isUnsettled() {
+			continue
+		}
+		if e.d.charge.task == 0 {
+			return fmt.Errorf("the memory of task %s is not counted", e.task.ID)
+		}
+		all.add(e.d.charge, 1)
+		byFunction[e.fn] += e.d.charge.total()
+	}
+	for _, f := range s.functions {
+		if keys += f.queue.named; f.charged != byFunction[f] {
+			return fmt.Errorf("function %s counts %d bytes of memory; its tasks have %d", f.name, f.charged, byFunction[f])
+		}
+	}
+	if all != s.tasks.charged || keys != s.counts.keys {
+		return fmt.Errorf("%+v bytes and %d keys are counted; the tables hold %+v and %d", s.tasks.charged, s.counts.keys, all, keys)
+	}
+	return nil
+}

@@ -50,6 +50,7 @@ type pool struct {
 	finished     list
 	withProgress []*job // jobs with unsent progress
 	output       output.Queue
+	watchers     map[*job][]func() // see whenFinished
 	running      int
 	runners      runners
 	closed       bool
@@ -252,6 +253,10 @@ func (p *pool) finish(j *job) {
 		p.signal()
 	}
 	p.finished.push(j)
+	for _, f := range p.watchers[j] {
+		f()
+	}
+	delete(p.watchers, j)
 }
 
 // signal wakes the writer. It never blocks.

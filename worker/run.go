@@ -64,6 +64,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 		}
 	})
 	r.pool.blobs.Transferer = transfer.New(conn, transfer.Options{Client: o.HTTPClient})
+	defer pools.add(o.ID, r.pool)()
 	ctx, r.stop = context.WithCancel(ctx)
 	defer r.stop()
 	r.pool.stopping = ctx.Done()

@@ -58,7 +58,9 @@ var (
 // anything. If sending fails, the answers return to the pool.
 func (s *session) sendFrame(f *frame) (sent bool, err error) {
 	f.reset()
-	s.pool.take(f, s.limits)
+	if s.stopped.take(f, s.limits); f.empty() {
+		s.pool.take(f, s.limits)
+	}
 	if s.heartbeat.Swap(false) && f.empty() {
 		f.pb.Heartbeat = heartbeat
 	}

@@ -51,6 +51,8 @@ type session struct {
 	handling     atomic.Bool
 	silentBefore bool // the last check found the balancer silent; the next one decides
 
+	workerID       string
+	stopped        stoppedElsewhere
 	stop           func() // drains and ends the Run
 	reconnectAfter time.Duration
 }
@@ -71,7 +73,7 @@ type ending struct {
 // registration must succeed by then.
 func (r *runner) session(ctx, base context.Context, openBy time.Time) ending {
 	s := &session{
-		pool: r.pool, log: r.log,
+		pool: r.pool, log: r.log, workerID: r.opt.ID,
 		ended: make(chan error, 1), closed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(base)
@@ -185,7 +187,7 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 	r.registrations++
 	s.registered = time.Now()
 	err := s.stream.Send(&pb.WorkRequest{Register: &pb.Register{
-		WorkerId: r.opt.ID, RunId: r.runID, Attempt: r.registrations, Functions: r.functions, Slots: int32(slots),
+		WorkerId: r.opt.ID, RunId: r.runID, Attempt: r.registrations, Functions: r.functions, Slots: int32(slots), StopsElsewhere: true,
 		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.Repeatable,
 		MaxPayloadBytes: int64(r.opt.MaxPayload), Text: r.opt.Text, Blobs: !r.opt.Text, Notes: !r.opt.Text, MaxBlobBytes: r.opt.maxBlob(),
 	}})
@@ -336,7 +338,11 @@ func (s *session) handle(f *pb.WorkResponse) error {
 		s.pool.acked(tokens)
 	}
 	for _, c := range f.GetCancelTasks() {
-		s.pool.cancel(c.GetToken(), c.GetReason())
+		if c.GetElsewhere() {
+			s.cancelElsewhere(c)
+		} else {
+			s.pool.cancel(c.GetToken(), c.GetReason())
+		}
 	}
 	if d := f.GetDrain(); d != nil {
 		s.reconnectAfter = redial.Milliseconds(d.GetReconnectAfterMs())

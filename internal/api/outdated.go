@@ -16,6 +16,9 @@ func outdated(ctx context.Context, backend TaskBackend, r *task.Record) (bool, e
 	if l, _ := backend.FunctionLimits(r.Function); l.OnLimit != task.KeepLatest || task.IsCallbackID(r.ID) {
 		return false, nil
 	}
+	if started, err := backend.NewerStarted(ctx, r); started || err != nil {
+		return started, err
+	}
 	q := task.Query{Function: r.Function, Owner: r.Owner, Key: r.Key, EnqueuedFrom: r.Enqueued, Order: task.ByEnqueued, Limit: 16}
 	for {
 		page, next, err := backend.ListTasks(ctx, q)

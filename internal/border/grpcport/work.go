@@ -267,7 +267,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 	}
 	for i, c := range out.Cancel {
 		to := w.cancels[i]
-		to.TaskId, to.Token, to.Reason = c.TaskID, c.Token, c.Reason
+		to.TaskId, to.Token, to.Reason, to.Elsewhere = c.TaskID, c.Token, c.Reason, c.Elsewhere
 	}
 	w.frame.CancelTasks = w.cancels[:len(out.Cancel)]
 	w.frame.AckedTokens = out.Acked // Send encodes it before the send queue reuses it

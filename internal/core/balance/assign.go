@@ -323,8 +323,8 @@ func (s *State) run(e *entry, a *assignment) {
 // cancelAssignment detaches an assignment from its task and asks the worker to stop.
 // The assignment keeps its slot until the worker answers.
 func (s *State) cancelAssignment(now time.Time, a *assignment, reason string) {
-	a.detach()
 	s.sendCancel(now, a, reason)
+	a.detach()
 }
 
 func (s *State) sendCancel(now time.Time, a *assignment, reason string) {
@@ -332,6 +332,7 @@ func (s *State) sendCancel(now time.Time, a *assignment, reason string) {
 		return
 	}
 	a.cancelSent, a.ensureExtra().cancelled = true, now
+	s.orphanAssignment(now, a, reason)
 	id, _ := a.names()
 	s.effects = append(s.effects, Effect{
 		Kind: CancelAssignment, Session: a.session, Token: a.token, Reason: reason, TaskID: id, Durable: a.durable(),
@@ -375,6 +376,9 @@ func (ses *Session) otherSuspect() *assignment {
 }
 
 func (s *State) recycle(a *assignment) {
+	if a.cancelSent {
+		s.orphanStopped(a.session, a.token, a)
+	}
 	s.uncount(a.key)
 	s.assignments.free(a)
 }

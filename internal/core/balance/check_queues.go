@@ -157,8 +157,11 @@ func (s *State) countRunning() (map[*keyQueue]int, error) {
 			}
 		}
 	}
-	for _, w := range s.sessions.disconnected.byWorker {
-		for _, o := range w.orphans {
+	for _, ofWorker := range s.orphans.byWorker {
+		for _, o := range ofWorker {
+			if o.held != nil && o.held.token != o.Token || o.asked != nil && o.asked.index < 0 {
+				return nil, fmt.Errorf("an orphan of task %s waits for an answer that can't come", o.TaskID)
+			}
 			running[o.key]++
 		}
 	}

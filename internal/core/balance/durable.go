@@ -59,7 +59,7 @@ func (r *attemptRange) add(o attemptRange) {
 }
 
 // Changed reports whether there are changes to write, other than postponed ones.
-func (s *State) Changed() bool { return s.changes.urgent() }
+func (s *State) Changed() bool { return s.changes.urgent() || len(s.marks.pending) > 0 }
 
 // Changes appends the changes that must be written to those given. Call Written or
 // Unwritten before the next call, which reuses the records.
@@ -105,6 +105,7 @@ func (s *State) record(e *entry, r *task.Record) {
 // Written reports that the changes of the last call of Changes are on disk. Finished
 // tasks leave the tables.
 func (s *State) Written(now time.Time) {
+	s.marks.unwritten = 0
 	for i, e := range s.changes.writing {
 		r := &s.changes.records[i]
 		if !e.matches(r) {

@@ -45,6 +45,8 @@ type Effect struct {
 	Durable bool
 	// Foreign says that the effect concerns a task of another balancer.
 	Foreign bool
+	// Elsewhere says that the session does not hold the assignment to cancel; see orphans.go.
+	Elsewhere bool
 }
 
 // Work is the part of a task that a worker needs. It is a copy, because the task may

@@ -10,7 +10,7 @@ import (
 func (s *State) finish(now time.Time, e *entry, o task.Outcome, reason string) {
 	o.WasRunning = e.state == task.Running || e.awaitedAttempt > 0
 	wasQueued := e.state == task.Queued
-	s.keepOrphan(now, e, &o)
+	s.orphanAwaited(now, e, &o, reason)
 	if e.d != nil {
 		s.endOpenAttempts(now, e, &o, reason)
 		s.nameCallback(now, e, &o)

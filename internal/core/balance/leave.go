@@ -53,6 +53,7 @@ func (s *State) remove(now time.Time, l Leaving) {
 	ses := l.Session
 	stopping := ses.draining
 	s.Drain(ses)
+	s.leaveOrphans(now, l)
 	held := append(ses.held, ses.pendingResults...)
 	trial := slices.ContainsFunc(held, (*assignment).onTrial)
 	ses.held, ses.pendingResults, ses.adopted, ses.trial = nil, nil, nil, nil
@@ -203,6 +204,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 	}
 	e.ended(s.Wall(now), p.token, f)
 	if restarted {
+		s.orphanUnclaimed(now, e, p)
 		s.requeueByRank(now, e)
 		return
 	}
@@ -308,13 +310,11 @@ func (s *State) requeueByRank(now time.Time, e *entry) {
 type disconnectedWorkers struct {
 	byWorker   map[string]*disconnectedWorker
 	nextExpiry time.Time // when the first of them ends; zero if there is none
-	orphans    int       // of all workers
 }
 
 type disconnectedWorker struct {
-	until   time.Time
-	tasks   []Ref
-	orphans []orphan
+	until time.Time
+	tasks []Ref
 }
 
 func (a *disconnectedWorkers) add(worker string, ref Ref, until time.Time) {

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -8,60 +9,207 @@ import (
 	"reparto/internal/core/task"
 )
 
-// A task may end while it waits for its worker, after a broken stream, a restart or an adoption. Its
-// handler may still run. The attempt is then an orphan: it counts against the limits of its key until
-// the worker has claimed and answered it, has reconnected without it, or is lost.
+// An attempt that the balancer has ended is an orphan until its handler has returned or its worker is
+// lost. It counts against the limits of its key, and its worker must learn of the end. Both must
+// outlast a broken stream, a restart and an adoption, so the orphans of durable tasks are stored.
 
-// orphan is such an attempt until its worker reconnects.
+// orphan is in one of three phases: a session holds it, a session was asked to stop it elsewhere,
+// or it waits for its worker.
 type orphan struct {
-	token uint64
-	key   *keyQueue
+	task.Orphan
+	durable bool
+	held    *assignment // has its place, if set
+	key     *keyQueue   // its place otherwise; nil without limits
+	asked   *Session
+	until   time.Time // while it waits
 }
 
-// keepOrphan keeps the place of the awaited attempt of a task that is about to end.
-func (s *State) keepOrphan(now time.Time, e *entry, o *task.Outcome) {
-	if e.awaitedAttempt == 0 || e.key == nil || e.fn.queue.limits == nil || !e.due.After(now) {
-		return
+// orphanTable holds the orphans by worker and token.
+type orphanTable struct {
+	byWorker   map[string]map[uint64]*orphan
+	nextExpiry time.Time // no wait ends earlier; zero if there is none
+}
+
+func (t *orphanTable) add(o *orphan) {
+	if t.byWorker == nil {
+		t.byWorker = map[string]map[uint64]*orphan{}
 	}
-	p := &e.past()[e.awaitedAttempt-1]
-	if w := s.sessions.disconnected.byWorker[p.worker]; w != nil && (o.State != task.Succeeded || o.Attempt != p.attempt) {
-		w.orphans = append(w.orphans, orphan{p.token, e.countEarlier()})
-		s.sessions.disconnected.orphans++
+	if t.byWorker[o.WorkerID] == nil {
+		t.byWorker[o.WorkerID] = map[uint64]*orphan{}
+	}
+	t.byWorker[o.WorkerID][o.Token] = o
+}
+
+// of returns the orphans of a worker, in an order that depends only on the facts.
+func (t *orphanTable) of(worker string) []*orphan {
+	if t.byWorker[worker] == nil {
+		return nil
+	}
+	return slices.SortedFunc(maps.Values(t.byWorker[worker]), func(a, b *orphan) int { return cmp.Compare(a.Token, b.Token) })
+}
+
+func (t *orphanTable) await(o *orphan, until time.Time) {
+	if o.held, o.asked, o.until = nil, nil, until; t.nextExpiry.IsZero() || until.Before(t.nextExpiry) {
+		t.nextExpiry = until
 	}
 }
 
-// claimOrphans passes the places of a worker's orphans to its claims, and frees the others.
-func (s *State) claimOrphans(ses *Session) {
-	w := s.sessions.disconnected.byWorker[ses.WorkerID]
-	if w == nil {
-		return
+// newOrphan adds an orphan that has no phase yet. It returns nil if the attempt is one already.
+func (s *State) newOrphan(now time.Time, e *entry, p *pastAttempt, reason string) *orphan {
+	if s.orphans.byWorker[p.worker][p.token] != nil {
+		return nil
 	}
-	for i, o := range w.orphans {
-		if a := ses.adopted[o.token]; a != nil && a.key == nil {
-			a.key, w.orphans[i].key = o.key, nil
+	o := &orphan{durable: e.d != nil, Orphan: task.Orphan{
+		TaskID: e.task.ID, Function: e.fn.name, Owner: e.task.Owner, Key: e.task.Key,
+		Token: p.token, WorkerID: p.worker, Principal: p.principal, Reason: reason, Ended: task.ListTime(s.Wall(now)),
+	}}
+	if s.orphans.add(o); o.durable {
+		o.Journal = cmp.Or(e.d.journal.ID, s.marks.journal)
+		s.marks.put(task.Change{Setting: o.Mark()})
+	}
+	return o
+}
+
+// leavesOrphan reports whether an attempt that ends for this reason must be followed. Without limits
+// only a cancel matters, since workers know the deadlines.
+func (e *entry) leavesOrphan(reason string) bool {
+	return !e.foreign() && (e.fn.queue.limits != nil || e.d != nil && reason == task.ReasonCancelled)
+}
+
+// orphanAssignment is for an assignment whose session is being asked to stop it.
+func (s *State) orphanAssignment(now time.Time, a *assignment, reason string) {
+	if e := a.entry; e != nil && e.leavesOrphan(reason) {
+		if o := s.newOrphan(now, e, &pastAttempt{token: a.token, worker: a.session.WorkerID, principal: a.session.Principal}, reason); o != nil {
+			o.held = a
 		}
 	}
-	s.freeOrphans(w)
 }
 
-// expireOrphans frees the places of workers that have not reconnected in time. Call assignReopened
-// before the fact ends.
-func (s *State) expireOrphans(now time.Time) {
-	all := &s.sessions.disconnected
-	if all.orphans == 0 || all.nextExpiry.After(now) {
+// orphanAwaited is for a task that is about to end, perhaps while it waits for its worker.
+func (s *State) orphanAwaited(now time.Time, e *entry, end *task.Outcome, reason string) {
+	if e.awaitedAttempt == 0 || !e.leavesOrphan(reason) || !e.due.After(now) {
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(all.byWorker)) {
-		if w := all.byWorker[name]; !w.until.After(now) {
-			s.freeOrphans(w)
-		}
+	if p := &e.past()[e.awaitedAttempt-1]; end.State != task.Succeeded || end.Attempt != p.attempt {
+		s.placeOrphan(s.newOrphan(now, e, p, reason), e.due)
 	}
 }
 
-func (s *State) freeOrphans(w *disconnectedWorker) {
-	for _, o := range w.orphans {
+// orphanUnclaimed is for a restored attempt that is given up. If its worker is connected, that may
+// still run it for the balancer that has started it.
+func (s *State) orphanUnclaimed(now time.Time, e *entry, p *pastAttempt) {
+	if ses := s.sessions.byWorker[p.worker]; ses != nil && ses.StopsElsewhere {
+		s.placeOrphan(s.newOrphan(now, e, p, task.CancelSuperseded), now)
+	}
+}
+
+// RestoreOrphan adds an orphan from its mark, unless it is known. It waits until claimUntil for its worker.
+func (s *State) RestoreOrphan(now time.Time, stored *task.Orphan, claimUntil time.Time) {
+	if s.orphans.byWorker[stored.WorkerID][stored.Token] == nil {
+		o := &orphan{Orphan: *stored, durable: true}
+		s.orphans.add(o)
+		s.placeOrphan(o, claimUntil)
+		s.assignReopened(now)
+	}
+}
+
+// placeOrphan gives a new orphan, which may be nil, its place and its first phase.
+func (s *State) placeOrphan(o *orphan, until time.Time) {
+	if o == nil {
+		return
+	}
+	if f := s.functions[o.Function]; f != nil && f.queue.limits != nil {
+		o.key = (&entry{fn: f, task: task.Task{Owner: o.Owner, Key: o.Key}}).countEarlier()
+	}
+	if ses := s.sessions.byWorker[o.WorkerID]; ses == nil || !s.reachOrphan(o, ses) {
+		s.orphans.await(o, until)
+	}
+}
+
+// reachOrphan reports whether a session of its worker will say when an orphan has stopped.
+func (s *State) reachOrphan(o *orphan, ses *Session) bool {
+	switch a := ses.adopted[o.Token]; {
+	case ses.Principal != o.Principal:
+		return false
+	case a != nil && !a.cancelSent: // it is the current attempt again
+		s.endOrphan(o)
+	case a != nil:
+		if a.key == nil {
+			a.key, o.key = o.key, nil
+		}
 		s.uncount(o.key)
+		o.held, o.key = a, nil
+	case ses.StopsElsewhere:
+		o.asked = ses
+		s.effects = append(s.effects, Effect{
+			Kind: CancelAssignment, Session: ses, Token: o.Token, Reason: o.Reason, TaskID: o.TaskID, Durable: o.durable, Elsewhere: true,
+		})
+	default:
+		return false
 	}
-	s.sessions.disconnected.orphans -= len(w.orphans)
-	w.orphans = nil
+	return true
+}
+
+// claimOrphans is for a session that has joined with its claims. A peer may claim later.
+func (s *State) claimOrphans(ses *Session) {
+	for _, o := range s.orphans.of(ses.WorkerID) {
+		if o.held == nil && !s.reachOrphan(o, ses) && !ses.remote() {
+			s.endOrphan(o)
+		}
+	}
+}
+
+// leaveOrphans is for a session that is about to lose its assignments.
+func (s *State) leaveOrphans(now time.Time, l Leaving) {
+	for _, o := range s.orphans.of(l.Session.WorkerID) {
+		switch a := o.held; {
+		case a == nil && o.asked == nil:
+		case !l.Broken && !s.draining:
+			s.endOrphan(o)
+		default:
+			if a != nil && a.key != nil && a.key.owner.fn.queue.limits != nil {
+				o.key, a.key = a.key, nil
+			}
+			s.orphans.await(o, now.Add(s.opt.ReconnectWindow))
+		}
+	}
+}
+
+// orphanStopped is for an answer of a session. a is its assignment; nil if the session holds none.
+func (s *State) orphanStopped(ses *Session, token uint64, a *assignment) {
+	if o := s.orphans.byWorker[ses.WorkerID][token]; o != nil && o.held == a && o.Principal == ses.Principal {
+		s.endOrphan(o)
+	}
+}
+
+// expireOrphans ends the orphans whose workers have not reconnected in time. A balancer that is
+// stopping takes no workers, and leaves them to the next.
+func (s *State) expireOrphans(now time.Time) {
+	t := &s.orphans
+	if t.nextExpiry.IsZero() || t.nextExpiry.After(now) {
+		return
+	}
+	t.nextExpiry = time.Time{}
+	for _, worker := range slices.Sorted(maps.Keys(t.byWorker)) {
+		for _, o := range t.of(worker) {
+			switch {
+			case o.held != nil || o.asked != nil || s.draining:
+			case o.until.After(now):
+				t.await(o, o.until)
+			default:
+				s.endOrphan(o)
+			}
+		}
+	}
+}
+
+// endOrphan frees the place of an orphan. Call assignReopened before the fact ends.
+func (s *State) endOrphan(o *orphan) {
+	all := s.orphans.byWorker
+	if delete(all[o.WorkerID], o.Token); len(all[o.WorkerID]) == 0 {
+		delete(all, o.WorkerID)
+	}
+	if s.uncount(o.key); o.durable {
+		s.marks.put(task.Change{Setting: o.Mark(), Unset: true})
+	}
 }

@@ -38,6 +38,7 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	if a == nil {
 		e := s.tasks.named(r.TaskID, r.Token)
 		durable = e.isUnsettled()
+		s.orphanStopped(ses, r.Token, nil)
 		s.answerLate(now, &ses.Registration, e, r)
 		s.assignReopened(now)
 		return durable

@@ -273,6 +273,7 @@ func (s *State) outdateRivals(now time.Time, e *entry) {
 	if r == nil {
 		return
 	}
+	s.markStart(now, r)
 	was, before := s.pending.deferring, len(s.pending.deferred)
 	s.deferAssigning()
 	for _, old := range r.covered() {

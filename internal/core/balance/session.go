@@ -33,6 +33,8 @@ type Registration struct {
 	MaxBlob int
 	// Notes says that the worker takes inputs; see task.Task.NeedsInputs.
 	Notes bool
+	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
+	StopsElsewhere bool
 	// Node is the name of the balancer that offers these slots, for a remote session;
 	// empty for a worker. Slots is then how many it has free beside Running, and may be 0.
 	Node string

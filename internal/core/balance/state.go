@@ -66,6 +66,8 @@ type State struct {
 	adoption    *Adoption // the present one, or nil
 	rotation    rotation
 	outside     Outside
+	orphans     orphanTable
+	marks       marks
 
 	functions        map[string]*function
 	functionsInOrder ordered[*function] // for listings
@@ -176,8 +178,8 @@ func (s *State) NextDeadline() (time.Time, bool) {
 	if x := &s.sessions.expected; len(x.tasks) > 0 && (wake.IsZero() || x.until.Before(wake)) {
 		wake = x.until
 	}
-	if d := &s.sessions.disconnected; d.orphans > 0 && (wake.IsZero() || d.nextExpiry.Before(wake)) {
-		wake = d.nextExpiry
+	if at := s.orphans.nextExpiry; !at.IsZero() && (wake.IsZero() || at.Before(wake)) {
+		wake = at
 	}
 	if at := s.coldDeadline(); !at.IsZero() && (wake.IsZero() || at.Before(wake)) {
 		wake = at

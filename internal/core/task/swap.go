@@ -11,8 +11,8 @@ const Schedule SettingKind = 2
 const ConsoleSession SettingKind = 20
 
 // Swap replaces the body of a setting on the condition that it has not changed. An empty
-// body stands for a setting that does not exist. A setting that is swapped must not be
-// changed in another way.
+// body stands for a setting that does not exist. No other kind of change of the setting
+// may precede it in a Write.
 type Swap struct {
 	Kind     SettingKind
 	Name     string

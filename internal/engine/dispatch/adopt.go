@@ -50,6 +50,9 @@ func (d *Dispatcher) Adopt(ctx context.Context, journal uint32) (tasks int, err 
 	if _, err := d.readShelves(ctx); err != nil {
 		return 0, err
 	}
+	if err := (marks{d}).adopt(ctx, journal); err != nil {
+		return 0, err
+	}
 	l := loading{began: began}
 	tasks, shared, err := d.addJournal(ctx, adoption, journal, &l)
 	if err != nil {

@@ -41,6 +41,8 @@ type Cancel struct {
 	TaskID string
 	Token  uint64
 	Reason string
+	// Elsewhere says that the worker got the assignment in another session.
+	Elsewhere bool
 }
 
 // assign puts a task into its session's send queue, or first has its payload read from the

@@ -113,6 +113,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	now := d.state.Wall(d.now())
 	g := d.committer.next
 	d.committer.next = nil
+	d.committer.extra = d.state.TakeMarks(d.committer.extra)
 	extra := len(d.committer.extra)
 	changes = append(changes, d.committer.extra...)
 	changes = d.state.Changes(changes)

@@ -131,6 +131,7 @@ func Open(o Options) (*Dispatcher, error) {
 	if d.opt.Store != nil {
 		d.reader.goroutines.Go(func() { d.waits.Run(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.waits.BreakCycles(d.reader.ctx) })
+		d.reader.goroutines.Go(func() { marks{d}.run(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.runRotation(d.reader.ctx) })
 		d.reader.goroutines.Go(func() { d.committer.outputs.Run(d.reader.ctx) })
 	}
@@ -214,7 +215,7 @@ func (d *Dispatcher) applyEffect(e *balance.Effect) {
 			d.trails.attemptEnded(ses, e.Token, AttemptEnd{Kind: CancelledAttempt, Reason: e.Reason})
 		}
 		ses.putAssignments() // the cancel may be about one of them
-		ses.putCancel(Cancel{TaskID: e.TaskID, Token: e.Token, Reason: e.Reason})
+		ses.putCancel(Cancel{TaskID: e.TaskID, Token: e.Token, Reason: e.Reason, Elsewhere: e.Elsewhere})
 	case balance.Finish:
 		d.finish(e)
 	case balance.Await:

@@ -40,6 +40,7 @@ type homeTable struct {
 	stored  map[string]uint32 // the journal of each function
 	needed  map[string]bool
 	loaded  map[uint32]bool // the journals that this balancer holds, and whether it has all their tasks
+	orphans []task.Orphan   // that Open has left to SetJournals
 	reloads int             // how often the journals had to be loaded again
 	// table follows from the fields above. It is replaced, not modified, and may be read without
 	// the lock.
@@ -149,10 +150,11 @@ func (d *Dispatcher) SetHomes(stored map[string]uint32) {
 	d.settle()
 }
 
-// SetJournals names the journals whose tasks Open has loaded.
+// SetJournals names the journals whose tasks Open has loaded, the balancer's own first.
 func (d *Dispatcher) SetJournals(held []task.Journal) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	marks{d}.hold(held)
 	for _, j := range held {
 		d.homes.setLoaded(j.ID, true)
 	}

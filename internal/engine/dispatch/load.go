@@ -64,6 +64,9 @@ func (d *Dispatcher) load() error {
 	if err := d.takeCallbacks(d.reader.ctx, &l); err != nil {
 		return fmt.Errorf("load: %w", err)
 	}
+	if err := (marks{d}).load(d.reader.ctx); err != nil {
+		return fmt.Errorf("load: %w", err)
+	}
 	if err := d.startCold(&l); err != nil {
 		return err
 	}

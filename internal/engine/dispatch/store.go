@@ -29,7 +29,7 @@ type Store interface {
 	// Change.Unfinished) before it writes another task of the same ID.
 	Write(ctx context.Context, changes []task.Change) ([]task.Verdict, error)
 
-	// Settings returns all settings, in any order.
+	// Settings returns all settings except marks, in any order.
 	Settings(ctx context.Context) ([]task.Setting, error)
 
 	// ReadSettings returns the settings of a range, in ascending order of their names.

@@ -47,6 +47,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // dispatch.Store documents the methods.
 type Source interface {
 	Settings(ctx context.Context) ([]task.Setting, error)
+	ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error)
 	Get(ctx context.Context, id string) (*task.Record, error)
 	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
 	List(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
@@ -86,6 +87,9 @@ func each(ctx context.Context, from Source, f func(task.Change) error) error {
 		if err := f(task.Change{Setting: &settings[i]}); err != nil {
 			return err
 		}
+	}
+	if err := eachStart(ctx, from, f); err != nil {
+		return err
 	}
 	for before := ""; ; {
 		page, next, err := from.List(ctx, task.Query{Before: before, Limit: listPage})
@@ -149,4 +153,17 @@ func (b *batch) write(ctx context.Context) error {
 	clear(b.changes)
 	b.changes, b.bytes = b.changes[:0], 0
 	return err
+}
+
+// eachStart is each for the marks of starts. Those of orphans name journals, and are left out.
+func eachStart(ctx context.Context, from Source, f func(task.Change) error) error {
+	for r := (task.SettingRange{Kind: task.StartMark, Limit: listPage}); ; {
+		page, err := from.ReadSettings(ctx, r)
+		for i := 0; i < len(page) && err == nil; i++ {
+			r.From, err = page[i].Name+"\x00", f(task.Change{Setting: &page[i]})
+		}
+		if err != nil || len(page) < r.Limit {
+			return err
+		}
+	}
 }

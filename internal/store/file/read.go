@@ -48,7 +48,7 @@ func (in *instance) load(ctx context.Context, p task.Page) (page []task.Record, 
 	return page, "", err
 }
 
-// Settings returns all settings. It blocks for the disk.
+// Settings returns all settings except marks. It blocks for the disk.
 func (s *Store) Settings(ctx context.Context) ([]task.Setting, error) {
 	return reading(ctx, s, func(in *instance) (all []task.Setting, err error) {
 		err = in.scan(ctx, pausedPrefix, "", func(name string, body []byte) error {
@@ -62,7 +62,9 @@ func (s *Store) Settings(ctx context.Context) ([]task.Setting, error) {
 			if len(rest) < 3 {
 				return fmt.Errorf("a setting has the key %q: %w", settingPrefix+rest, errDamaged)
 			}
-			all = append(all, task.Setting{Kind: task.SettingKind(rest[0]), Name: rest[2:], Body: bytes.Clone(body)})
+			if kind := task.SettingKind(rest[0]); !kind.IsMark() {
+				all = append(all, task.Setting{Kind: kind, Name: rest[2:], Body: bytes.Clone(body)})
+			}
 			return nil
 		})
 		return all, err

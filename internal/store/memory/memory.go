@@ -184,7 +184,9 @@ func (s *Store) rememberCallback(r *task.Record) {
 
 // set replaces or deletes a setting. The caller holds s.mu.
 func (s *Store) set(c *task.Change) {
-	s.announce(func(i *inbox) { i.settingsChanged = true })
+	if !c.Setting.Kind.IsMark() {
+		s.announce(func(i *inbox) { i.settingsChanged = true })
+	}
 	key := settingKey{c.Setting.Kind, c.Setting.Name}
 	if c.Unset {
 		delete(s.settings, key)

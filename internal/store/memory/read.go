@@ -144,7 +144,7 @@ func place(r *task.Record) string {
 	return fmt.Sprintf("%012d.%09d/%s", max(r.ForgetAt.Unix(), 0), r.ForgetAt.Nanosecond(), r.ID)
 }
 
-// Settings returns all settings.
+// Settings returns all settings except marks.
 func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -152,6 +152,9 @@ func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, v := range s.settings {
+		if v.Kind.IsMark() {
+			continue
+		}
 		v.Body = bytes.Clone(v.Body)
 		all = append(all, v)
 	}

@@ -164,7 +164,7 @@ func (s *Store) Forgettable(ctx context.Context, _ time.Time, _ task.Page) ([]ta
 	return nil, "", nil
 }
 
-// Settings returns all settings.
+// Settings returns all settings except marks.
 func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	ctx, end, err := s.begin(ctx)
 	if err != nil {
@@ -172,7 +172,7 @@ func (s *Store) Settings(ctx context.Context) (all []task.Setting, err error) {
 	}
 	defer end()
 	err = retryBroken(ctx, s.reads, func() error {
-		rows, err := s.reads.Query(ctx, "SELECT kind, name, body FROM reparto.setting")
+		rows, err := s.reads.Query(ctx, "SELECT kind, name, body FROM reparto.setting WHERE kind < $1 OR kind > $2", int16(task.OrphanMark), int16(task.StartMark))
 		if err != nil {
 			return err
 		}

@@ -127,7 +127,7 @@ func (t *transaction) queueSettings() {
 			t.batch.Queue(setSetting, int16(c.Setting.Kind), []byte(c.Setting.Name), append([]byte{}, c.Setting.Body...))
 		}
 	}
-	if len(t.settings) > 0 {
+	if slices.ContainsFunc(t.settings, func(c *task.Change) bool { return !c.Setting.Kind.IsMark() }) {
 		t.batch.Queue(notify, t.s.notification(settingsChanged))
 	}
 }

@@ -30,6 +30,7 @@ const (
 type enqueuing struct {
 	wire    pb.EnqueueTask
 	size    int
+	batches *batches        // whose mutex guards it
 	span    trace.Span      // nil: none
 	awaited bool            // its caller blocks for this task alone
 	ended   <-chan struct{} // of its caller's context
@@ -151,7 +152,7 @@ func (b *batches) add(c *Client, tasks ...*enqueuing) {
 	}
 	b.pending = append(b.pending, tasks...)
 	for ; b.senders < b.requests(); b.senders++ {
-		b.sending.Go(func() { (&sender{c: c}).run() })
+		b.sending.Go(func() { (&sender{c: c, batches: b, req: pb.EnqueueRequest{Shared: b == &c.batches}}).run() })
 	}
 	b.wakeSender()
 }
@@ -171,20 +172,28 @@ func (b *batches) requests() int {
 func (b *batches) alone(c *Client, tasks ...*enqueuing) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.start(&sender{c: c, batches: b}, tasks)
+}
+
+// start runs a sender for one request. The caller holds b.mu.
+func (b *batches) start(s *sender, tasks []*enqueuing) {
 	if b.closed {
 		for _, k := range tasks {
-			k.fail(c.errClosed(k.wire.TaskId))
+			err := s.c.errClosed(k.wire.TaskId)
+			if s.lost {
+				err = withUnknownFate(err)
+			}
+			k.fail(err)
 		}
 		return
 	}
-	s := &sender{c: c}
-	s.request.begin(c.life)
+	s.request.begin(s.c.life)
 	for _, k := range tasks {
 		s.request.add(k)
 	}
 	b.sending.Go(func() {
 		defer s.request.cancel()
-		s.send(tasks, false)
+		s.send(tasks, s.lost)
 	})
 }
 

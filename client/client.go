@@ -44,9 +44,10 @@ type Client struct {
 	life    context.Context    // ends with Close; the context of requests that serve several callers
 	end     context.CancelFunc // ends life
 	closing sync.Once
-	lent    bool                        // to handlers; only their worker closes it
-	calls   sync.Pool                   // of Submit; not global, like batches.pool
-	batches batches                     // of Enqueue
+	lent    bool      // to handlers; only their worker closes it
+	calls   sync.Pool // of Submit; not global, like batches.pool
+	batches batches   // of Enqueue
+	apart   apart
 	waits   *retry.Waits                // of Wait and Run
 	limits  atomic.Pointer[knownLimits] // for large payloads; nil: ask the balancer
 
@@ -176,6 +177,9 @@ func (c *Client) close() error {
 	c.end()
 	c.streams.cancel()
 	c.batches.close(c)
+	for _, b := range c.apart.all() {
+		b.close(c)
+	}
 	c.streams.running.Wait() // after this, no more outcomes arrive
 	c.mu.Lock()
 	over := c.inFlight.fail(func(k *call) error { return c.errClosed(k.task.ID) })

@@ -115,7 +115,7 @@ func (c *Client) Enqueue(ctx context.Context, t DurableTask) (id string, err err
 		return t.ID, err
 	}
 	k.awaited = true
-	c.batches.add(c, k)
+	c.batch(k)
 	r := c.enqueued(ctx, k)
 	return r.ID, r.Err
 }
@@ -147,7 +147,7 @@ func (c *Client) enqueued(ctx context.Context, k *enqueuing) Enqueued {
 		default:
 			// Don't recycle k: a sender may still use it.
 			err := errContext(ctx, id)
-			if !c.batches.leave(k) {
+			if !k.batches.leave(k) {
 				err = withUnknownFate(err)
 			}
 			if k.span != nil {
@@ -156,7 +156,7 @@ func (c *Client) enqueued(ctx context.Context, k *enqueuing) Enqueued {
 			return Enqueued{ID: id, Err: err}
 		}
 	}
-	c.batches.resume(k)
+	k.batches.resume(k)
 	r := Enqueued{ID: id, Existed: k.existed, State: k.state, RunAt: k.runAt, Ordered: k.ordered, Err: k.err}
 	if k.span != nil {
 		endSpan(k.span, r.Err)
@@ -182,7 +182,7 @@ func (c *Client) newEnqueuing(ctx context.Context, t *DurableTask) (*enqueuing, 
 		return nil, err
 	}
 	k := c.batches.spare()
-	k.ended = ctx.Done()
+	k.batches, k.ended = &c.batches, ctx.Done()
 	w := &k.wire
 	(*convert.Durable[Backoff, Callback, After])(t).Enqueue(w)
 	if t.ID == "" {

@@ -41,7 +41,7 @@ type openStream struct {
 }
 
 // countUnary counts a unary request that was answered, and opens the stream if there are many.
-func (e *enqueueStream) countUnary(c *Client) {
+func (e *enqueueStream) countUnary(c *Client, b *batches) {
 	if time.Since(e.since) > time.Second {
 		e.requests, e.since = 0, time.Now()
 	}
@@ -50,7 +50,7 @@ func (e *enqueueStream) countUnary(c *Client) {
 	}
 	idle := make(chan *openStream, 1)
 	e.idle = idle
-	c.batches.sending.Go(func() {
+	b.sending.Go(func() {
 		defer e.running.Store(false)
 		c.keepStream(idle)
 	})
@@ -97,8 +97,8 @@ func (e *enqueueStream) put(stream *openStream) { e.idle <- stream }
 
 // request enqueues tasks, and blocks until the response arrives or the stream ends. It returns
 // nil if the stream fails; lost then reports whether the balancer may have stored the tasks.
-func (s *openStream) request(tasks []*pb.EnqueueTask) (_ *pb.EnqueueStreamResponse, lost bool) {
-	if err := s.Send(&pb.EnqueueStreamRequest{Tasks: tasks}); err != nil {
+func (s *openStream) request(req *pb.EnqueueRequest) (_ *pb.EnqueueStreamResponse, lost bool) {
+	if err := s.Send(&pb.EnqueueStreamRequest{Tasks: req.Tasks, Shared: req.Shared}); err != nil {
 		return nil, err != io.EOF && !tooLarge(fromStatus(err)) // after io.EOF, the stream had ended before
 	}
 	resp, err := s.Recv()

@@ -240,7 +240,7 @@ func (c *Client) EnqueueLarge(ctx context.Context, t DurableTask, payload io.Rea
 	if in.ref != "" {
 		c.batches.alone(c, k)
 	} else {
-		c.batches.add(c, k)
+		c.batch(k)
 	}
 	r := c.enqueued(ctx, k)
 	return r, r.Err

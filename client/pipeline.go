@@ -44,7 +44,7 @@ func (p *pipeline) send(ctx context.Context, request []*enqueuing, from, to int)
 	if several := to-from < len(p.tasks); several && p.follows(p.tasks[from:to]) {
 		p.collect(ctx, from)
 	}
-	p.c.batches.add(p.c, request...)
+	p.c.batch(request...)
 }
 
 // follows records the functions of a request, and reports whether it must follow the earlier ones.

@@ -20,6 +20,7 @@ import (
 // sender makes one request after another.
 type sender struct {
 	c       *Client
+	batches *batches
 	batch   []*enqueuing // tasks of the current request that have no answer yet
 	stored  []*enqueuing // a buffer of settle
 	req     pb.EnqueueRequest
@@ -34,7 +35,7 @@ type sender struct {
 func (s *sender) run() {
 	var taken []*enqueuing
 	for {
-		if taken = s.c.batches.take(s, taken); len(taken) == 0 {
+		if taken = s.batches.take(s, taken); len(taken) == 0 {
 			return
 		}
 		s.storeFailed = false
@@ -77,18 +78,22 @@ func (s *sender) send(batch []*enqueuing, lost bool) {
 	}
 }
 
-// fail settles a task with an error. A try whose answer was lost may have stored the task,
-// unless it is invalid or another task has its ID.
+// fail settles a task with an error.
 func (s *sender) fail(k *enqueuing, e *Error) {
-	s.c.batches.mu.Lock()
+	s.batches.mu.Lock()
 	k.unwanted()
-	s.c.batches.mu.Unlock()
+	s.batches.mu.Unlock()
+	k.fail(s.doubt(e))
+}
+
+// doubt returns the error for a task. A try whose answer was lost may have stored the task,
+// unless it is invalid or another task has its ID.
+func (s *sender) doubt(e *Error) error {
 	doubtful := s.lost || s.storeFailed && e.Reason != string(reason.StoreUnavailable)
 	if doubtful && e.Code != codes.InvalidArgument && e.Code != codes.AlreadyExists {
-		k.fail(withUnknownFate(e))
-	} else {
-		k.fail(e)
+		return withUnknownFate(e)
 	}
+	return e
 }
 
 func (s *sender) fill() {
@@ -121,7 +126,7 @@ func (s *sender) tryStream() (again bool, err error) {
 	s.request.stream.Store(stream)
 	var resp *pb.EnqueueStreamResponse
 	if s.request.ctx.Err() == nil {
-		resp, s.lost = stream.request(s.req.Tasks)
+		resp, s.lost = stream.request(&s.req)
 	}
 	s.request.stream.Store(nil)
 	late := !stream.limit.Stop()
@@ -164,7 +169,7 @@ func (s *sender) tryUnary(ctx context.Context, req *pb.EnqueueRequest, o ...grpc
 		return nil, err
 	}
 	if reports {
-		s.stream.countUnary(s.c)
+		s.stream.countUnary(s.c, s.batches)
 	}
 	_, err = s.settle(resp.GetResults())
 	return resp, err
@@ -193,9 +198,12 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		return false, &Error{Code: codes.Internal, Reason: string(reason.Internal), Message: "the balancer did not say what became of each task"}
 	}
 	rest, stored := s.batch[:0], s.stored[:0]
+	var apart []*enqueuing
 	for i, r := range results {
 		k := s.batch[i]
 		switch e := r.GetError(); {
+		case r.GetSendApart() && s.req.Shared:
+			apart = append(apart, k)
 		case e == nil:
 			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			k.ordered = r.GetOrdered()
@@ -209,12 +217,15 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 			s.fail(k, fromFrame(e, k.wire.TaskId))
 		}
 	}
+	if apart != nil {
+		s.sendApart(apart)
+	}
 	if slices.ContainsFunc(results, storeFailed) {
 		s.storeFailed = true
 		s.c.failover.StoreFailed()
 		s.c.guard.forget()
 	}
-	s.c.batches.release(stored)
+	s.batches.release(stored)
 	clear(stored)
 	s.batch, s.stored = rest, stored
 	if err != nil {

@@ -53,6 +53,7 @@ type Tasks struct {
 	blobs    *Payloads
 	admin    *Admin
 	enqueues enqueues
+	toHomes  enqueues      // the part with tasks for other balancers
 	calls    sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
 	scans    chan struct{} // holds a token for each watch that searches the store
 }

@@ -59,9 +59,16 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 	size := 0
 	uploads := map[int]*task.Upload{} // payloads in the blob store, by place in batch
 	in := enqueuing{limits: &s.limits, now: time.Now()}
+	homes, mayStall := s.backend.Homes(), false
 	for i, f := range req.GetTasks() {
 		to := &all[i]
 		resp.Results[i] = to
+		if home, has := homes[f.GetFunction()]; has && !home.Here {
+			if to.SendApart = req.GetShared(); to.SendApart {
+				continue
+			}
+			mayStall = true
+		}
 		t, upload, err := s.enqueued(ctx, &in, f)
 		if err != nil {
 			s.Refusals.Task(ctx, err, 1)
@@ -83,6 +90,12 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 	}
 	if len(batch) == 0 {
 		return resp, nil
+	}
+	if mayStall { // homes that don't answer must leave room for other functions
+		if err := s.toHomes.hold(size, s.opt.MaxEnqueueBytes/4*3); err != nil {
+			return nil, err
+		}
+		defer s.toHomes.release(size)
 	}
 	if err := s.enqueues.hold(size, s.opt.MaxEnqueueBytes); err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 // Orders knows the functions whose tasks keep their order; see dispatch.Dispatcher.
 type Orders interface {
 	Lined(function string) (lined, strict bool)
+	Homes() map[string]dispatch.Home
 	NewerStarted(ctx context.Context, r *task.Record) (bool, error)
 }
 

@@ -50,7 +50,7 @@ func (s *taskService) enqueueBatches(stream pb.TaskService_EnqueueStreamServer, 
 		default:
 			return api.Refuse(dispatch.ErrDraining)
 		}
-		resp, err := s.Enqueue(stream.Context(), &pb.EnqueueRequest{Tasks: req.Tasks})
+		resp, err := s.Enqueue(stream.Context(), &pb.EnqueueRequest{Tasks: req.Tasks, Shared: req.Shared})
 		if err != nil {
 			return err
 		}

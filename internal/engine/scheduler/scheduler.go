@@ -89,6 +89,7 @@ type Scheduler struct {
 	loaded   bool                     // known is complete
 	locks    map[string]chan struct{} // of schedules that are being changed; closed afterwards
 	stepping map[string]bool          // schedules with a step under way, and whether another is due
+	away     int                      // steps that may wait for another balancer
 	watched  map[string]bool          // unfinished tasks whose end the backend will report
 	file     *[]schedule.Definition   // has yet to be stored; nil: nothing
 }
@@ -173,7 +174,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 func (s *Scheduler) takeDue(now time.Time) (ids []string, sleep time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.stepping) < maxSteps {
+	for len(s.stepping)-s.away < maxSteps {
 		id, at, ok := s.agenda.First()
 		if !ok {
 			break
@@ -199,6 +200,20 @@ func (s *Scheduler) stepDue(ctx context.Context, id string) {
 	}
 	delete(s.stepping, id)
 	loop.Wake(s.planned)
+}
+
+// stepAside takes a step out of maxSteps until back is called, so that a balancer that does not answer
+// delays only its own schedules.
+func (s *Scheduler) stepAside() (back func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.away++
+	loop.Wake(s.planned)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.away--
+	}
 }
 
 // plan makes a schedule take a step at the given time, or earlier. A needless step changes

@@ -33,7 +33,9 @@ func (s *Scheduler) step(ctx context.Context, id string) *schedule.Schedule {
 			delay += backupDelay
 		}
 		if recalling.cancelled || foreign && rank == first {
-			if repeated, err = s.recall(ctx, t.Schedule, &recalling); err != nil {
+			back := s.stepAside()
+			repeated, err = s.recall(ctx, t.Schedule, &recalling)
+			if back(); err != nil {
 				return err
 			}
 		} else {
@@ -85,6 +87,7 @@ func (s *Scheduler) start(ctx context.Context, t *transaction, run schedule.Run)
 		t.Skip(run, schedule.SkippedRefused, err.Error())
 		return nil
 	}
+	defer s.stepAside()()
 	if run.Overlap == schedule.CancelRunning {
 		if err := s.cancelOthers(ctx, t.Schedule, made.ID); err != nil {
 			return err

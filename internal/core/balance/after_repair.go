@@ -83,3 +83,11 @@ func (s *State) FirstBefore(id string) string {
 	}
 	return ""
 }
+
+// Enqueued returns when a task was accepted, by the wall clock; zero if it is not in the tables.
+func (s *State) Enqueued(ref Ref) time.Time {
+	if e := s.tasks.get(ref); e != nil {
+		return s.wall.wallTime(e.accepted)
+	}
+	return time.Time{}
+}

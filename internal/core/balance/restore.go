@@ -95,6 +95,17 @@ func (s *State) Restored() {
 // Revive queues a finished task again that did not succeed, from its record in the
 // store. The task keeps the list of its attempts. It must not be in the tables.
 func (s *State) Revive(now time.Time, r *task.Record) Ref {
+	seq := r.Seq
+	if f := s.functions[r.Function]; f != nil && (f.lined() || f.keepsLatest()) {
+		seq = s.tasks.nextSeq() // the newest of its key
+	}
+	return s.revive(now, r, seq)
+}
+
+// ReviveInPlace is Revive, but the task returns to its old place in its line.
+func (s *State) ReviveInPlace(now time.Time, r *task.Record) Ref { return s.revive(now, r, r.Seq) }
+
+func (s *State) revive(now time.Time, r *task.Record, seq uint64) Ref {
 	was := r.State
 	c := *r
 	c.State, c.Due, c.FailedAttempts, c.LostAttempts, c.CountedLost = task.Queued, s.Wall(now), 0, 0, 0
@@ -102,9 +113,7 @@ func (s *State) Revive(now time.Time, r *task.Record) Ref {
 	if c.Deadline = c.Due.Add(r.Durable.TTL); r.Open() > 0 { // it keeps its RunAt
 		c.Deadline = later(c.Due, r.Durable.RunAt).Add(r.Durable.TTL)
 	}
-	if f := s.functions[r.Function]; f != nil && (f.lined() || f.keepsLatest()) {
-		c.Seq = s.tasks.nextSeq() // the newest of its key
-	}
+	c.Seq = seq
 	ref := s.Restore(now, &c, now)
 	e := s.tasks.get(ref)
 	e.d.stored = was

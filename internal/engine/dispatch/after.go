@@ -120,7 +120,7 @@ func (d *Dispatcher) beginWaits(ctx context.Context, batch []Enqueuing, graph []
 			continue // it was cancelled, or has expired
 		}
 		if !refuseDependent(batch, graph, i) {
-			d.waits.Add(waits.Task{Key: waitKey(ref), ID: b.Task.ID, Owner: b.Task.Owner, After: b.Task.After()})
+			d.waits.Add(waits.Task{Key: waitKey(ref), ID: b.Task.ID, Owner: b.Task.Owner, After: b.Task.After(), Enqueued: d.state.Enqueued(ref)})
 		} else if d.state.Withdraw(d.now(), ref) {
 			d.committer.add(task.Change{Forget: b.Task.ID, Unfinished: true})
 			deletion = d.committer.join()
@@ -138,7 +138,7 @@ func waitKey(ref balance.Ref) uint64 { return ticket(ref, 0).Task }
 // await carries out balance.Await. The caller holds d.mu.
 func (d *Dispatcher) await(e *balance.Effect) {
 	if owner, after := d.state.Waiting(e.Ref); after != nil {
-		d.waits.Add(waits.Task{Key: waitKey(e.Ref), ID: e.TaskID, Owner: owner, After: after})
+		d.waits.Add(waits.Task{Key: waitKey(e.Ref), ID: e.TaskID, Owner: owner, After: after, Enqueued: d.state.Enqueued(e.Ref)})
 	}
 }
 
@@ -246,6 +246,7 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 			seen[i] = waits.Sighting{Exists: true, Owner: owner, InLine: h.d.state.InLine(id)}
 			ref, _ := h.d.state.Find(id)
 			_, seen[i].Waiting = h.d.state.Waiting(ref)
+			seen[i].Enqueued = h.d.state.Enqueued(ref)
 		} else if r := h.d.committer.unrecorded[id]; r != nil {
 			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
 		} else if r := h.d.state.KeptSuccess(now, id); r != nil && !h.d.shared() { // another balancer may have deleted it

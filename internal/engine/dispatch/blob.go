@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // Some payloads are in the blob store. The worker downloads such a payload by itself: the
@@ -170,14 +171,14 @@ func (d *Dispatcher) completeBlob(f *fetch, err error) {
 		return
 	case errors.Is(err, errNoBlobs):
 		d.log.Error("a task can't be assigned; it waits", "task_id", f.a.TaskID, "error", err, "for", noBlobsPause)
-		d.undoFetch(d.now(), f, err, noBlobsPause)
-		d.settle()
+		d.retryFetch(f, err, noBlobsPause)
 		return
 	case err != nil:
 		d.failFetch(f, err)
 		return
 	}
 	delete(ses.fetching, f.a.Token)
+	d.stalls.Mend(stall.Payloads, f.a.TaskID)
 	f.a.Fetched = true
 	ses.unsent.Add(int64(f.a.contentBytes()))
 	d.putDurable(ses, f.a)

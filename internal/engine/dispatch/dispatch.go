@@ -111,7 +111,7 @@ func Open(o Options) (*Dispatcher, error) {
 	if d.shared() {
 		watcher = o.Peers.Watcher()
 	}
-	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, watcher, o.Log)
+	d.opt.Balance, d.waits = d.state.Options(), waits.New(holder{d}, watcher, &d.stalls, o.Log)
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
 	d.homes = newHomeTable(d.shared(), func(function string, loading bool) { d.state.SetLoading(d.now(), function, loading) })

@@ -9,6 +9,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 )
 
 // Some payloads are only in the store. They are read after the task has been assigned,
@@ -261,6 +262,7 @@ func (d *Dispatcher) sendFetched(ses *session, a Assignment) {
 		d.fetchBlob(ses, a)
 		return
 	}
+	d.stalls.Mend(stall.Payloads, a.TaskID)
 	ses.unsent.Add(int64(a.contentBytes()))
 	d.putDurable(ses, a)
 }
@@ -272,7 +274,20 @@ func (d *Dispatcher) failFetch(f *fetch, err error) {
 	if others, log := d.reader.failed(now); log {
 		d.log.Error("the payload of a task can't be read; the task waits", "task_id", f.a.TaskID, "error", err, "for", readRetryPause, "others", others)
 	}
-	d.undoFetch(now, f, err, readRetryPause)
+	d.retryFetch(f, err, readRetryPause)
+}
+
+// retryFetch reports a failed read as a stall, and makes its task wait. The caller holds d.mu.
+func (d *Dispatcher) retryFetch(f *fetch, err error, pause time.Duration) {
+	s := stall.Stall{
+		Kind: stall.Payloads, Function: f.a.Function, Patience: readRetryPause, Remedy: stall.RepairStore,
+		Problem: "payloads or inputs of function " + f.a.Function + " can't be read: " + err.Error(),
+	}
+	if f.fromBlob {
+		s.Remedy = "check the blob store and --blobs; the balancer tries again by itself"
+	}
+	d.stalls.Fail(s, f.a.TaskID, pause+2*d.opt.ReadLimit)
+	d.undoFetch(d.now(), f, err, pause)
 	d.settle()
 }
 

@@ -111,13 +111,8 @@ func (d *Dispatcher) awaitAgain(f *fetch) bool {
 		return false
 	}
 	ref, _ := d.state.Find(f.a.TaskID)
-	// A dependency that stands behind the task in its line gets no new outcome before the task has run.
-	outdated := slices.DeleteFunc(f.outdated, func(in balance.OutdatedInput) bool { return d.state.Blocks(ref, in.TaskID) })
-	if len(outdated) == 0 {
-		return false
-	}
 	d.undoFetch(d.now(), f, errInputsOutdated, readRetryPause)
-	d.state.AwaitAgain(ref, outdated)
+	d.state.AwaitAgain(ref, f.outdated)
 	d.settle()
 	return true
 }

@@ -106,6 +106,21 @@ func (r retained) Stored(ctx context.Context, ids []string) ([]task.Record, erro
 	return slices.DeleteFunc(found, func(t task.Record) bool { return t.State.Terminal() && r.d.lapsedLocked(&t) }), nil
 }
 
+// awaitedInLine reports whether a finished task can run at once, and a join in its strict line still
+// takes its outcome. At the end of the line, it would get one too late.
+func (r retained) awaitedInLine(ctx context.Context, t *task.Record) (bool, error) {
+	if _, strict := r.d.Lined(t.Function); !strict || t.Open() > 0 {
+		return false, nil
+	}
+	joins, _, err := waits.List(ctx, r, &task.Query{After: t.ID}, func(o *task.Record) (bool, error) {
+		return lineOf(0, &o.Task) == lineOf(0, &t.Task) && o.After().Always && (o.State == task.Scheduled || o.State == task.Queued), nil
+	})
+	if errors.Is(err, task.ErrNoEdges) {
+		err = nil
+	}
+	return len(joins) > 0, err
+}
+
 // repairable is like retained, but also sees a task that has succeeded after its retention has passed.
 type repairable struct{ holder }
 

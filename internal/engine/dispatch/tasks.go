@@ -163,6 +163,12 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 	if r.State != task.Failed && r.State != task.Cancelled && r.State != task.Expired {
 		return nil, ErrNotFinished
 	}
+	revive := d.state.Revive
+	if awaited, err := (retained{d}).awaitedInLine(ctx, r); err != nil {
+		return nil, err
+	} else if awaited {
+		revive = d.state.ReviveInPlace
+	}
 	d.mu.Lock()
 	if d.health.err != nil {
 		defer d.mu.Unlock()
@@ -185,7 +191,7 @@ func (d *Dispatcher) RetryTask(ctx context.Context, id string) (*task.Record, er
 	delete(d.committer.unrecorded, id)
 	if !d.state.Knows(id) { // otherwise another call was faster
 		now := d.now()
-		d.state.SetJournal(d.state.Revive(now, r), home.Journal)
+		d.state.SetJournal(revive(now, r), home.Journal)
 		d.waits.Recheck([]string{id})
 		if d.trails != nil {
 			d.trails.follow(&r.Task, time.Now())

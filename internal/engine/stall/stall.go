@@ -8,6 +8,7 @@
 package stall
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -18,14 +19,20 @@ type Kind string
 
 // The kinds of stalls.
 const (
-	Adoption Kind = "adoption" // an adopted journal can't be loaded
-	Memory   Kind = "memory"   // adopted tasks don't fit, and take turns
-	Backlog  Kind = "backlog"  // cold tasks can't be read
-	Home     Kind = "home"     // the home of a function is missing, or does not answer
+	Adoption     Kind = "adoption"     // an adopted journal can't be loaded
+	Memory       Kind = "memory"       // adopted tasks don't fit, and take turns
+	Backlog      Kind = "backlog"      // cold tasks can't be read
+	Home         Kind = "home"         // the home of a function is missing, or does not answer
+	Payloads     Kind = "payloads"     // payloads or inputs of tasks can't be read
+	Dependencies Kind = "dependencies" // the tasks that others wait for can't be read
+	Mail         Kind = "mail"         // the messages of other balancers can't be read
 )
 
+// RepairStore is the remedy for a read that fails.
+const RepairStore = "repair the store; the balancer tries again by itself"
+
 // Kinds lists all kinds.
-var Kinds = []Kind{Adoption, Memory, Backlog, Home}
+var Kinds = []Kind{Adoption, Memory, Backlog, Home, Payloads, Dependencies, Mail}
 
 // Stall is one reason why tasks wait. It travels as JSON between balancers.
 type Stall struct {
@@ -46,6 +53,16 @@ type Stall struct {
 type entry struct {
 	Stall
 	since time.Time
+	// These are set by Fail.
+	subject     string
+	last, until time.Time
+}
+
+func (e entry) lapsed() bool { return !e.until.IsZero() && !time.Now().Before(e.until) }
+
+// shows reports whether the stall has outlasted its patience, and goes on.
+func (e entry) shows() bool {
+	return cmp.Or(e.last, time.Now()).Sub(e.since) >= e.Patience && !e.lapsed()
 }
 
 // Board holds the present stalls. The zero value is empty. Methods may be called concurrently, and
@@ -81,13 +98,41 @@ func (b *Board) Set(kind Kind, all ...Stall) {
 	b.byKind[kind] = entries
 }
 
+// Fail reports that an attempt has failed which will probably be repeated within the given time. Its
+// stall ends if that time passes without a failure, or by Mend for the subject of the last one.
+func (b *Board) Fail(s Stall, subject string, within time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, all := time.Now(), slices.DeleteFunc(b.byKind[s.Kind], entry.lapsed)
+	e := entry{Stall: s, since: now, subject: subject, last: now, until: now.Add(within)}
+	if i := slices.IndexFunc(all, func(o entry) bool { return o.Function == s.Function }); i >= 0 {
+		e.since = all[i].since
+		all[i] = e
+	} else if len(all) < maxOfAKind {
+		all = append(all, e)
+	}
+	if b.byKind == nil {
+		b.byKind = map[Kind][]entry{}
+	}
+	b.byKind[s.Kind] = all
+}
+
+// Mend reports that an attempt has succeeded; see Fail.
+func (b *Board) Mend(kind Kind, subject string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if all := b.byKind[kind]; len(all) > 0 {
+		b.byKind[kind] = slices.DeleteFunc(all, func(e entry) bool { return e.subject == subject || e.lapsed() })
+	}
+}
+
 // List returns the stalls in the order of Kinds.
 func (b *Board) List() (all []Stall) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, kind := range Kinds {
 		for _, s := range b.byKind[kind] {
-			if s.For = time.Since(s.since); s.For >= s.Patience {
+			if s.For = time.Since(s.since); s.shows() {
 				all = append(all, s.Stall)
 			}
 		}

@@ -12,11 +12,12 @@ import (
 // A task waits for its dependencies, which are older, and for the first of its line, which usually is
 // too. A retry puts a task behind newer ones, and can so close a cycle through any keys, functions and
 // balancers. Such a cycle contains the first of a line with an older task, so searches begin there.
+// The reuse of an ID can close one too, which contains a task that is older than its dependency.
 
 // cyclePause is the least time between two searches.
 const cyclePause = 2 * time.Second
 
-// BreakCycles fails each dependency that waits for its own dependent through a line, until ctx ends.
+// BreakCycles fails each dependency that waits for its own dependent, until ctx ends.
 func (t *Tracker) BreakCycles(ctx context.Context) {
 	timer := time.NewTimer(cyclePause)
 	defer timer.Stop()
@@ -29,14 +30,28 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 		began := time.Now()
 		t.mu.Lock()
 		keys := slices.Collect(maps.Keys(t.waiters))
+		early := slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !t.waiters[key].early })
 		t.mu.Unlock()
 		slices.Sort(keys)
+		for _, key := range early {
+			t.breakCycle(ctx, key)
+		}
 		for part := range slices.Chunk(keys, readStep) {
 			for _, key := range t.holder.Overtakers(part) {
 				t.breakCycle(ctx, key)
 			}
 		}
 		timer.Reset(min(max(cyclePause, idleToBusy*time.Since(began)), time.Minute))
+	}
+}
+
+// markEarly marks the tasks that wait for d although it is newer. The caller holds Tracker.mu.
+func (d *dependency) markEarly(seen Sighting) {
+	if seen.Stored != nil {
+		seen.Enqueued = seen.Stored.Enqueued
+	}
+	for _, s := range d.subscribers {
+		s.waiter.early = s.waiter.early || seen.Enqueued.After(s.waiter.Enqueued)
 	}
 }
 

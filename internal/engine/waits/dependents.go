@@ -57,8 +57,8 @@ func useEdges(ctx context.Context, from Index, edges []task.Edge, use func(*task
 }
 
 // Needs returns, for each of the finished tasks that must not be deleted, a task that needs it: one that
-// waits for its outcome, or one that may still run and has no copy of its result. anyOwner is for
-// records without their owners. Finished dependents that ignore accepts don't count.
+// waits for its outcome, or one that may still run and has no copy of it. anyOwner is for
+// records without owners and outcomes. Finished dependents that ignore accepts don't count.
 func Needs(ctx context.Context, from Index, tasks []task.Record, anyOwner bool, ignore func(*task.Record) bool) (map[string]*task.Record, error) {
 	ids, byID, needs := make([]string, len(tasks)), map[string]*task.Record{}, map[string]*task.Record{}
 	for i := range tasks {
@@ -67,7 +67,7 @@ func Needs(ctx context.Context, from Index, tasks []task.Record, anyOwner bool, 
 	return needs, eachDependent(ctx, from, ids, func(r *task.Record, edges []task.Edge) error {
 		edges = slices.DeleteFunc(edges, func(e task.Edge) bool {
 			d := byID[e.Dependency]
-			return needs[d.ID] != nil || !anyOwner && d.Owner != r.Owner || d.State != task.Succeeded && !r.Waiting()
+			return needs[d.ID] != nil || !anyOwner && d.Owner != r.Owner || d.State != task.Succeeded && r.State.Terminal()
 		})
 		if r.State == task.Succeeded || len(edges) == 0 || r.State.Terminal() && ignore != nil && ignore(r) {
 			return nil
@@ -78,7 +78,9 @@ func Needs(ctx context.Context, from Index, tasks []task.Record, anyOwner bool, 
 				continue
 			}
 			in := &inputs[e.Index]
-			if in.State == task.None || byID[e.Dependency].State == task.Succeeded && (in.State != task.Succeeded || in.Blob != nil) {
+			d := byID[e.Dependency]
+			changed := in.State != d.State || !anyOwner && in.Failure != nil && in.Outdated(d)
+			if changed && in.State != task.Succeeded || d.State == task.Succeeded && in.Blob != nil {
 				needs[e.Dependency] = r
 			}
 		}

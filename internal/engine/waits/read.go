@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 	"reparto/internal/engine/watch"
 )
 
@@ -74,6 +75,9 @@ func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
 		}
 		r.readDue(ctx)
 	}
+	if !r.failed {
+		r.stalls.Set(stall.Dependencies)
+	}
 	return busy
 }
 
@@ -133,6 +137,9 @@ func inParts[T any](ctx context.Context, r *reading, items []T, read func(contex
 }
 
 func (r *reading) fail(ctx context.Context, err error) {
+	r.stalls.Set(stall.Dependencies, stall.Stall{
+		Problem: "the dependencies of waiting tasks can't be read: " + err.Error(), Remedy: stall.RepairStore, Patience: sharedPause,
+	})
 	if r.failed = true; ctx.Err() == nil && time.Since(r.logged) >= lonePause {
 		r.logged = time.Now()
 		r.log.Warn("the dependencies of waiting tasks can't be read; the balancer tries again", "error", err)
@@ -204,6 +211,7 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 			succeeded = append(succeeded, d)
 		}
 		r.watch(d, s.Stored)
+		d.markEarly(s)
 		if s.InLine {
 			resolved = d.ifBlocked(resolved)
 		}

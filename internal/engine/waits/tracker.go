@@ -5,7 +5,7 @@
 // falls in between. Package watch says when to read those of other balancers again. A Tracker stores
 // nothing: after a restart or an adoption, the same tasks are added again.
 //
-//	t := waits.New(holder, watcher, log)
+//	t := waits.New(holder, watcher, stalls, log)
 //	go t.Run(ctx)
 //	t.Add(waits.Task{…})             // once the task is on disk
 //	resolved := t.Written(changes)   // after each write of this balancer
@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 	"reparto/internal/engine/watch"
 	"reparto/internal/wire/loop"
 )
@@ -60,6 +61,8 @@ type Sighting struct {
 	InLine bool
 	// Waiting is the After of a task in the Holder's memory, if that has open dependencies.
 	Waiting *task.After
+	// Enqueued is set if the task is in the Holder's memory.
+	Enqueued time.Time
 }
 
 // Task is a task that waits.
@@ -67,6 +70,7 @@ type Task struct {
 	Key       uint64 // chosen by the Holder; differs each time that a task begins to wait
 	ID, Owner string
 	After     *task.After
+	Enqueued  time.Time
 }
 
 // Resolution gives a waiting task the outcome of the dependency with this index.
@@ -83,6 +87,7 @@ type Resolution struct {
 // only Run blocks.
 type Tracker struct {
 	holder  Holder
+	stalls  *stall.Board
 	watcher *watch.Watcher // nil unless the store is shared
 	log     *slog.Logger
 	ready   chan struct{} // wakes Run
@@ -103,6 +108,7 @@ type waiter struct {
 	left  int           // how many of them are not nil
 	held  time.Time     // it gets no outcome before then; see Hold
 	since uint64        // Tracker.reads when it subscribed; only later reads count for it
+	early bool          // a dependency is newer: its ID was used again
 }
 
 // dependency is a task that others wait for.
@@ -122,8 +128,8 @@ type subscriber struct {
 func (s subscriber) live() bool { return s.waiter.open[s.index] != nil }
 
 // New returns a Tracker without tasks. w is nil unless the store is shared. Call Run.
-func New(h Holder, w *watch.Watcher, log *slog.Logger) *Tracker {
-	return &Tracker{holder: h, watcher: w, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
+func New(h Holder, w *watch.Watcher, stalls *stall.Board, log *slog.Logger) *Tracker {
+	return &Tracker{holder: h, watcher: w, stalls: stalls, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
 }
 
 // Awaited returns how many tasks others wait for.

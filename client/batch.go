@@ -35,6 +35,7 @@ type enqueuing struct {
 	awaited bool            // its caller blocks for this task alone
 	ended   <-chan struct{} // of its caller's context
 
+	firstID string // of the task that stands for it under keep-first
 	existed bool
 	ordered bool
 	state   State
@@ -103,7 +104,7 @@ func (b *batches) resumeLocked(k *enqueuing) {
 // recycle returns a settled task to the pool.
 func (b *batches) recycle(k *enqueuing) {
 	k.wire.Reset()
-	k.ended = nil
+	k.ended, k.firstID = nil, ""
 	k.size, k.span, k.awaited, k.taken, k.left, k.first = 0, nil, false, false, false, false
 	k.existed, k.ordered, k.state, k.runAt, k.err = false, false, "", time.Time{}, nil
 	b.pool.Put(k)

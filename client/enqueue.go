@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -83,6 +84,7 @@ type Enqueued struct {
 	ID string `json:"task_id"`
 	// Existed is true if the balancer already had this task, with the same content. It
 	// does not run a finished task again: see RetryTask.
+	// Under admin.KeepFirst, ID and State may be those of the unfinished task of the key.
 	Existed bool `json:"existed"`
 	// State is the state of the existing task, or Scheduled or Queued for a new one. It
 	// is empty if the task was rejected, or if the balancer does not report it.
@@ -102,7 +104,7 @@ type Enqueued struct {
 //
 // If the balancer already has a task with this ID, it does not run that task again, even
 // if the task was cancelled, failed or expired. EnqueueAll returns the task's state;
-// RetryTask runs it again.
+// RetryTask runs it again. Under admin.KeepFirst, the ID may be that of the key's unfinished task.
 //
 // The error is an *Error. While there is no connection, Enqueue retries for as long as
 // the connect timeout, always with the same ID, so a task is never enqueued twice. If an
@@ -157,7 +159,7 @@ func (c *Client) enqueued(ctx context.Context, k *enqueuing) Enqueued {
 		}
 	}
 	k.batches.resume(k)
-	r := Enqueued{ID: id, Existed: k.existed, State: k.state, RunAt: k.runAt, Ordered: k.ordered, Err: k.err}
+	r := Enqueued{ID: cmp.Or(k.firstID, id), Existed: k.existed, State: k.state, RunAt: k.runAt, Ordered: k.ordered, Err: k.err}
 	if k.span != nil {
 		endSpan(k.span, r.Err)
 	}

@@ -30,7 +30,7 @@ func (c *Client) Chain(ctx context.Context, tasks ...DurableTask) (id string, er
 	if id, tasks, err = chain(tasks); err != nil {
 		return id, err
 	}
-	return id, c.enqueueGraph(ctx, tasks)
+	return c.enqueueGraph(ctx, tasks)
 }
 
 func chain(tasks []DurableTask) (id string, graph []DurableTask, err error) {
@@ -59,7 +59,7 @@ func (c *Client) MapJoin(ctx context.Context, each DurableTask, payloads [][]byt
 	if err != nil {
 		return id, err
 	}
-	return id, c.enqueueGraph(ctx, tasks)
+	return c.enqueueGraph(ctx, tasks)
 }
 
 func mapJoin(each DurableTask, payloads [][]byte, join DurableTask) (id string, graph []DurableTask, err error) {
@@ -100,21 +100,22 @@ func nameTasks(tasks []DurableTask) string {
 	return last.ID
 }
 
-// enqueueGraph returns the first error. At a balancer that is too old for the graph, it stores
-// no part of it.
-func (c *Client) enqueueGraph(ctx context.Context, tasks []DurableTask) error {
+// enqueueGraph returns the ID of the last task, and the first error. At a balancer that is too old for
+// the graph, it stores no part of it.
+func (c *Client) enqueueGraph(ctx context.Context, tasks []DurableTask) (id string, _ error) {
 	last := tasks[len(tasks)-1]
 	if len(last.After.IDs) > 0 {
 		if err := c.require(ctx, last.ID, feature.After); err != nil {
-			return err
+			return last.ID, err
 		}
 	}
 	for results := range c.inOrder(ctx, tasks) {
 		if i := slices.IndexFunc(results, func(r Enqueued) bool { return r.Err != nil }); i >= 0 {
-			return results[i].Err
+			return last.ID, results[i].Err
 		}
+		id = results[len(results)-1].ID
 	}
-	return nil
+	return id, nil
 }
 
 func errGraph(id, message string) *Error {

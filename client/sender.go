@@ -204,8 +204,9 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 		switch e := r.GetError(); {
 		case r.GetSendApart() && s.req.Shared:
 			apart = append(apart, k)
-		case e == nil:
-			k.existed, k.state, k.runAt = r.GetExisted(), stateOf(r.GetState()), convert.Time(r.GetRunAt())
+		case e == nil || e.GetReason() == string(reason.KeyInUse):
+			k.firstID = e.GetMetadata()["first_task_id"]
+			k.existed, k.state, k.runAt = r.GetExisted() || e != nil, stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			k.ordered = r.GetOrdered()
 			stored = append(stored, k)
 		case passes(e.GetMetadata()["dependency_reason"]) && err != nil:

@@ -76,6 +76,10 @@ const (
 	// KeepLatest queues the task, and cancels the older queued tasks of its key with the
 	// reason SUPERSEDED.
 	KeepLatest
+	_
+	// KeepFirst drops the task while its key has an unfinished one. The caller gets the ID or the
+	// outcome of that one. It implies ScopeCluster, and excludes KeyOrder and KeyDebounce.
+	KeepFirst
 )
 
 // MarshalText returns the API's name of the value, such as KEEP_LATEST.

@@ -110,7 +110,14 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 		}
 		to.TaskId, to.Existed, to.State = b.Task.ID, b.Existed, pb.TaskState(b.State)
 		to.RunAt = moment(b.RunAt)
-		if b.Err != nil {
+		if first := b.First(); first != nil {
+			// A client that has chosen the ID may not read the answer's, and would wait for no task.
+			if to.State = pb.TaskState(first.State); b.Task.OwnID {
+				to.Error = FrameError(Refuse(first))
+			} else {
+				to.TaskId, to.Existed = first.TaskID, true
+			}
+		} else if b.Err != nil {
 			err := failed(ctx, s.log.log, b.Err)
 			s.Refusals.Task(ctx, err, 1)
 			to.Error, to.Existed, to.State, to.RunAt = FrameError(err), false, 0, nil

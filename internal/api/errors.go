@@ -165,6 +165,9 @@ func Refuse(err error) error {
 		return NewRefusal(codes.FailedPrecondition, reason.NotIndexed, task.ErrUnindexed.Error()+
 			`: list by id, or wait until it is built; in PostgreSQL, "client store migrate" builds it`)
 	}
+	if first, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
+		return &refusal{code: codes.AlreadyExists, reason: string(reason.KeyInUse), message: first.Error(), metadata: map[string]string{"first_task_id": first.TaskID}}
+	}
 	if earlier, ok := errors.AsType[*dispatch.EarlierRefusedError](err); ok {
 		return earlierRefused(earlier)
 	}

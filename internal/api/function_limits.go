@@ -35,7 +35,7 @@ func (s *Admin) SetFunctionLimits(ctx context.Context, req *pb.SetFunctionLimits
 		return nil, Refuse(err)
 	}
 	needed := feature.ClusterLimits.If(l.ClusterWide()) | feature.KeyPatterns.If(l.LimitsByPattern()) | feature.FunctionDefaults.If(l.Defaults != task.FunctionDefaults{})
-	needed |= feature.DebounceMax.If(l.KeyDebounceMax != 0)
+	needed |= feature.DebounceMax.If(l.KeyDebounceMax != 0) | feature.KeepFirst.If(l.OnLimit == task.KeepFirst)
 	if missing := needed &^ s.features(); missing != 0 {
 		return nil, NewRefusal(codes.Unimplemented, reason.FeatureMissing,
 			"another balancer on this store is too old for "+missing.List()[0].Option+": update that balancer first")

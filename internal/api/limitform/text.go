@@ -57,8 +57,8 @@ var Fields = []Field{
 		func(l *task.FunctionLimits) *int { return &l.KeyRate.Burst }),
 	byPattern("key-burst", getBurstsFor, setBurstsFor),
 	{Name: "key-weight", Lines: true, Usage: "give keys more turns by a `PATTERN=WEIGHT`, such as acme=2 or paid-*=5; repeat it for each weight", Get: getWeights, Set: setWeights},
-	choice("on-limit", "`ACTION` for a new task at a limit: wait, refuse, or keep-latest, which cancels older queued tasks of its key",
-		[]string{"wait", "refuse", "keep-latest"}, func(l *task.FunctionLimits) *task.OnLimit { return &l.OnLimit }),
+	choice("on-limit", "`ACTION` for a new task at a limit: wait, refuse, keep-latest, which cancels older queued tasks of its key, or keep-first, which answers with the unfinished task of its key",
+		[]string{"wait", "refuse", "keep-latest", "", "keep-first"}, func(l *task.FunctionLimits) *task.OnLimit { return &l.OnLimit }),
 	choice("admit", "which `TASKS` are accepted: all, or would-meet-deadline",
 		[]string{"all", "would-meet-deadline"}, func(l *task.FunctionLimits) *task.Admit { return &l.Admit }),
 	choice("scope", "`WHERE` the limits hold: at each balancer, or in the whole cluster",
@@ -108,9 +108,10 @@ func setRate(name string, r *task.Rate, text string) error {
 }
 
 // choice returns the Field of an enumeration. It also accepts the spelling of the contract,
-// such as KEEP_LATEST.
+// such as KEEP_LATEST. An empty choice stands for a number that is not used.
 func choice[T ~int32](name, usage string, choices []string, at func(*task.FunctionLimits) *T) Field {
-	return Field{Name: name, Usage: usage, Choices: choices,
+	named := slices.DeleteFunc(slices.Clone(choices), func(c string) bool { return c == "" })
+	return Field{Name: name, Usage: usage, Choices: named,
 		Get: func(l *task.FunctionLimits) string {
 			if i := int(*at(l)); i > 0 && i < len(choices) {
 				return choices[i]
@@ -120,7 +121,7 @@ func choice[T ~int32](name, usage string, choices []string, at func(*task.Functi
 		Set: func(l *task.FunctionLimits, text string) error {
 			i := slices.Index(choices, cmp.Or(strings.ReplaceAll(strings.ToLower(strings.TrimSpace(text)), "_", "-"), choices[0]))
 			if i < 0 {
-				return fmt.Errorf("%s is %.64q; give one of %s", name, text, strings.Join(choices, ", "))
+				return fmt.Errorf("%s is %.64q; give one of %s", name, text, strings.Join(named, ", "))
 			}
 			*at(l) = T(i)
 			return nil
@@ -131,7 +132,7 @@ func choice[T ~int32](name, usage string, choices []string, at func(*task.Functi
 // Check returns a *task.InvalidError unless a function can have these limits.
 func Check(function string, l *task.FunctionLimits) error {
 	if _, isMethod := method.Service(function); isMethod && l.ClusterWide() {
-		return &task.InvalidError{Field: "limits", Problem: "scope, key_order and key_debounce need tasks that are stored, and calls of a gRPC method are not; remove them"}
+		return &task.InvalidError{Field: "limits", Problem: "keep-first, scope, key_order and key_debounce need tasks that are stored, and calls of a gRPC method are not; remove them"}
 	}
 	return cmp.Or(task.CheckFunction(function), l.Check())
 }
@@ -140,7 +141,7 @@ func Check(function string, l *task.FunctionLimits) error {
 // a *task.InvalidError if another of their settings would override it.
 func CheckGivenScope(l *task.FunctionLimits) error {
 	if l.Scope == task.ScopeBalancer && l.Lined() {
-		return &task.InvalidError{Field: "limits", Problem: "key_order and key_debounce hold for the whole cluster, and scope is balancer; leave the scope out, or remove them"}
+		return &task.InvalidError{Field: "limits", Problem: "keep-first, key_order and key_debounce hold for the whole cluster, and scope is balancer; leave the scope out, or remove them"}
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Submit accepts a task, or returns ErrDraining, ErrNoWorker, ErrIDConflict, a *LimitError
-// or a *QueueFullError. The task must be valid, and its ID new unless the client chose it
+// Submit accepts a task, or returns ErrDraining, ErrNoWorker, ErrIDConflict, a *LimitError,
+// a *KeyInUseError or a *QueueFullError. The task must be valid, and its ID new unless the client chose it
 // (OwnID) or the task is durable. If a client repeats a task with the same ID and
 // content, Submit returns the Ref of the existing task; if that one has finished,
 // Finish follows at once. A submitted task with FreshID never joins an existing one,
@@ -27,6 +27,9 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 		return Ref{}, ErrDraining
 	}
 	f := s.functions[t.Function]
+	if err := s.keepFirst(f, t); err != nil {
+		return Ref{}, err
+	}
 	awaitsWorker := t.FailFast && !s.Offered(t.Function)
 	if awaitsWorker && !now.Before(s.sessions.expected.until) {
 		return Ref{}, ErrNoWorker

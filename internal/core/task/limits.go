@@ -48,6 +48,9 @@ const (
 	Refuse
 	// KeepLatest queues the task and cancels the older queued tasks of its key.
 	KeepLatest
+	_ // the contract's second name for Wait
+	// KeepFirst drops the task if its key has an unfinished one.
+	KeepFirst
 )
 
 // Admit selects the new tasks that are accepted. The values are those of the contract.
@@ -135,7 +138,7 @@ func (l *FunctionLimits) Check() error {
 		return badLimit("max_running is %d; give 1 to %d, or 0 for no limit", l.MaxRunning, MaxLimit)
 	case l.KeyMaxRunning < 0 || l.KeyMaxRunning > MaxLimit:
 		return badLimit("key_max_running is %d; give 1 to %d, or 0 for no limit", l.KeyMaxRunning, MaxLimit)
-	case l.OnLimit < Wait || l.OnLimit > KeepLatest:
+	case l.OnLimit < Wait || l.OnLimit > KeepLatest && l.OnLimit != KeepFirst:
 		return badLimit("on_limit is %d, which this balancer does not know", l.OnLimit)
 	case l.Admit < AdmitAll || l.Admit > AdmitInTime:
 		return badLimit("admit is %d, which this balancer does not know", l.Admit)

@@ -39,7 +39,9 @@ func (l *FunctionLimits) LongestDebounce() time.Duration {
 }
 
 // Lined reports whether the tasks of each key form a line, of which only the first may run.
-func (l *FunctionLimits) Lined() bool { return l.KeyOrder == StrictOrder || l.KeyDebounce > 0 }
+func (l *FunctionLimits) Lined() bool {
+	return l.KeyOrder == StrictOrder || l.KeyDebounce > 0 || l.OnLimit == KeepFirst
+}
 
 // ClusterWide reports whether one balancer must hold all tasks of the function.
 func (l *FunctionLimits) ClusterWide() bool { return l.Scope == ScopeCluster || l.Lined() }
@@ -60,6 +62,8 @@ func (l *FunctionLimits) checkOrder() error {
 		return badLimit("key_order runs every task of a key, and key_debounce only the latest; remove one of them")
 	case l.KeyOrder == StrictOrder && l.OnLimit == KeepLatest:
 		return badLimit("key_order runs every task of a key, and on_limit keep-latest only the latest; remove one of them")
+	case (l.KeyOrder == StrictOrder || l.KeyDebounce > 0) && l.OnLimit == KeepFirst:
+		return badLimit("on_limit keep-first drops the later tasks of a key, so key_order and key_debounce would have none; remove one of them")
 	case l.KeyDebounce > 0 && l.OnLimit == KeepLatest:
 		return badLimit("key_debounce replaces older tasks by itself; remove it, or on_limit keep-latest")
 	}

@@ -48,6 +48,12 @@ func (d *Dispatcher) Enqueue(ctx context.Context, batch []Enqueuing) {
 	err := g.await(ctx)
 	for _, i := range pending {
 		b := &batch[i]
+		if first := b.First(); first != nil && err == nil {
+			if g.refusal(first.TaskID) != nil {
+				b.Err = &StoreError{errFirstRefused}
+			}
+			continue
+		}
 		if b.Err = err; err == nil {
 			b.Err = g.refusal(b.Task.ID)
 		}
@@ -195,7 +201,9 @@ func (d *Dispatcher) accept(batch []Enqueuing, graph []waits.Edges) (g *group, p
 		before := d.state.Accepted()
 		ref, err := d.submitDurable(now, &b.Task)
 		if err != nil {
-			b.Err = err
+			if b.Err = err; b.First() != nil {
+				pending = append(pending, i)
+			}
 			continue
 		}
 		b.Existed = d.state.Accepted() == before // it joined an existing task

@@ -13,6 +13,17 @@ import (
 // LinePlace describes the place of a task among those of its key; see task.FunctionLimits.Lined.
 type LinePlace = balance.LinePlace
 
+// KeyInUseError drops a task under task.KeepFirst. Enqueue returns it once the first task is on disk.
+type KeyInUseError = balance.KeyInUseError
+
+// First returns the task that stands for this one under task.KeepFirst, or nil.
+func (b *Enqueuing) First() *KeyInUseError {
+	first, _ := errors.AsType[*KeyInUseError](b.Err)
+	return first
+}
+
+var errFirstRefused = errors.New("the store has refused the first task of the key")
+
 // EarlierRefusedError refuses a task of a function with task.StrictOrder, because an earlier one of
 // its key in the request was refused.
 type EarlierRefusedError struct{ TaskID string }
@@ -45,7 +56,7 @@ func (f *linedFunctions) set(name string, l *task.FunctionLimits) {
 	f.strict[name] = l.KeyOrder == task.StrictOrder
 }
 
-// Lined reports whether a function has a key order or a debounce, and whether it is the former.
+// Lined reports whether a function has lines, and whether their order is strict.
 func (d *Dispatcher) Lined(function string) (lined, strict bool) {
 	f := &d.limits.lined
 	f.mu.RLock()

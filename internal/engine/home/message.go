@@ -100,6 +100,7 @@ type refusal struct {
 	Limit    *wireLimit
 	Refused  *wireRefused
 	Earlier  *wireEarlierRefused
+	InUse    *wireKeyInUse
 	// Dependency and Cause are the fields of a *waits.DependencyError.
 	Dependency string
 	Cause      *refusal
@@ -145,6 +146,9 @@ func (r *Router) refusalOf(err error) *refusal {
 	if e, ok := errors.AsType[*dispatch.RefusedError](err); ok {
 		to.Refused = &wireRefused{Reason: e.Reason}
 	}
+	if e, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
+		to.InUse = &wireKeyInUse{TaskID: e.TaskID, State: e.State}
+	}
 	if e, ok := errors.AsType[*dispatch.EarlierRefusedError](err); ok {
 		to.Earlier = &wireEarlierRefused{TaskID: e.TaskID}
 	}
@@ -166,6 +170,8 @@ func (f *refusal) err() error {
 		return &dispatch.RefusedError{Reason: f.Refused.Reason}
 	case f.Dependency != "":
 		return &waits.DependencyError{TaskID: f.Dependency, Refusal: f.Cause.err()}
+	case f.InUse != nil:
+		return &dispatch.KeyInUseError{TaskID: f.InUse.TaskID, State: f.InUse.State}
 	case f.Earlier != nil:
 		return &dispatch.EarlierRefusedError{TaskID: f.Earlier.TaskID}
 	}

@@ -166,3 +166,8 @@ func (w *wireSwap) swap() *task.Swap {
 	}
 	return &task.Swap{Kind: w.Kind, Name: w.Name, From: w.From, To: w.To, Announce: w.Announce}
 }
+
+type wireKeyInUse struct {
+	TaskID string
+	State  task.State
+}

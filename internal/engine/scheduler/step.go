@@ -104,6 +104,8 @@ func (s *Scheduler) start(ctx context.Context, t *transaction, run schedule.Run)
 	err = batch[0].Err
 	_, refused := errors.AsType[*dispatch.RefusedError](err)
 	switch {
+	case batch[0].First() != nil:
+		t.Skip(run, schedule.SkippedOverlap, err.Error())
 	case refused:
 		t.Skip(run, schedule.SkippedRefused, err.Error())
 	case err == nil && batch[0].Existed, errors.Is(err, dispatch.ErrIDConflict):

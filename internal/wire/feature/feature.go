@@ -31,6 +31,7 @@ const (
 	Dependents
 	ErrorTypes
 	Age
+	KeepFirst
 
 	end
 )
@@ -73,6 +74,7 @@ var features = []Feature{
 	{"dependents", "the dependents of a task"},
 	{"error-types", "a filter by the type of an error"},
 	{"age", "the age of a relayed task"},
+	{"keep-first", "keep-first in the limits of a function"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -1,0 +1,37 @@
+package balance
+
+import "reparto/internal/core/task"
+
+// KeyInUseError drops a task under task.KeepFirst. It describes the unfinished task of the key, which
+// may not be on disk yet.
+type KeyInUseError struct {
+	TaskID string
+	State  task.State
+}
+
+func (e *KeyInUseError) Error() string {
+	return "task " + e.TaskID + " of the same key is unfinished, and the function keeps the first; use that task, or try again after its end"
+}
+
+// keepFirst returns a *KeyInUseError if another task stands for a new one. That one then no longer
+// ends when its own caller leaves. Callbacks and tasks with dependencies have inputs that no other
+// task has, so they join the line.
+func (s *State) keepFirst(f *function, t *task.Task) error {
+	if f == nil || !f.lined() || f.queue.limits.OnLimit != task.KeepFirst || t.Durable == nil || t.After() != nil || task.IsCallbackID(t.ID) {
+		return nil
+	}
+	k := f.queue.findKey(t.Owner, t.Key)
+	if k == nil || k.line == nil {
+		return nil
+	}
+	for _, m := range k.line.members {
+		if e := m.entry; !e.state.Terminal() {
+			if e.task.Durable.Submitted {
+				s.acknowledge(e)
+			}
+			state, _ := s.Where(e.ref)
+			return &KeyInUseError{e.task.ID, state}
+		}
+	}
+	return nil
+}

@@ -2,11 +2,13 @@ package client
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"google.golang.org/grpc"
 
 	"reparto/client/internal/retry"
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
@@ -42,6 +44,9 @@ func (c *Client) Run(ctx context.Context, t DurableTask) (Outcome, error) {
 	out := Outcome{}
 	if err != nil {
 		err = c.callError(ctx, id, err)
+		if e, is := errors.AsType[*Error](err); is && e.Reason == string(reason.KeyInUse) {
+			out, err = c.Wait(ctx, e.Metadata["first_task_id"])
+		}
 	} else if done.GetResultBlob().GetSizeBytes() > int64(len(done.GetResult())) {
 		out, err = c.Wait(ctx, id) // the result is too large for the response
 	} else {

@@ -78,22 +78,18 @@ func (s *sender) send(batch []*enqueuing, lost bool) {
 	}
 }
 
-// fail settles a task with an error.
+// fail settles a task with an error. A try whose answer was lost may have stored the task,
+// unless it is invalid or another task has its ID.
 func (s *sender) fail(k *enqueuing, e *Error) {
 	s.batches.mu.Lock()
 	k.unwanted()
 	s.batches.mu.Unlock()
-	k.fail(s.doubt(e))
-}
-
-// doubt returns the error for a task. A try whose answer was lost may have stored the task,
-// unless it is invalid or another task has its ID.
-func (s *sender) doubt(e *Error) error {
 	doubtful := s.lost || s.storeFailed && e.Reason != string(reason.StoreUnavailable)
 	if doubtful && e.Code != codes.InvalidArgument && e.Code != codes.AlreadyExists {
-		return withUnknownFate(e)
+		k.fail(withUnknownFate(e))
+	} else {
+		k.fail(e)
 	}
-	return e
 }
 
 func (s *sender) fill() {

@@ -308,6 +308,8 @@ func (f *enqueueFlags) existed(ctx context.Context, r *client.Enqueued, number i
 	case client.Scheduled:
 		if f.after.given() && r.RunAt.IsZero() {
 			say("it is SCHEDULED, and waits for other tasks")
+		} else if r.RunAt.IsZero() {
+			say("it is SCHEDULED")
 		} else {
 			say(fmt.Sprintf("it is SCHEDULED for %s", moment(r.RunAt)))
 		}

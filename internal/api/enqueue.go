@@ -42,6 +42,29 @@ func (e *enqueues) hold(bytes, most int) error {
 
 func (e *enqueues) release(bytes int) { e.bytes.Add(-int64(bytes)) }
 
+func homeIsElsewhere(homes map[string]dispatch.Home, function string) bool {
+	home, has := homes[function]
+	return has && !home.Here
+}
+
+// holdEnqueue counts a call until releaseEnqueue. Calls for homes elsewhere, which may not answer,
+// must leave room for the others.
+func (s *Tasks) holdEnqueue(bytes int, elsewhere bool) error {
+	err := s.enqueues.hold(bytes, s.opt.MaxEnqueueBytes)
+	if err == nil && elsewhere {
+		if err = s.toHomes.hold(bytes, s.opt.MaxEnqueueBytes/4*3); err != nil {
+			s.enqueues.release(bytes)
+		}
+	}
+	return err
+}
+
+func (s *Tasks) releaseEnqueue(bytes int, elsewhere bool) {
+	if s.enqueues.release(bytes); elsewhere {
+		s.toHomes.release(bytes)
+	}
+}
+
 // batches holds empty slices for Enqueue.
 var batches = sync.Pool{New: func() any { return new([]dispatch.Enqueuing) }}
 
@@ -59,15 +82,15 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 	size := 0
 	uploads := map[int]*task.Upload{} // payloads in the blob store, by place in batch
 	in := enqueuing{limits: &s.limits, now: time.Now()}
-	homes, mayStall := s.backend.Homes(), false
+	homes, elsewhere := s.backend.Homes(), false
 	for i, f := range req.GetTasks() {
 		to := &all[i]
 		resp.Results[i] = to
-		if home, has := homes[f.GetFunction()]; has && !home.Here {
+		if homeIsElsewhere(homes, f.GetFunction()) {
 			if to.SendApart = req.GetShared(); to.SendApart {
 				continue
 			}
-			mayStall = true
+			elsewhere = true
 		}
 		t, upload, err := s.enqueued(ctx, &in, f)
 		if err != nil {
@@ -91,16 +114,10 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 	if len(batch) == 0 {
 		return resp, nil
 	}
-	if mayStall { // homes that don't answer must leave room for other functions
-		if err := s.toHomes.hold(size, s.opt.MaxEnqueueBytes/4*3); err != nil {
-			return nil, err
-		}
-		defer s.toHomes.release(size)
-	}
-	if err := s.enqueues.hold(size, s.opt.MaxEnqueueBytes); err != nil {
+	if err := s.holdEnqueue(size, elsewhere); err != nil {
 		return nil, err
 	}
-	defer s.enqueues.release(size)
+	defer s.releaseEnqueue(size, elsewhere)
 	refuseDependents(resp.Results, places, batch)
 	s.enqueue(ctx, batch)
 	for i := range batch {
@@ -108,15 +125,11 @@ func (s *Tasks) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.Enqueu
 		if over := ctx.Err(); over != nil && errors.Is(b.Err, over) {
 			return nil, status.FromContextError(over).Err()
 		}
+		answerWithFirst(b)
 		to.TaskId, to.Existed, to.State = b.Task.ID, b.Existed, pb.TaskState(b.State)
 		to.RunAt = moment(b.RunAt)
 		if first := b.First(); first != nil {
-			// A client that has chosen the ID may not read the answer's, and would wait for no task.
-			if to.State = pb.TaskState(first.State); b.Task.OwnID {
-				to.Error = FrameError(Refuse(first))
-			} else {
-				to.TaskId, to.Existed = first.TaskID, true
-			}
+			to.State, to.Error = pb.TaskState(first.State), FrameError(Refuse(first))
 		} else if b.Err != nil {
 			err := failed(ctx, s.log.log, b.Err)
 			s.Refusals.Task(ctx, err, 1)

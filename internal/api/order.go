@@ -100,3 +100,11 @@ func explainLine(x *dispatch.Explanation) string {
 	}
 	return text
 }
+
+// answerWithFirst makes a task that keep-first has dropped a repeat of the first. One with an ID of its
+// own keeps its error: its client may not read the ID in an answer, and would wait for no task.
+func answerWithFirst(b *dispatch.Enqueuing) {
+	if first := b.First(); first != nil && !b.Task.OwnID {
+		b.Task.ID, b.Existed, b.State, b.Err = first.TaskID, true, first.State, nil
+	}
+}

@@ -40,13 +40,15 @@ func (s *Tasks) RunTask(ctx context.Context, req *pb.RunTaskRequest) (*pb.RunTas
 		return nil, err
 	}
 	defer held.Release()
-	if err := s.enqueues.hold(size, s.opt.MaxEnqueueBytes); err != nil {
+	elsewhere := homeIsElsewhere(s.backend.Homes(), t.Function)
+	if err := s.holdEnqueue(size, elsewhere); err != nil {
 		return nil, err
 	}
 	batch := [1]dispatch.Enqueuing{{Task: t}}
 	s.enqueue(ctx, batch[:])
-	s.enqueues.release(size)
+	s.releaseEnqueue(size, elsewhere)
 	b := &batch[0]
+	answerWithFirst(b)
 	if b.Err != nil {
 		return nil, failed(ctx, s.log.log, b.Err)
 	}

@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,8 +50,10 @@ type Relay struct {
 	relayed atomic.Int64
 
 	// Only Run uses these.
-	conn *pgx.Conn // nil: not connected
-	held holds
+	conn    *pgx.Conn // nil: not connected
+	held    holds
+	apart   map[string]*call // by function
+	sending sync.WaitGroup
 	// limit is the most rows in a request. It is halved to find a row that makes a whole request fail.
 	limit int
 }
@@ -59,7 +62,7 @@ var errStarting = errors.New("the relay is starting")
 
 // NewRelay returns a Relay that has not connected yet.
 func NewRelay(c *client.Client, o Options) *Relay {
-	r := &Relay{client: c, o: o, held: newHolds(), limit: maxRows}
+	r := &Relay{client: c, o: o, held: newHolds(), apart: map[string]*call{}, limit: maxRows}
 	r.trouble.Store(&errStarting)
 	return r
 }
@@ -75,6 +78,7 @@ func (r *Relay) Ready() error {
 // Run relays rows until ctx ends. After any error it tries again.
 func (r *Relay) Run(ctx context.Context) {
 	defer r.disconnect(ctx)
+	defer r.endApart()
 	afterErrors := backoff.NewExponentialBackOff()
 	afterErrors.InitialInterval, afterErrors.MaxInterval = 100*time.Millisecond, 2*time.Second
 	for idle := time.Duration(0); ; {

@@ -37,41 +37,50 @@ type verdicts struct {
 func (r *Relay) round(ctx context.Context, tx pgx.Tx) (busy bool, err error) {
 	r.held.expire(time.Now())
 	rows, err := read(ctx, tx, r.limit, r.held)
-	if err != nil || len(rows) == 0 {
+	if err != nil || len(rows)+len(r.apart) == 0 {
 		return false, err
 	}
 	v := verdicts{kept: map[string]bool{}}
-	var sent []*row
-	request := &pb.EnqueueRequest{}
+	shared := &call{request: pb.EnqueueRequest{Shared: true}}
 	for i := range rows {
 		if t, err := rows[i].task(); err != nil {
 			r.refuse(&v, &rows[i], err.Error())
 		} else {
-			sent, request.Tasks = append(sent, &rows[i]), append(request.Tasks, t)
+			shared.add(&rows[i], t)
 		}
 	}
-	results, err := r.send(ctx, request)
-	for i := 0; i < len(results) && err == nil; i++ {
-		err = r.judge(ctx, tx, &v, sent[i], results[i].GetError())
+	r.invoke(ctx, shared)
+	results, err := r.results(shared)
+	if r.sendApart(ctx, shared, results, &v); err == nil {
+		err = r.judgeAll(ctx, tx, &v, shared, results)
+	}
+	if err == nil {
+		err = r.collect(ctx, tx, &v)
 	}
 	if err != nil {
 		return false, err
 	}
 	r.relayed.Add(int64(len(v.accepted)))
-	return true, v.record(ctx, tx)
+	return len(rows)+len(v.accepted) > 0, v.record(ctx, tx)
 }
 
-// send returns a result for each task. If one of several makes the whole request fail, it returns
-// none, and the next round has half as many.
-func (r *Relay) send(ctx context.Context, request *pb.EnqueueRequest) ([]*pb.Enqueued, error) {
-	n := len(request.GetTasks())
-	if n == 0 {
-		return nil, nil
+// invoke makes a call, unless it is empty. It may be called concurrently.
+func (r *Relay) invoke(ctx context.Context, c *call) {
+	if len(c.rows) == 0 {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	response := &pb.EnqueueResponse{}
-	err := r.client.Invoke(ctx, pb.TaskService_Enqueue_FullMethodName, request, response)
+	c.err = r.client.Invoke(ctx, pb.TaskService_Enqueue_FullMethodName, &c.request, &c.response)
+}
+
+// results returns a result for each task. If one of several has made the whole request fail, it returns
+// none, and the next round has half as many.
+func (r *Relay) results(c *call) ([]*pb.Enqueued, error) {
+	n, response, err := len(c.rows), &c.response, c.err
+	if n == 0 {
+		return nil, nil
+	}
 	e := causedByATask(err)
 	switch {
 	case e != nil && n > 1:
@@ -104,12 +113,21 @@ func causedByATask(err error) *pb.Error {
 	return &pb.Error{Code: int32(e.Code), Reason: string(why), Message: e.Message}
 }
 
+func (r *Relay) judgeAll(ctx context.Context, tx pgx.Tx, v *verdicts, c *call, results []*pb.Enqueued) (err error) {
+	for i := 0; i < len(results) && err == nil; i++ {
+		if !results[i].GetSendApart() {
+			err = r.judge(ctx, tx, v, c.rows[i], results[i].GetError())
+		}
+	}
+	return err
+}
+
 // judge decides about a row by the balancer's answer.
 func (r *Relay) judge(ctx context.Context, tx pgx.Tx, v *verdicts, row *row, e *pb.Error) error {
 	why, code, dependency := reason.Reason(e.GetReason()), codes.Code(e.GetCode()), e.GetMetadata()["dependency"]
 	final := e.GetRetryAfterMs() == 0 && (refusal.Final(code, why) || code == codes.PermissionDenied)
 	switch {
-	case e == nil:
+	case e == nil || why == reason.KeyInUse:
 		v.accepted = append(v.accepted, row.Seq)
 		return nil
 	case final && (why == reason.EarlierTaskRefused || v.kept[dependency]): // a later round decides

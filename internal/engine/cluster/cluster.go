@@ -181,7 +181,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
 		c.runBeats, c.runAdoptions, c.runWatches, c.runFeatures, c.runRanks, c.feed.Run,
-		func(ctx context.Context) error { return c.mail.Run(ctx, c.settingsChanged) },
+		func(ctx context.Context) error { return c.mail.Run(ctx, c.local.Stalls(), c.settingsChanged) },
 	} {
 		running.Go(func() {
 			if err := run(ctx); errors.Is(err, task.ErrFenced) {

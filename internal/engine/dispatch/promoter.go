@@ -226,6 +226,9 @@ func (p *promoter) enqueue(all []*promoted, patient bool) (again []*promoted) {
 			continue
 		}
 		c.Enqueuing = batch[i]
+		if first := c.First(); first != nil {
+			c.Task.ID, c.Err, c.sent = first.TaskID, nil, false
+		}
 		c.Task.Payload = nil // the store has it
 		close(c.enqueued)
 	}

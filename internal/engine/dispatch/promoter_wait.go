@@ -42,10 +42,8 @@ func (p *promoter) cancel(c *promoted) {
 			return
 		}
 	}
-	if c.joinable {
-		if r, err := p.store.Task(p.life, c.id); err == nil && !r.Durable.Submitted {
-			return // a call of Enqueue has been answered with it
-		}
+	if r, err := p.store.Task(p.life, c.id); err == nil && !r.Durable.Submitted {
+		return // another call has been answered with it
 	}
 	_, _ = p.store.allTasks().CancelTask(p.life, c.id)
 }
@@ -60,7 +58,7 @@ func (p *promoter) await(c *promoted) (task.Outcome, error) {
 	for withdrawn := false; ; {
 		r, err := p.waitOnce(c)
 		if err == nil && !r.State.Terminal() && r.State != task.Running && p.serving.Err() != nil && c.ctx.Err() == nil {
-			if c.joinable {
+			if c.joinable || c.Task.ID != c.id || !r.Durable.Submitted { // other callers may rely on it
 				return shutdown(0), nil
 			}
 			withdrawn = true
@@ -107,7 +105,7 @@ func (p *promoter) waitOnce(c *promoted) (*task.Record, error) {
 	} else {
 		defer time.AfterFunc(promotePause, cancel).Stop()
 	}
-	return p.store.allTasks().WaitTask(ctx, c.id)
+	return p.store.allTasks().WaitTask(ctx, c.Task.ID)
 }
 
 // outcome returns the outcome of a finished task, with a result in the form that its client

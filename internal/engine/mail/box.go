@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"reparto/internal/core/task"
+	"reparto/internal/engine/stall"
 	"reparto/internal/wire/loop"
 )
 
@@ -134,7 +135,7 @@ const retryPause = 500 * time.Millisecond
 
 // Run handles messages until ctx ends, or returns task.ErrFenced. If settings may have changed, it
 // first calls onSettings.
-func (b *Box) Run(ctx context.Context, onSettings func(context.Context, task.Inbox)) error {
+func (b *Box) Run(ctx context.Context, stalls *stall.Board, onSettings func(context.Context, task.Inbox)) error {
 	for {
 		in, err := b.store.Receive(ctx)
 		switch {
@@ -142,7 +143,12 @@ func (b *Box) Run(ctx context.Context, onSettings func(context.Context, task.Inb
 			return err
 		case ctx.Err() != nil:
 			return nil
-		case err != nil:
+		case err == nil:
+			stalls.Mend(stall.Mail, "")
+		default:
+			stalls.Fail(stall.Stall{
+				Kind: stall.Mail, Problem: "the messages of other balancers can't be read: " + err.Error(), Remedy: stall.RepairStore, Patience: retryPause,
+			}, "", 2*handleLimit)
 			in.Settings = true // they may have changed meanwhile
 			loop.Sleep(ctx, retryPause)
 		}

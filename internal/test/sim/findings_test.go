@@ -22,6 +22,7 @@ const (
 	strictOrder       promise = "6 strict order"
 	latestWins        promise = "7 the latest wins"
 	replacedBySure    promise = "8 replaced by a sure task"
+	firstIsKept       promise = "8 the first is kept"
 	limitsHold        promise = "9 limits hold"
 	afterDependencies promise = "10 after its dependencies"
 	deletableOnceDone promise = "11 a dependency may be deleted"
@@ -69,7 +70,7 @@ func (f *findings) checkPromises() {
 	for _, s := range f.history.stories {
 		for _, check := range []func(*story){
 			f.checkOneOutcome, f.checkInItsTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
-			f.checkReplacedBySure, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
+			f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
 			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.countOutcome,
 		} {
 			if !s.foreign {

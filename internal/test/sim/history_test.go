@@ -60,6 +60,7 @@ type story struct {
 	acked   bool   // Enqueue has succeeded
 	refusal string // the reason of the call's error
 	after   []*story
+	firstID string // of the task with which keep-first has answered the call
 
 	attempts []*attempt
 	sights   []sight

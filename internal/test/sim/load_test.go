@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"reparto/client"
+	"reparto/gen/reason"
 )
 
 // A caller is a program that sends batches of tasks, and follows some of them.
@@ -207,6 +208,9 @@ func (c *caller) enqueue(stories ...*story) {
 		now := h.now()
 		for i, s := range stories {
 			s.sent.to, s.acked, s.refusal = now, answers[i].Err == nil, reasonOf(answers[i].Err)
+			if s.acked && answers[i].ID != s.id {
+				s.acked, s.firstID, s.refusal = false, answers[i].ID, string(reason.KeyInUse)
+			}
 		}
 	})
 }
@@ -226,7 +230,10 @@ func (b *batch) submit(s *story) {
 		ID: s.id, Function: t.Function, Payload: t.Payload, Key: t.Key, Priority: t.Priority, AttemptTimeout: t.AttemptTimeout, Timeout: timeout,
 	})
 	h.locked(func() {
-		if s.sent.to, s.refusal = h.now(), reasonOf(err); err == nil {
+		s.sent.to, s.refusal = h.now(), reasonOf(err)
+		if id, _, _ := strings.Cut(string(out.Result), "#"); err == nil && id != s.id {
+			s.firstID = id
+		} else if err == nil {
 			s.sights = append(s.sights, sight{span: s.sent, TaskInfo: client.TaskInfo{State: client.Succeeded, Result: out.Result}})
 		}
 	})

@@ -65,7 +65,7 @@ var allFeatures = []feature{
 	submits, priorities, delays, deadlines, failures, longHandlers, graphs, callbacks, ticks, output, owners, backlogs, reminders, probes,
 }
 
-// The functions. Each of the last four has the limits that its name says.
+// The functions. Each of the last five has the limits that its name says.
 const (
 	plain     = "plain"
 	callback  = "callback"
@@ -74,6 +74,7 @@ const (
 	strict    = "strict"
 	latest    = "latest"
 	debounced = "debounced"
+	first     = "first"
 )
 
 // A plan is all that a seed decides before its world starts. A limit of 0 is the default.
@@ -125,6 +126,9 @@ func planOf(seed uint64) *plan {
 	if d.chance(75) {
 		p.press(d, pick(d, themes...))
 	}
+	if diceOf(seed, first).chance(25) {
+		p.Functions = append(p.Functions, first)
+	}
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p
 }
@@ -171,6 +175,7 @@ func (p *plan) chooseFunctionLimits(d dice) {
 	l.OnLimit = pick(d, admin.Wait, admin.Wait, admin.Wait, admin.Refuse)
 	all := map[string]admin.FunctionLimits{
 		limited:   l,
+		first:     {OnLimit: admin.KeepFirst},
 		strict:    {KeyOrder: admin.StrictOrder},
 		latest:    {KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster},
 		debounced: {KeyDebounce: pick(d, 500*time.Millisecond, 5*time.Second), KeyDebounceMax: pick(d, 0, 8*time.Second)},

@@ -95,9 +95,42 @@ func (f *findings) checkReplacedBySure(s *story) {
 	}
 }
 
+// checkFirstIsKept: under keep-first, a task is answered with another exactly while its key has an
+// unfinished one. That one is stored, and does not end because its own caller leaves.
+func (f *findings) checkFirstIsKept(s *story) {
+	h, slack := f.history, f.plan.tolerance()
+	if s.acked && s.task.Function == first && len(s.after) == 0 {
+		for _, o := range f.lines(first)[s.line()] {
+			if v, seen := o.lastOutcome(); seen && f.precedes(o, s) && f.once(o) && h.at(v.Finished) > s.sent.to+slack {
+				f.report(firstIsKept, []*story{o, s}, "%s was stored while %s was unfinished", s.id, o.id)
+			}
+		}
+	}
+	if s.firstID == "" {
+		return
+	}
+	o := h.byID[s.firstID]
+	if o == nil || o.line() != s.line() || s.task.Function != first {
+		f.report(firstIsKept, []*story{s}, "%s was answered with %s", s.id, s.firstID)
+		return
+	}
+	about := []*story{o, s}
+	switch v, seen := o.lastOutcome(); {
+	case len(s.attempts) > 0 && h.quiet(s.sent):
+		f.report(firstIsKept, about, "%s was dropped, and has run", s.id)
+	case !seen && f.settled && !o.submitted && !f.mayBeGone(o, f.length):
+		f.report(firstIsKept, about, "%s was not stored", o.id)
+	case !seen || !f.once(o):
+	case h.at(v.Finished) < s.sent.from-slack && h.quiet(o.sent):
+		f.report(firstIsKept, about, "%s had ended before", o.id)
+	case reasonOf(v.Err) == string(reason.TaskCancelled) && !h.may(cancels, o, always):
+		f.report(firstIsKept, about, "%s has ended with its caller", o.id)
+	}
+}
+
 // checkLimitsHold: limits hold within the scope that they name.
 func (f *findings) checkLimitsHold() {
-	for _, function := range []string{latest, debounced} {
+	for _, function := range []string{latest, debounced, first} {
 		for _, tasks := range f.lines(function) {
 			f.checkRunning(limitsHold, tasks, func(span) int { return 1 })
 		}

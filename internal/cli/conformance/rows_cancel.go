@@ -41,6 +41,18 @@ var cancelRows = []Row{
 		x.release(t)
 		s.result(t)
 	}},
+	{"cancel/elsewhere", "A cancel with `elsewhere` stops the handler, and is answered once that has returned; at once if there is none.", may, func(x *scene) {
+		s := x.worker(script.Worker{})
+		equal(x, "register.stops_elsewhere", s.register.GetStopsElsewhere(), true)
+		running, unknown := s.running(hang), x.task(quick)
+		for _, t := range []*pb.AssignTask{running, unknown} {
+			f := cancellation(t, reason.Cancelled)
+			f.CancelTasks[0].Elsewhere = true
+			s.send(f)
+			s.failed(t, reason.Cancelled)
+		}
+		x.ended(running)
+	}},
 	{"cancel/with-assign", "A task that is assigned and cancelled in one frame is answered, and frees its slot.", must, func(x *scene) {
 		s, t := x.worker(script.Worker{Slots: 1}), x.task(hang)
 		f := cancellation(t, reason.ClientGone)

@@ -16,6 +16,30 @@ var durableRows = []Row{
 		const calls = 200
 		x.check(enqueueMany(x, calls) < calls, "each of %d calls had a request of its own", calls)
 	}},
+	{"enqueue/apart", "Tasks with `send_apart` get requests of their own, which hold up no other function.", may, func(x *scene) {
+		x.connect()
+		apart := x.call("enqueue", "", script.Call{})
+		call := next(x, "Enqueue", &x.balancer.enqueues)
+		equal(x, "shared", call.request.GetShared(), true)
+		id := call.request.Tasks[0].TaskId
+		call.send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{SendApart: true}}})
+		again := next(x, "a second Enqueue", &x.balancer.enqueues)
+		equal(x, "shared of the repeat", again.request.GetShared(), false)
+		x.call("enqueue", "", script.Call{})
+		equal(x, "shared of the next task", next(x, "a third Enqueue", &x.balancer.enqueues).request.GetShared(), false)
+		other := x.call("enqueue", "", script.Call{Function: "other"})
+		next(x, "an Enqueue for another function", &x.balancer.enqueues).send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{}}})
+		x.done(other, "")
+		again.send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{TaskId: id}}})
+		equal(x, "the id", x.done(apart, "").Task, id)
+	}},
+	{"enqueue/keep-first", "After KEY_IN_USE, the call returns the id of the first task.", may, func(x *scene) {
+		x.connect()
+		c := x.call("enqueue", "", script.Call{})
+		inUse := &pb.Error{Code: int32(codes.AlreadyExists), Reason: string(reason.KeyInUse), Metadata: map[string]string{"first_task_id": "first"}}
+		next(x, "Enqueue", &x.balancer.enqueues).send(&pb.EnqueueResponse{Results: []*pb.Enqueued{{Error: inUse}}})
+		equal(x, "the id", x.done(c, "").Task, "first")
+	}},
 	{"enqueue/ids-reused", "The client makes an id, and repeats a call whose answer was lost with the same id.", must, func(x *scene) {
 		x.connect()
 		c := x.call("enqueue", "", script.Call{DelayMs: 1500})

@@ -133,6 +133,9 @@ class Connection:
             try:
                 return await self._waits.run(task)
             except NoVerdict as error:
+                if error.reason == "KEY_IN_USE":
+                    task.task_id = error.metadata["first_task_id"]
+                    return pb.RunTaskResponse()
                 too_old = error.reason == "FEATURE_MISSING" and "method" in error.metadata
                 if not (too_old or is_temporary(error) or error.reason in _SECOND_TRY):
                     raise _status.for_task(error, task.task_id) from None

@@ -4,7 +4,7 @@ import asyncio
 import math
 import time
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import cast
 
 from . import _features, _status, _store_refusals
@@ -27,6 +27,8 @@ class _Entry:
     needs: tuple[str, ...]  # features
     may_be_stored: bool = False  # by a request whose answer was lost
     store_failed: bool = False  # a write that has failed may yet take effect
+    shared: bool = False  # it is in a request with the tasks of other functions and callers
+    apart: bool = False  # it was not stored, and needs a request for its function
 
     def fail(self, error: NoVerdict) -> None:
         if self.stored.done():
@@ -39,12 +41,17 @@ class _Entry:
 
 
 class Enqueuer:
-    """Sends the tasks that are ready, and never waits for more."""
+    """Sends the tasks that are ready, and never waits for more.
+
+    A function whose home is another balancer gets an Enqueuer of its own, so that it delays no
+    other; see Enqueued.send_apart. Under keep-first, a task may get the ID of its key's first.
+    """
 
     def __init__(self, unary: Unary) -> None:
         self._unary = unary
         self._waiting: deque[_Entry] = deque()
         self._senders: dict[asyncio.Task[None], list[_Entry]] = {}  # each with its batch
+        self._apart: dict[str, Enqueuer] = {}
         self._dropping = False
         self._answered_at = 0.0
 
@@ -57,6 +64,16 @@ class Enqueuer:
         """
         since = math.inf if may_be_stored else time.monotonic()
         entry = _Entry(task, asyncio.Future(), since, needs, may_be_stored)
+        if task.function not in self._apart:
+            entry.shared = True
+            await self._join(entry)
+            if not entry.apart:
+                return
+            entry = replace(entry, stored=asyncio.Future(), shared=False)
+            self._apart.setdefault(task.function, Enqueuer(self._unary))
+        await self._apart[task.function]._join(entry)
+
+    async def _join(self, entry: _Entry) -> None:
         self._waiting.append(entry)
         if len(self._senders) < _SENDERS:
             self._add_sender()
@@ -95,6 +112,8 @@ class Enqueuer:
         for sender in self._senders:
             sender.cancel()
         await asyncio.gather(*self._senders, return_exceptions=True)
+        while self._apart:
+            await self._apart.popitem()[1].close()
 
     def _add_sender(self) -> None:
         batch: list[_Entry] = []
@@ -178,6 +197,10 @@ class Enqueuer:
         passing = None
         for entry, result in zip(batch, response.results, strict=True):
             if not result.HasField("error"):
+                entry.apart = result.send_apart
+                resolve(entry.stored, None)
+            elif result.error.reason == "KEY_IN_USE":
+                entry.task.task_id = result.error.metadata["first_task_id"]
                 resolve(entry.stored, None)
             elif _first_reason(result.error) in ("DRAINING", _store_refusals.REASON):
                 passing = passing or _status.from_message(result.error, "")
@@ -188,7 +211,7 @@ class Enqueuer:
         return passing
 
     async def _call(self, batch: list[_Entry]) -> pb.EnqueueResponse:
-        request = pb.EnqueueRequest(tasks=[entry.task for entry in batch])
+        request = pb.EnqueueRequest(tasks=[entry.task for entry in batch], shared=batch[0].shared)
         needs = {feature for entry in batch for feature in entry.needs}
 
         def before_copy() -> None:

@@ -7,7 +7,7 @@ import logging
 import sys
 import time
 from collections import OrderedDict
-from typing import Iterable, Iterator, Mapping, Sequence
+from typing import ClassVar, Iterable, Iterator, Mapping, Sequence
 
 from . import _answers, _capture, _exits
 from ._context import Context, current
@@ -39,6 +39,8 @@ class Pool:
     the same turn of the loop form a batch, and one asyncio task calls their handlers in order.
     Once a handler suspends or changes that task, the rest of the batch get one each.
     """
+
+    serving: ClassVar[set["Pool"]] = set()  # those of the process that are installed
 
     def __init__(
         self,
@@ -80,6 +82,8 @@ class Pool:
     def installed(self) -> Iterator[None]:
         """Catch the exits of handlers during the block, and their log records if that is wanted."""
         with contextlib.ExitStack() as stack:
+            self.serving.add(self)
+            stack.callback(self.serving.discard, self)
             stack.enter_context(_exits.caught(self._catch_exit))
             if self._settings.capture_logs:
                 stack.enter_context(_capture.captured(self.outputs))
@@ -108,6 +112,15 @@ class Pool:
             self.outputs.cancel(token)
             if ctx._task and ctx._interruptible:
                 ctx._task.cancel(reason)
+
+    def cancel_soon(self, token: int, reason: str) -> None:
+        """Like `cancel`, but any thread may call it."""
+        self._loop.call_soon_threadsafe(self.cancel, token, reason)
+
+    def runs(self, worker_id: str, token: int) -> bool:
+        """Whether an assignment is here without an answer. Any thread may call it."""
+        unfinished = token in self._waiting or token in self._running
+        return unfinished and worker_id == self._settings.id and not self._loop.is_closed()
 
     def cancel_overdue(self) -> None:
         """Cancel handlers whose time is up. A periodic scan is cheaper than a timer for each."""

@@ -5,6 +5,7 @@ import logging
 import time
 from typing import Callable
 
+from ._elsewhere import Elsewhere
 from ._method import describe
 from ._pool import Pool
 from ._settings import Settings
@@ -44,6 +45,7 @@ class Session:
             self._receive,
             lambda: None if watchdog.stalled else _HEARTBEAT,
         )
+        self._elsewhere = Elsewhere(settings.id, self.stream.send)
 
     def register(self, run_id: str, attempt: int, leaving: bool) -> None:
         """Send the first frame. A worker that is leaving offers no more slots than it must."""
@@ -61,6 +63,7 @@ class Session:
             max_payload_bytes=settings.max_payload,
             blobs=True,
             notes=True,
+            stops_elsewhere=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )
         describe(register.functions, register, pool.answers.max_message)
@@ -89,7 +92,8 @@ class Session:
             self.stream.abort(f"the balancer has been silent for {self._silence_limit:.1f} s")
         elif self.closed_at and time.monotonic() > self.closed_at + _CLOSE_TIMEOUT:
             self.stream.abort("the balancer did not end the stream")
-        elif self.ack:
+        elif self.ack and not self.closed_at:
+            self._elsewhere.tick()
             self._close_if_drained()
 
     def _receive(self, encoded: bytes) -> None:
@@ -106,7 +110,10 @@ class Session:
         if tasks := frame.assign_tasks:
             self._pool.add(tasks, standing=self._standing)
         for cancel in frame.cancel_tasks:
-            self._pool.cancel(cancel.token, cancel.reason or "CANCELLED")
+            if not cancel.elsewhere:
+                self._pool.cancel(cancel.token, cancel.reason or "CANCELLED")
+            elif not self.closed_at:
+                self._elsewhere.cancel(cancel)
         if frame.HasField("drain"):
             self.drain = frame.drain
             self._changed()

@@ -17,8 +17,8 @@ class Storing:
     async def in_order(self, task: pb.EnqueueTask) -> AsyncIterator[None]:
         """Enter once the earlier calls for the task's dependencies have ended."""
         earlier = [self._ended[id] for id in task.after.task_ids if id in self._ended]
-        own = asyncio.Event()
-        first = self._ended.setdefault(task.task_id, own) is own
+        own, task_id = asyncio.Event(), task.task_id  # keep-first may change it
+        first = self._ended.setdefault(task_id, own) is own
         try:
             for ended in earlier:
                 await ended.wait()
@@ -26,4 +26,4 @@ class Storing:
         finally:
             own.set()
             if first:
-                del self._ended[task.task_id]
+                del self._ended[task_id]

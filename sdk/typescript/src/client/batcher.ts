@@ -47,22 +47,37 @@ export function split(tasks: EnqueueTask[]): EnqueueTask[][] {
 export class Batcher {
   readonly #queue = new Queue<Entry>();
   #senders = 0;
+  /** For the functions whose homes are other balancers, so that they delay no others; see `sendApart`. */
+  readonly #apart = new Map<string, Batcher>();
 
-  constructor(private readonly caller: Caller) {}
+  constructor(
+    private readonly caller: Caller,
+    private readonly shared = true,
+  ) {}
 
   /** Makes one attempt to enqueue the task. */
   add(task: EnqueueTask, policy: Policy): Promise<void> {
     const stored = new Promise<void>((resolve, reject) =>
-      this.#queue.push({ task, policy, resolve, reject }),
+      (this.#apart.get(task.function) ?? this).#join({ task, policy, resolve, reject }),
     );
+    return abortable(stored, policy.signal);
+  }
+
+  #sendApart(entry: Entry): void {
+    const own = this.#apart.get(entry.task.function) ?? new Batcher(this.caller, false);
+    this.#apart.set(entry.task.function, own);
+    own.#join(entry);
+  }
+
+  #join(entry: Entry): void {
+    this.#queue.push(entry);
     if (this.#senders < MAX_REQUESTS) {
       this.#senders++;
       queueMicrotask(async () => {
-        for (let batch; (batch = this.#take()).length > 0;) await this.#send(batch);
+        for (let batch; (batch = this.#take()).length > 0;) await this.#send(batch, this.shared);
         this.#senders--;
       });
     }
-    return abortable(stored, policy.signal);
   }
 
   /** Makes one attempt to enqueue a part of `split`, in a request of its own. Returns the error of each task. */
@@ -74,7 +89,7 @@ export class Batcher {
       resolve() {},
       reject: (error: NoVerdict) => void (errors[i] ??= error),
     }));
-    await abortable(this.#send(entries), policy.signal);
+    await abortable(this.#send(entries, false), policy.signal);
     return errors;
   }
 
@@ -90,15 +105,16 @@ export class Batcher {
     return batch;
   }
 
-  async #send(batch: Entry[]): Promise<void> {
+  async #send(batch: Entry[], shared: boolean): Promise<void> {
     try {
       if (batch.some(({ task }) => needsFeatures(task))) batch = await this.#supported(batch);
-      const response = await this.#request(batch);
+      const response = await this.#request(batch, shared);
       if (!response) return;
       const { results } = response;
       if (results.length !== batch.length)
         throw new Error(`${results.length} answers for ${batch.length} tasks`);
-      results.forEach(({ error, taskId }, i) => {
+      results.forEach(({ error, taskId, sendApart }, i) => {
+        if (sendApart && shared) return this.#sendApart(batch[i]!);
         const { task, resolve, reject } = batch[i]!;
         task.freshId = false; // a repeat may find it stored
         if (error) reject(fromFrame(error, taskId));
@@ -108,8 +124,8 @@ export class Batcher {
       const error = fromCall(thrown);
       if (error.code === Code.ResourceExhausted && !error.reason && batch.length > 1) {
         // The balancer's limit for messages is lower than usual.
-        await this.#send(batch.splice(0, batch.length >> 1));
-        return this.#send(batch);
+        await this.#send(batch.splice(0, batch.length >> 1), shared);
+        return this.#send(batch, shared);
       }
       for (const { task, reject } of batch) {
         task.freshId = false;
@@ -132,7 +148,7 @@ export class Batcher {
   }
 
   /** Returns nothing if all callers have left. */
-  async #request(batch: Entry[]): Promise<EnqueueResponse | undefined> {
+  async #request(batch: Entry[], shared: boolean): Promise<EnqueueResponse | undefined> {
     if (batch.length === 0) return undefined;
     const { caller } = this;
     const tasks = batch.map(({ task }) => task);
@@ -144,7 +160,7 @@ export class Batcher {
     );
     const request = {
       send: (signal: AbortSignal) =>
-        caller.tasks.enqueue({ tasks }, { signal, timeoutMs: answerMs(tasks[0]!) }),
+        caller.tasks.enqueue({ tasks, shared }, { signal, timeoutMs: answerMs(tasks[0]!) }),
       extraMs: transferMs(tasks.reduce((bytes, { payload }) => bytes + payload.length, 0)),
       beforeCopy: () => this.#prepareCopy(batch),
     };

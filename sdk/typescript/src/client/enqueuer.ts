@@ -4,6 +4,7 @@ import { Batcher, split } from "./batcher.js";
 import { isStoreFailure, isTemporary, type Caller, type Policy } from "./caller.js";
 import type { Contents } from "./contents.js";
 import type { Graph } from "./graphs.js";
+import { takesFirst } from "./keep-first.js";
 import { Storing } from "./storing.js";
 
 /** Stores tasks: one, a graph, or many that don't depend on each other's success. */
@@ -22,7 +23,11 @@ export class Enqueuer {
     const store = async () => {
       await this.contents.attach(task, payload, signal);
       const policy = policyOf(task.taskId, signal);
-      await this.caller.repeat(policy, () => this.#batcher.add(task, policy));
+      try {
+        await this.caller.repeat(policy, () => this.#batcher.add(task, policy));
+      } catch (error) {
+        if (!takesFirst(task, error)) throw error;
+      }
     };
     return task.freshId && !task.after ? store() : this.storing.inOrder(task, signal, store);
   }
@@ -53,6 +58,7 @@ export class Enqueuer {
       if (unreachable) for (const task of part) errors.set(task, fromCall(unreachable, task.taskId));
       else unreachable = await this.#store(part, errors, signal);
     }
+    for (const [task, error] of errors) if (takesFirst(task, error)) errors.delete(task);
     const ids = tasks.map(({ task }) => task.taskId);
     if (errors.size === 0) return ids;
     const inOrder = tasks.map(({ task }) => errors.get(task));

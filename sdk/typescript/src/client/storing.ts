@@ -13,12 +13,13 @@ export class Storing {
   ): Promise<void> {
     const earlier = this.before(task, signal);
     const call = earlier ? earlier.then(store) : store();
-    if (this.#calls.has(task.taskId)) return call;
-    this.#calls.set(task.taskId, call);
+    const { taskId } = task; // keep-first may change it
+    if (this.#calls.has(taskId)) return call;
+    this.#calls.set(taskId, call);
     try {
       await call;
     } finally {
-      this.#calls.delete(task.taskId);
+      this.#calls.delete(taskId);
     }
   }
 

@@ -4,6 +4,7 @@ import { pause } from "../abort.js";
 import { NoVerdict } from "../errors.js";
 import type { EnqueueTask, Task } from "../gen/reparto/v1/task_pb.js";
 import { ANSWER_MS, answerMs, type Caller, type Policy } from "./caller.js";
+import { takesFirst } from "./keep-first.js";
 import { Places } from "./places.js";
 import { Watches } from "./watches.js";
 
@@ -34,6 +35,13 @@ export class Waiter {
 
   /** Returns the task once it has finished. */
   wait(wait: Wait, signal: AbortSignal | undefined): Promise<Task> {
+    return this.#wait(wait, signal).catch((error: unknown) => {
+      if (!wait.task || !takesFirst(wait.task, error)) throw error;
+      return this.#wait({ taskId: wait.task.taskId, waitMs: wait.waitMs }, signal);
+    });
+  }
+
+  #wait(wait: Wait, signal: AbortSignal | undefined): Promise<Task> {
     return this.caller.scoped(signal, async (signal) => {
       // An invalid ID would end the watch for all. A call reports what is wrong with it.
       const watchable = VALID_ID.test(wait.taskId);

@@ -41,6 +41,8 @@ export class Pool implements Host {
   stopping?: AbortSignal;
   /** The jobs that have a slot, and wait for `mayStart`. */
   readonly #onHold = new Map<Job, () => void>();
+  /** The calls of `cancelAndWait`. */
+  readonly #watchers = new Map<Job, (() => void)[]>();
   readonly #run: (job: Job) => void;
   readonly #jobs = new Table<bigint, Job>();
   /** The jobs that may have output or progress to send. */
@@ -147,6 +149,8 @@ export class Pool implements Host {
         "the balancer is too old for a snooze, and assigns the task again within 10 s: update it";
       warnOnce("snooze", message, this.size.logger);
     }
+    this.#watchers.get(job)?.forEach((resolve) => resolve());
+    this.#watchers.delete(job);
     this.#unfinished--;
     this.#finished.push(job);
     this.onChange();
@@ -165,6 +169,16 @@ export class Pool implements Host {
   cancel(token: bigint, reason: string): void {
     const job = this.#jobs.get(token);
     if (job) this.#cancel(job, new Cancelled(reason));
+  }
+
+  /** Like `cancel`, and resolves when the job has its answer. */
+  cancelAndWait(token: bigint, reason: string): Promise<void> {
+    return new Promise((resolve) => {
+      const job = this.#jobs.get(token);
+      if (!job || job.answer) return resolve();
+      this.#watchers.set(job, [...(this.#watchers.get(job) ?? []), resolve]);
+      this.cancel(token, reason);
+    });
   }
 
   /** Cancels all jobs, also those that arrive later, so that the balancer assigns them again. */

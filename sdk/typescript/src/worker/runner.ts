@@ -4,6 +4,7 @@ import { Code } from "@connectrpc/connect";
 import { pause } from "../abort.js";
 import { RegisterSchema, type Ack, type Register } from "../gen/reparto/v1/worker_pb.js";
 import type { Settings } from "./options.js";
+import { serving } from "./elsewhere.js";
 import type { Pool } from "./pool.js";
 import { Redial } from "./redial.js";
 import { Refusals } from "./refusals.js";
@@ -72,9 +73,11 @@ export class Runner {
     const dialer = stallTimeout ? threadDialer(endpoint, stallTimeout) : directDialer(endpoint);
     const stopWatchdog = this.#watchdog.start(advice, logger);
     const stopCatching = this.settings.catchRejections ? catchStrays() : undefined;
+    serving.set(this.#pool, this.settings.id);
     try {
       await this.#serve(dialer);
     } finally {
+      serving.delete(this.#pool);
       await this.#endHandlers();
       await Promise.all([stopWatchdog(), dialer.close?.()]);
       stopCatching?.();
@@ -159,6 +162,7 @@ export class Runner {
       running,
       blobs: true,
       notes: true,
+      stopsElsewhere: true,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,
     });

@@ -5,14 +5,17 @@ import {
   HeartbeatSchema,
   WorkRequestSchema,
   type Ack,
+  type CancelTask,
   type Drain,
   type Register,
+  type TaskResult,
   type WorkRequest,
   type WorkResponse,
 } from "../gen/reparto/v1/worker_pb.js";
 import { Outbox } from "../grpc/outbox.js";
 import { after } from "../time.js";
 import { Contact } from "./contact.js";
+import { cancelElsewhere } from "./elsewhere.js";
 import type { Pool } from "./pool.js";
 import { heartbeatMs, type Dialer } from "./stream.js";
 
@@ -44,6 +47,7 @@ export interface Ending {
 export class Session {
   readonly #outbox = new Outbox(() => this.#nextFrame());
   readonly #ended = new AbortController();
+  readonly #stoppedElsewhere: TaskResult[] = [];
   #phase: "connecting" | "registering" | "working" = "connecting";
   #contact = new Contact();
   #ack?: Ack;
@@ -106,11 +110,19 @@ export class Session {
     if (this.#phase !== "working") this.#begin(frame.ack);
     this.#contact.note(heartbeatMs(this.#ack!), lagMs);
     this.pool.add(frame.assignTasks);
-    for (const { token, reason } of frame.cancelTasks) this.pool.cancel(token, reason);
+    for (const cancel of frame.cancelTasks) {
+      if (cancel.elsewhere) void this.#cancelElsewhere(cancel);
+      else this.pool.cancel(cancel.token, cancel.reason);
+    }
     this.#balancerDrain = frame.drain ?? this.#balancerDrain;
     if (frame.drain?.leave) this.hooks.onLeave();
     if (this.#balancerDrain) this.#outbox.wake();
     this.pool.start();
+  }
+
+  async #cancelElsewhere(cancel: CancelTask): Promise<void> {
+    this.#stoppedElsewhere.push(await cancelElsewhere(this.pool, cancel));
+    this.#outbox.wake();
   }
 
   #begin(ack: Ack | undefined): void {
@@ -149,7 +161,9 @@ export class Session {
 
   /** Reports whether there is anything to send. */
   #fill(frame: WorkRequest): boolean {
-    this.pool.fill(frame);
+    const stopped = this.#stoppedElsewhere.pop();
+    if (stopped) frame.taskResults.push(stopped);
+    else this.pool.fill(frame);
     if (this.#drainDue) frame.drain = create(DrainSchema);
     this.#drainDue = false;
     if (frame.taskResults.length + frame.output.length + frame.progress.length > 0 || frame.drain)

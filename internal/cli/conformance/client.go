@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/grpc/codes"
@@ -20,7 +21,7 @@ func (x *scene) connect() {
 // balancer recognizes the task.
 func (x *scene) call(op, id string, c script.Call) script.Call {
 	x.driver.calls++
-	c.Number, c.Function = x.driver.calls, function
+	c.Number, c.Function = x.driver.calls, cmp.Or(c.Function, function)
 	c.Payload = fmt.Sprint("call-", c.Number, c.Payload)
 	x.op(script.Op{Op: op, ID: id, Call: c})
 	return c

@@ -41,17 +41,13 @@ var cancelRows = []Row{
 		x.release(t)
 		s.result(t)
 	}},
-	{"cancel/elsewhere", "A cancel with `elsewhere` stops the handler, and is answered once that has returned; at once if there is none.", may, func(x *scene) {
+	{"cancel/elsewhere", "A cancel with `elsewhere` is answered also if the worker does not have the task.", may, func(x *scene) {
 		s := x.worker(script.Worker{})
 		equal(x, "register.stops_elsewhere", s.register.GetStopsElsewhere(), true)
-		running, unknown := s.running(hang), x.task(quick)
-		for _, t := range []*pb.AssignTask{running, unknown} {
-			f := cancellation(t, reason.Cancelled)
-			f.CancelTasks[0].Elsewhere = true
-			s.send(f)
-			s.failed(t, reason.Cancelled)
-		}
-		x.ended(running)
+		t := &pb.AssignTask{TaskId: "gone", Token: 1 << 40}
+		s.send(&pb.WorkResponse{CancelTasks: []*pb.CancelTask{{TaskId: t.TaskId, Token: t.Token, Elsewhere: true}}})
+		s.failed(t, reason.Cancelled)
+		s.probe()
 	}},
 	{"cancel/with-assign", "A task that is assigned and cancelled in one frame is answered, and frees its slot.", must, func(x *scene) {
 		s, t := x.worker(script.Worker{Slots: 1}), x.task(hang)

@@ -17,6 +17,8 @@ var errStore = errors.New("simulated failure of the store")
 // of faults of its kind that are in force.
 type storeFaults struct {
 	cut, slow, failWrites, loseAnswers, failMail atomic.Int32
+	// These fail all reads of one kind.
+	failNotes, failLooks, failReceive atomic.Bool
 
 	mu   sync.Mutex // guards dice
 	dice dice
@@ -116,6 +118,9 @@ func (s *sharedStore) Done(ctx context.Context, ids []uint64) error {
 // Receive does not lose what the store has announced once, since PostgreSQL repeats that after each
 // break.
 func (s *sharedStore) Receive(ctx context.Context) (task.Inbox, error) {
+	if s.faults.failReceive.Load() {
+		return task.Inbox{}, errStore
+	}
 	if err := s.travel(ctx); err != nil {
 		return task.Inbox{}, err
 	}
@@ -141,10 +146,16 @@ func (s *sharedStore) Get(ctx context.Context, id string) (*task.Record, error) 
 }
 
 func (s *sharedStore) GetMany(ctx context.Context, ids []string) ([]task.Record, error) {
+	if s.faults.failLooks.Load() {
+		return nil, errStore
+	}
 	return call(ctx, s, func() ([]task.Record, error) { return s.Store.GetMany(ctx, ids) })
 }
 
 func (s *sharedStore) Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
+	if s.faults.failNotes.Load() {
+		return nil, errStore
+	}
 	return call(ctx, s, func() (map[string][]task.Note, error) { return s.Store.Notes(ctx, q) })
 }
 

@@ -44,6 +44,14 @@ const proxyAddress = "127.0.0.1:9090"
 
 // simulate runs a plan and checks the promises. It may write files into dir.
 func simulate(ctx context.Context, p *plan, dir string) *findings {
+	return inWorld(ctx, p, dir, func(w *world) {
+		w.load()
+		w.settle()
+	})
+}
+
+// inWorld starts the world of a plan, calls act, and checks the promises.
+func inWorld(ctx context.Context, p *plan, dir string, act func(*world)) *findings {
 	ctx, end := context.WithCancel(ctx)
 	w := &world{plan: p, history: newHistory(), ctx: ctx, network: memnet.New(), store: memory.New()}
 	w.findings = &findings{plan: p, history: w.history}
@@ -52,18 +60,19 @@ func simulate(ctx context.Context, p *plan, dir string) *findings {
 		w.writeAuth(true)
 	}
 	_ = w.store.Release(ctx) // its own journal belongs to no balancer
+	defer func() {
+		end()
+		w.processes.Wait()
+		time.Sleep(time.Minute) // simulated: a balancer that was stopped while it started closes in the background
+	}()
 	w.start()
 	if err := w.configure(); err != nil {
 		w.findings.report(harness, nil, "configure: %v", err)
 	} else {
-		w.load()
-		w.settle()
+		act(w)
 	}
 	w.findings.length = time.Since(w.history.start)
 	w.history.locked(w.findings.checkPromises)
-	end()
-	w.processes.Wait()
-	time.Sleep(time.Minute) // simulated: a balancer that was stopped while it started closes in the background
 	return w.findings
 }
 

@@ -194,7 +194,7 @@ func TestAttach_SameWorker_ReplacesItsSession(t *testing.T) {
 			t.Fatalf("old session: %v, %d sessions; want ErrReplaced and one", old.Err(), d.Info().Sessions)
 		}
 		g := next(t, fresh)
-		if len(g.Cancel) != 1 || g.Cancel[0] != (Cancel{"unknown", 99, task.CancelSuperseded}) {
+		if len(g.Cancel) != 1 || g.Cancel[0] != (Cancel{TaskID: "unknown", Token: 99, Reason: task.CancelSuperseded}) {
 			t.Fatalf("the new session was told to cancel %+v, want the unknown one", g.Cancel)
 		}
 		g = next(t, fresh)

@@ -68,7 +68,7 @@ func TestAbandon_LastWaiter_CancelsTask(t *testing.T) {
 			}
 			d.Abandon(c, tickets[order[2]])
 			f := next(t, ses)
-			if len(f.Cancel) != 1 || f.Cancel[0] != (Cancel{"id", a.Token, task.CancelClientGone}) {
+			if len(f.Cancel) != 1 || f.Cancel[0] != (Cancel{TaskID: "id", Token: a.Token, Reason: task.CancelClientGone}) {
 				t.Fatalf("frame %+v, want the cancel of %s for CLIENT_GONE", f, a.TaskID)
 			}
 			fail(ses, a, task.Failure{Reason: task.ReasonCancelled})
@@ -187,7 +187,7 @@ func TestDeadline_Passes_ExpiresTaskOnTime(t *testing.T) {
 		if o := c.outcome(t, 1); o.State != task.Expired || !o.WasRunning || o.Attempt != 1 {
 			t.Fatalf("outcome %+v, want EXPIRED while it ran", o)
 		}
-		if f := next(t, ses); len(f.Cancel) != 1 || f.Cancel[0] != (Cancel{a.TaskID, a.Token, task.CancelDeadline}) {
+		if f := next(t, ses); len(f.Cancel) != 1 || f.Cancel[0] != (Cancel{TaskID: a.TaskID, Token: a.Token, Reason: task.CancelDeadline}) {
 			t.Fatalf("frame %+v, want the cancel for DEADLINE", f)
 		}
 		ses.Detach(ErrLeft)

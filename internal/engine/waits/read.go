@@ -56,6 +56,7 @@ type reading struct {
 	*Tracker
 	failed bool      // a read has failed since the last sweep began
 	again  []*waiter // their notes could not be read
+missed []*dependency // could not be read when they were due
 	logged time.Time
 }
 
@@ -65,6 +66,12 @@ func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
 	began := time.Now()
 	r.mu.Lock()
 	r.unread, r.again, r.failed = append(r.unread, r.again...), nil, false
+for _, d := range r.missed {
+if d.foreign != nil {
+r.readSoon(d)
+}
+}
+r.missed = nil
 	all := slices.DeleteFunc(slices.Collect(maps.Values(r.dependencies)), func(d *dependency) bool { return d.foreign != nil })
 	r.mu.Unlock()
 	busy = time.Since(began)
@@ -102,7 +109,7 @@ func (r *reading) readDue(ctx context.Context) {
 	r.due = nil
 	r.mu.Unlock()
 	for part := range slices.Chunk(due, readStep) {
-		inParts(ctx, r, part, r.readDependencies) // the next sweep repeats what fails
+		r.missed = append(r.missed, inParts(ctx, r, part, r.readDependencies)...)
 	}
 }
 

@@ -250,6 +250,10 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Register.run_id":  "it only protects a session",
 	"reparto.v1.Register.attempt": "it only protects a session",
 
+	"reparto.v1.Register.stops_elsewhere":    "it only announces what the worker knows",
+	"reparto.v1.EnqueueRequest.shared":       "the tasks are then stored as before",
+	"reparto.v1.EnqueueStreamRequest.shared": "the tasks are then stored as before",
+
 	"reparto.v1.StreamTask.key": "Task.needs has it", "reparto.v1.StreamTask.linger_ms": "Task.needs has it",
 	"reparto.v1.GetTaskRequest.view": "without views, a task has all fields", "reparto.v1.WaitTaskRequest.view": "as in GetTaskRequest",
 	"reparto.v1.GetTaskRequest.blobs": ability, "reparto.v1.WaitTaskRequest.blobs": ability, "reparto.v1.SubmitRequest.download_result": ability,

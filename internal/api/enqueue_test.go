@@ -222,6 +222,7 @@ type limited struct {
 
 func (b limited) Limits() dispatch.Limits { return b.l }
 
+func (limited) Homes() map[string]dispatch.Home   { return nil }
 func (limited) Lined(string) (lined, strict bool) { return false, false }
 
 func TestEnqueue_CallerGone_IsCancelled(t *testing.T) {

@@ -172,11 +172,14 @@ func TestRetryTask_EarlierTaskOfItsKeyStillWaitsForIt_EndsThatWait(t *testing.T)
 			}
 			if !always {
 				wantCause(t, d, "b", "a", "DEPENDENCY_MISSING")
-			} else if got := runNode(t, d, "f"); got.TaskID != "b" || got.Inputs[0].State != task.Failed {
-				t.Errorf("%+v runs first, want b with a failed input", got)
 			}
 			if got := runNode(t, d, "f"); got.TaskID != "a" || time.Since(began) > 0 {
 				t.Errorf("%s runs after %v, want a at once", got.TaskID, time.Since(began))
+			}
+			if always {
+				if got := runNode(t, d, "f"); got.TaskID != "b" || got.Inputs[0].State != task.Succeeded {
+					t.Errorf("%+v runs next, want b with the new outcome", got)
+				}
 			}
 			checkInvariants(t, d)
 		})

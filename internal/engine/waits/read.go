@@ -54,9 +54,9 @@ func (t *Tracker) Run(ctx context.Context) {
 // reading is the state of Run.
 type reading struct {
 	*Tracker
-	failed bool      // a read has failed since the last sweep began
-	again  []*waiter // their notes could not be read
-missed []*dependency // could not be read when they were due
+	failed bool          // a read has failed since the last sweep began
+	again  []*waiter     // their notes could not be read
+	missed []*dependency // could not be read when they were due
 	logged time.Time
 }
 
@@ -66,12 +66,12 @@ func (r *reading) sweep(ctx context.Context) (busy time.Duration) {
 	began := time.Now()
 	r.mu.Lock()
 	r.unread, r.again, r.failed = append(r.unread, r.again...), nil, false
-for _, d := range r.missed {
-if d.foreign != nil {
-r.readSoon(d)
-}
-}
-r.missed = nil
+	for _, d := range r.missed {
+		if d.foreign != nil {
+			r.readSoon(d)
+		}
+	}
+	r.missed = nil
 	all := slices.DeleteFunc(slices.Collect(maps.Values(r.dependencies)), func(d *dependency) bool { return d.foreign != nil })
 	r.mu.Unlock()
 	busy = time.Since(began)

@@ -261,3 +261,14 @@ func versionOne() []*task.Record {
 	small.PayloadBytes = len(small.Payload)
 	return []*task.Record{storetest.Untyped(storetest.Full("queued", task.Queued)), storetest.Untyped(storetest.Full("failed", task.Failed)), small}
 }
+
+func TestCopy_Marks_TakesStartsAndNoOrphans(t *testing.T) {
+	from := memory.New()
+	storetest.Write(t, from, task.Change{Setting: (&task.Orphan{TaskID: "t"}).Mark()})
+	for i := range listPage + 1 {
+		storetest.Write(t, from, task.Change{Setting: task.StartOf(&task.Task{Function: "f", Key: fmt.Sprint(i)}, time.Now(), 1)})
+	}
+	if n, err := Copy(t.Context(), from, memory.New(), silent); err != nil || n.Settings != listPage+1 {
+		t.Errorf("got %+v, %v", n, err)
+	}
+}

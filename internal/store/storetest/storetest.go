@@ -127,6 +127,7 @@ var Cases = []Case{
 	{"cold tasks of an adopted journal", coldAdopted},
 	{"a journal is kept", journal},
 	{"settings", settings},
+	{"marks are read only by range", marks},
 	{"a swap needs the expected body", swaps},
 	{"a swap and its task are written together or not at all", swapsWithTasks},
 	{"one of two balancers wins a swap", contestedSwaps},

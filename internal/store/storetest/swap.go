@@ -120,3 +120,15 @@ func contestedSwaps(t T, b Backend) {
 		}
 	}
 }
+
+func marks(t T, b Backend) {
+	for _, mark := range []*task.Setting{task.StartOf(&task.Task{ID: "t", Function: "f"}, time.Now(), 1), (&task.Orphan{TaskID: "t"}).Mark()} {
+		Write(t, b, task.Change{Setting: mark})
+		WantSettings(t, b)
+		for from, want := range map[string]int{"": 1, mark.Name: 1, mark.Name + "\x00": 0} {
+			if page, err := b.ReadSettings(t.Context(), task.SettingRange{Kind: mark.Kind, From: from, Limit: 2}); err != nil || len(page) != want {
+				t.Errorf("from %q: got %v, %v", from, page, err)
+			}
+		}
+	}
+}

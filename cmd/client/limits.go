@@ -22,8 +22,8 @@ all such values of their flag, and an empty value removes them: --key-weight ''.
 
 Limits apply to queued tasks too; running tasks continue. They survive a restart
 and reach all balancers that share the store. Each balancer applies them to its
-own tasks, unless the function has --scope cluster, --key-order or
---key-debounce. The flags --default-* apply to new tasks that don't name the
+own tasks, unless the function has --scope cluster, --key-order, --key-debounce
+or keep-first. The flags --default-* apply to new tasks that don't name the
 option themselves. See docs/guides/limits.md.`
 
 const limitsExamples = `  client functions limits sum --key-max-running 3 --key-rate 50/s

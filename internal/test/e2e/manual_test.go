@@ -20,7 +20,7 @@ import (
 // command begins with "$ " and is followed by its output, in which … stands for any text.
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md"} {
+	for _, page := range []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md", "docs/guides/limits.md"} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
 			term := newTerminal(t)

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"reparto/internal/test/testkit"
-	"reparto/worker/internal/redial"
 )
 
 func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {
@@ -29,7 +28,7 @@ func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {
 		"401":           {status.Error(codes.Unauthenticated, "401"), never, never},
 		"403":           {status.Error(codes.PermissionDenied, "403"), never, never},
 		"bare status":   {status.Error(codes.InvalidArgument, ""), never, never},
-		"bad token":     {badToken, 0, redial.CredentialsGrace},
+		"bad token":     {badToken, 0, credentialsGrace},
 		"expired token": {refused(codes.Unauthenticated, "TOKEN_EXPIRED"), 0, never},
 		"no right":      {refused(codes.PermissionDenied, "MAY_NOT_WORK"), 0, 0},
 	} {
@@ -50,7 +49,7 @@ func TestRun_RegistrationRefused_EndsOnlyIfItCannotPass(t *testing.T) {
 					}
 					began := time.Now()
 					err := Run(ctx, conn, Handlers{"echo": echo}, o)
-					if took := time.Since(began); took < want || took > want+redial.MaxWait+time.Second || errors.Is(err, c.refusal) == (want == never) {
+					if took := time.Since(began); took < want || took > want+maxWait+time.Second || errors.Is(err, c.refusal) == (want == never) {
 						t.Errorf("Run returned %v after %v, want its end after %v", err, took, want)
 					}
 				})

@@ -7,7 +7,6 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/worker/internal/output"
-	"reparto/worker/internal/tracing"
 )
 
 // job is one assignment, from its arrival until its answer has been sent. It is also the
@@ -199,7 +198,7 @@ func (j *job) run() (abandon error) {
 			j.callOnError(ctx, t, err)
 		}
 		if j.pool.tracing != nil {
-			tracing.End(ctx, f, abandon)
+			endSpan(ctx, f, abandon)
 		}
 	}()
 	var result []byte

@@ -14,7 +14,6 @@ import (
 	"reparto/gen/reason"
 	"reparto/internal/wire/method"
 	"reparto/worker/internal/failure"
-	"reparto/worker/internal/grpcmethod"
 	"reparto/worker/internal/names"
 )
 
@@ -30,7 +29,7 @@ type unaryMethod struct {
 }
 
 func (m *unaryMethod) handle(ctx context.Context, t Task) ([]byte, error) {
-	stream := grpcmethod.NewStream(m.name)
+	stream := newMethodStream(m.name)
 	inner := grpc.NewContextWithServerTransportStream(metadata.NewIncomingContext(ctx, method.DecodeRequest(t.Metadata)), stream)
 	payload := t.Payload
 	resp, err := m.call(m.impl, inner, func(req any) error {

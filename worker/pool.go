@@ -15,7 +15,6 @@ import (
 	"reparto/internal/wire/table"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/output"
-	"reparto/worker/internal/tracing"
 )
 
 // pool holds all jobs of a Run, across its sessions, and the goroutines that run them. A
@@ -29,7 +28,7 @@ type pool struct {
 	errorLog  errorLog
 	slots     int
 	capacity  int
-	tracing   *tracing.Tracer                    // nil: no spans
+	tracing   *taskTracer                        // nil: no spans
 	onError   func(context.Context, Task, error) // nil: not called
 	onAbandon func(error)                        // called when a handler abandons the worker
 	// ready wakes the writer: there is something to send.
@@ -73,7 +72,7 @@ type runners struct {
 
 func newPool(values context.Context, h Handlers, o *Options, onAbandon func(error)) *pool {
 	p := &pool{
-		handlers: h, blobs: blobs{streams: maps.Clone(o.Streams), maxPayload: int64(max(o.MaxPayload, defaultMaxPayload))}, values: values, log: o.Log, slots: o.Slots, capacity: o.Slots + o.Prefetch, tracing: tracing.New(o.TracerProvider, o.ID), onError: o.OnError, onAbandon: onAbandon,
+		handlers: h, blobs: blobs{streams: maps.Clone(o.Streams), maxPayload: int64(max(o.MaxPayload, defaultMaxPayload))}, values: values, log: o.Log, slots: o.Slots, capacity: o.Slots + o.Prefetch, tracing: newTaskTracer(o.TracerProvider, o.ID), onError: o.OnError, onAbandon: onAbandon,
 		ready: make(chan struct{}, 1), runners: runners{exited: make(chan struct{}, 1)},
 	}
 	p.runners.work.L, p.output, p.errorLog = &p.mu, output.Queue{Mu: &p.mu, Wake: p.signal}, newErrorLog(o)

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/worker/internal/redial"
 )
 
 // If the connection recovers late in the reconnect window, the worker must still be able
@@ -21,19 +20,19 @@ func TestRedial_WithinReconnectWindow_DialsOften(t *testing.T) {
 		w := start(t, b, Handlers{"echo": echo}, Options{})
 		k := b.awaitRegistration(t)
 		k.send(&pb.WorkResponse{Ack: &pb.Ack{ReconnectWindowMs: window.Milliseconds()}})
-		time.Sleep(2 * redial.SteadyAfter)
+		time.Sleep(2 * steadyAfter)
 		k.end <- status.Error(codes.Unavailable, "bye")
 		lost := time.Now()
 		for last := lost; time.Since(lost) < window; last = time.Now() {
 			k = b.awaitRegistration(t)
-			if wait := time.Since(last); wait > window/redial.DialsPerWindow {
-				t.Errorf("waited %v, %v after the break; want at most %v", wait, time.Since(lost), window/redial.DialsPerWindow)
+			if wait := time.Since(last); wait > window/dialsPerWindow {
+				t.Errorf("waited %v, %v after the break; want at most %v", wait, time.Since(lost), window/dialsPerWindow)
 			}
 			k.end <- status.Error(codes.Unavailable, "not yet")
 		}
 		last := time.Now()
 		b.awaitRegistration(t).end <- status.Error(codes.Unavailable, "not yet")
-		if wait := time.Since(last); wait <= window/redial.DialsPerWindow {
+		if wait := time.Since(last); wait <= window/dialsPerWindow {
 			t.Errorf("waited %v after the window; want the backoff", wait)
 		}
 		k = b.accept(t)
@@ -41,4 +40,23 @@ func TestRedial_WithinReconnectWindow_DialsOften(t *testing.T) {
 		k.closeNormally()
 		w.wantNil()
 	})
+}
+
+func TestRedial_LimitsOfAck_AreBounded(t *testing.T) {
+	for _, c := range []struct {
+		claims, window          int64
+		wantLongest, wantWindow time.Duration
+	}{
+		{0, 0, maxWait, 0},
+		{-1, -1, maxWait, 0},
+		{1, 1, firstWait, time.Millisecond},
+		{5000, 1000, 2500 * time.Millisecond, time.Second},
+		{1 << 62, 1 << 62, maxWait, time.Hour},
+	} {
+		d := newRedialWaits()
+		d.Accepted(&pb.Ack{ClaimWindowMs: c.claims, ReconnectWindowMs: c.window})
+		if d.longest != c.wantLongest || d.reconnectWindow != c.wantWindow {
+			t.Errorf("%d, %d: got %v, %v", c.claims, c.window, d.longest, d.reconnectWindow)
+		}
+	}
 }

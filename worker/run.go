@@ -15,8 +15,6 @@ import (
 
 	"reparto/internal/blob/transfer"
 	"reparto/internal/wire/dial"
-	"reparto/worker/internal/grpcmethod"
-	"reparto/worker/internal/redial"
 )
 
 // connectTimeout limits how long skipBackoff waits for a connection attempt.
@@ -31,10 +29,10 @@ type runner struct {
 	address string
 	// functions are the names of the functions that the worker offers.
 	functions []string
-	methods   grpcmethod.Info
+	methods   methodInfo
 	// maxMessage is the balancer's limit for a message in the last session, in bytes.
 	maxMessage int
-	redial     redial.Waits
+	redial     redialWaits
 	// runID and registrations let the balancer recognize a registration that was abandoned.
 	runID         string
 	registrations uint64
@@ -55,9 +53,9 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 	base, giveUp := context.WithCancelCause(values)
 	r := &runner{
 		conn: conn, opt: o, log: o.Log,
-		functions: o.functions(h), maxMessage: defaultMaxMessage, redial: redial.New(), runID: rand.Text(),
+		functions: o.functions(h), maxMessage: defaultMaxMessage, redial: newRedialWaits(), runID: rand.Text(),
 	}
-	r.methods = grpcmethod.Describe(r.functions, o.Log)
+	r.methods = describeMethods(r.functions, o.Log)
 	r.pool = newPool(values, maps.Clone(h), &o, func(err error) {
 		if !r.inSession.Load() { // during a session, the session closes the stream first
 			giveUp(err)
@@ -85,7 +83,7 @@ func (o Options) run(ctx context.Context, conn grpc.ClientConnInterface, h Handl
 // ctx has ended and everything is answered.
 func (r *runner) serve(ctx, base context.Context) error {
 	var deliverBy time.Time // if set: when to stop trying to deliver results
-	ends := redial.Finality{Proven: r.opt.Reconnecting}
+	ends := finality{Proven: r.opt.Reconnecting}
 	for {
 		if deliverBy.IsZero() && r.onlyDelivers(ctx) {
 			deliverBy = time.Now().Add(deliveryTimeout)
@@ -123,7 +121,7 @@ func (r *runner) serve(ctx, base context.Context) error {
 func (r *runner) pause(ctx, base context.Context, end ending, wait time.Duration) {
 	leaving := ctx.Done()
 	if ctx.Err() != nil {
-		wait, leaving = min(wait, redial.StoppingWait), nil
+		wait, leaving = min(wait, stoppingWait), nil
 	}
 	wait += end.reconnectAfter
 	switch {

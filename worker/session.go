@@ -18,7 +18,6 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire"
 	"reparto/worker/internal/names"
-	"reparto/worker/internal/redial"
 )
 
 // session is one registered stream. It has three goroutines: one receives frames and
@@ -345,7 +344,7 @@ func (s *session) handle(f *pb.WorkResponse) error {
 		}
 	}
 	if d := f.GetDrain(); d != nil {
-		s.reconnectAfter = redial.Milliseconds(d.GetReconnectAfterMs())
+		s.reconnectAfter = milliseconds(d.GetReconnectAfterMs())
 		if d.GetLeave() {
 			s.log.Info("asked to leave by the balancer")
 			s.stop()

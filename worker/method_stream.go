@@ -1,5 +1,4 @@
-// Package grpcmethod has what a worker needs to run gRPC methods as tasks, beside their handlers.
-package grpcmethod
+package worker
 
 import (
 	"sync"
@@ -11,8 +10,8 @@ import (
 	"reparto/internal/wire/method"
 )
 
-// Stream collects the headers and trailers of a call. It is its grpc.ServerTransportStream.
-type Stream struct {
+// methodStream collects the headers and trailers of a call. It is its grpc.ServerTransportStream.
+type methodStream struct {
 	method string
 
 	mu              sync.Mutex
@@ -20,19 +19,19 @@ type Stream struct {
 	headerSent      bool
 }
 
-// NewStream returns the stream of a call to a method.
-func NewStream(method string) *Stream { return &Stream{method: method} }
+// newMethodStream returns the stream of a call to a method.
+func newMethodStream(method string) *methodStream { return &methodStream{method: method} }
 
 // Method returns the method's full name.
-func (s *Stream) Method() string { return s.method }
+func (s *methodStream) Method() string { return s.method }
 
 // SetHeader adds headers.
-func (s *Stream) SetHeader(md metadata.MD) error { return s.addHeader(md, false) }
+func (s *methodStream) SetHeader(md metadata.MD) error { return s.addHeader(md, false) }
 
 // SendHeader only closes the headers: they are sent with the response.
-func (s *Stream) SendHeader(md metadata.MD) error { return s.addHeader(md, true) }
+func (s *methodStream) SendHeader(md metadata.MD) error { return s.addHeader(md, true) }
 
-func (s *Stream) addHeader(md metadata.MD, last bool) error {
+func (s *methodStream) addHeader(md metadata.MD, last bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.headerSent {
@@ -43,7 +42,7 @@ func (s *Stream) addHeader(md metadata.MD, last bool) error {
 }
 
 // SetTrailer adds trailers.
-func (s *Stream) SetTrailer(md metadata.MD) error {
+func (s *methodStream) SetTrailer(md metadata.MD) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.trailer = metadata.Join(s.trailer, md)
@@ -51,7 +50,7 @@ func (s *Stream) SetTrailer(md metadata.MD) error {
 }
 
 // End returns the metadata of the result; nil if there is none.
-func (s *Stream) End() map[string]string {
+func (s *methodStream) End() map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.headerSent = true

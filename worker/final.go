@@ -1,4 +1,4 @@
-package redial
+package worker
 
 import (
 	"time"
@@ -10,12 +10,12 @@ import (
 	"reparto/gen/reason"
 )
 
-// CredentialsGrace is how long the balancer may refuse credentials that it has accepted before.
+// credentialsGrace is how long the balancer may refuse credentials that it has accepted before.
 // A token file may be half written, or signed with a key that the balancer has yet to fetch.
-const CredentialsGrace = time.Minute
+const credentialsGrace = time.Minute
 
-// Finality decides which errors end a Run.
-type Finality struct {
+// finality decides which errors end a Run.
+type finality struct {
 	// Proven is set once the address and the credentials are known to have worked.
 	Proven bool
 	// refusedSince is when the balancer began to refuse the credentials; zero if it does not.
@@ -24,7 +24,7 @@ type Finality struct {
 
 // Final reports whether reconnecting can't help after a session has ended with err. Call it for every
 // end.
-func (f *Finality) Final(registered bool, err error) bool {
+func (f *finality) Final(registered bool, err error) bool {
 	f.Proven = f.Proven || registered
 	code := status.Code(err)
 	why, own := balancerReason(err)
@@ -32,7 +32,7 @@ func (f *Finality) Final(registered bool, err error) bool {
 		if f.refusedSince.IsZero() {
 			f.refusedSince = time.Now()
 		}
-		return !f.Proven || time.Since(f.refusedSince) >= CredentialsGrace
+		return !f.Proven || time.Since(f.refusedSince) >= credentialsGrace
 	}
 	f.refusedSince = time.Time{}
 	switch code {

@@ -1,4 +1,4 @@
-package grpcmethod
+package worker
 
 import (
 	"log/slog"
@@ -19,15 +19,15 @@ const (
 	maxDescriptorFiles = 1024
 )
 
-// Info is the part of a registration that describes gRPC methods.
-type Info struct {
+// methodInfo is the part of a registration that describes gRPC methods.
+type methodInfo struct {
 	Descriptors []byte
 	Repeatable  []string
 }
 
-// Describe looks up functions among the methods that generated code has registered
+// describeMethods looks up functions among the methods that generated code has registered
 // with protobuf. The names are enough, so handlers can be merged and wrapped freely.
-func Describe(functions []string, log *slog.Logger) (info Info) {
+func describeMethods(functions []string, log *slog.Logger) (info methodInfo) {
 	set, seen := &descriptorpb.FileDescriptorSet{}, map[string]bool{}
 	for _, f := range functions {
 		service, ok := method.Service(f)

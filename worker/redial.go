@@ -1,5 +1,4 @@
-// Package redial computes a worker's waits between attempts to connect.
-package redial
+package worker
 
 import (
 	"math/rand/v2"
@@ -10,22 +9,22 @@ import (
 	pb "reparto/gen/reparto/v1"
 )
 
-// Waits between two attempts to connect. MaxWait includes the jitter; while the
-// worker is stopping, StoppingWait applies instead.
+// Waits between two attempts to connect. maxWait includes the jitter; while the
+// worker is stopping, stoppingWait applies instead.
 const (
 	breakWait    = 200 * time.Millisecond // upper limit of the wait before the first attempt after a break
 	firstWait    = 100 * time.Millisecond
-	MaxWait      = 10 * time.Second
-	StoppingWait = time.Second
-	// SteadyAfter is how long a session must last to reset the backoff.
-	SteadyAfter = time.Second
-	// DialsPerWindow is the minimum number of attempts within a reconnect window, so that
+	maxWait      = 10 * time.Second
+	stoppingWait = time.Second
+	// steadyAfter is how long a session must last to reset the backoff.
+	steadyAfter = time.Second
+	// dialsPerWindow is the minimum number of attempts within a reconnect window, so that
 	// the worker keeps its tasks even if a proxy or network recovers late in the window.
-	DialsPerWindow = 5
+	dialsPerWindow = 5
 )
 
-// Waits is the state of one connection's backoff.
-type Waits struct {
+// redialWaits is the state of one connection's backoff.
+type redialWaits struct {
 	backoff backoff.ExponentialBackOff
 	// longest is the longest wait; the balancer may have shortened it.
 	longest time.Duration
@@ -35,33 +34,33 @@ type Waits struct {
 	claimBy         time.Time
 }
 
-// New returns the waits of a worker that has not been connected yet.
-func New() Waits {
-	return Waits{longest: MaxWait, backoff: backoff.ExponentialBackOff{
+// newRedialWaits returns the waits of a worker that has not been connected yet.
+func newRedialWaits() redialWaits {
+	return redialWaits{longest: maxWait, backoff: backoff.ExponentialBackOff{
 		InitialInterval: firstWait, Multiplier: 2,
-		RandomizationFactor: 0.5, MaxInterval: MaxWait * 2 / 3, // jitter adds up to half of it
+		RandomizationFactor: 0.5, MaxInterval: maxWait * 2 / 3, // jitter adds up to half of it
 	}}
 }
 
 // Accepted applies the time limits in the balancer's ack.
-func (d *Waits) Accepted(ack *pb.Ack) {
-	d.longest = MaxWait
-	if claims := Milliseconds(ack.GetClaimWindowMs()); claims > 0 {
-		d.longest = min(MaxWait, max(claims/2, firstWait))
+func (d *redialWaits) Accepted(ack *pb.Ack) {
+	d.longest = maxWait
+	if claims := milliseconds(ack.GetClaimWindowMs()); claims > 0 {
+		d.longest = min(maxWait, max(claims/2, firstWait))
 	}
 	// Leave room for the jitter, or all workers would wait exactly the longest time.
 	d.backoff.MaxInterval = d.longest * 2 / 3
-	d.reconnectWindow = Milliseconds(ack.GetReconnectWindowMs())
+	d.reconnectWindow = milliseconds(ack.GetReconnectWindowMs())
 }
 
-// Milliseconds converts a duration from the wire, limited to 0 to 1 hour.
-func Milliseconds(ms int64) time.Duration {
+// milliseconds converts a duration from the wire, limited to 0 to 1 hour.
+func milliseconds(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), time.Hour.Milliseconds())) * time.Millisecond
 }
 
 // Next returns how long to wait after a session that ended or could not be opened.
-func (d *Waits) Next(lasted time.Duration, drained bool) time.Duration {
-	steady := lasted >= SteadyAfter
+func (d *redialWaits) Next(lasted time.Duration, drained bool) time.Duration {
+	steady := lasted >= steadyAfter
 	if drained || steady {
 		d.backoff.Reset()
 	}
@@ -71,7 +70,7 @@ func (d *Waits) Next(lasted time.Duration, drained bool) time.Duration {
 		d.claimBy = time.Now().Add(d.reconnectWindow)
 		return rand.N(breakWait)
 	case time.Now().Before(d.claimBy):
-		return min(wait, d.reconnectWindow/DialsPerWindow)
+		return min(wait, d.reconnectWindow/dialsPerWindow)
 	}
 	return wait
 }

@@ -1,5 +1,4 @@
-// Package tracing creates a span for each call of a handler.
-package tracing
+package worker
 
 import (
 	"context"
@@ -12,18 +11,18 @@ import (
 	"reparto/internal/wire/spans"
 )
 
-// Tracer creates the spans of a Run.
-type Tracer struct {
+// taskTracer creates the spans of a Run.
+type taskTracer struct {
 	tracer   trace.Tracer
 	workerID string
 }
 
-// New returns nil if provider is nil.
-func New(provider trace.TracerProvider, workerID string) *Tracer {
+// newTaskTracer returns nil if provider is nil.
+func newTaskTracer(provider trace.TracerProvider, workerID string) *taskTracer {
 	if provider == nil {
 		return nil
 	}
-	return &Tracer{tracer: provider.Tracer("reparto/worker"), workerID: workerID}
+	return &taskTracer{tracer: provider.Tracer("reparto/worker"), workerID: workerID}
 }
 
 var (
@@ -34,7 +33,7 @@ var (
 // Begin starts the span of a task and returns the context for its handler. If the task's
 // metadata name no trace, the span begins a new one: a span in Run's own context has
 // nothing to do with the task.
-func (t *Tracer) Begin(job context.Context, answer *pb.TaskResult, function string, metadata map[string]string) context.Context {
+func (t *taskTracer) Begin(job context.Context, answer *pb.TaskResult, function string, metadata map[string]string) context.Context {
 	function = spans.Text(function)
 	about := trace.WithAttributes(
 		attribute.String("messaging.system", "reparto"),
@@ -53,9 +52,9 @@ func (t *Tracer) Begin(job context.Context, answer *pb.TaskResult, function stri
 	return ctx
 }
 
-// End ends the span in a handler's context. A failure's reason becomes the status;
+// endSpan ends the span in a handler's context. A failure's reason becomes the status;
 // its message is left out, because it may quote the payload.
-func End(ctx context.Context, f *pb.Failure, abandoned error) {
+func endSpan(ctx context.Context, f *pb.Failure, abandoned error) {
 	span := trace.SpanFromContext(ctx)
 	switch {
 	case f != nil:

@@ -27,6 +27,7 @@ type job struct {
 	// later.
 	attemptDeadline bool
 	takesOutput     bool
+	lastAttempt     bool
 	priority        int32
 
 	// Guarded by pool.mu.
@@ -71,7 +72,7 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	}
 	remaining++ // the balancer rounded it down to milliseconds
 	j := &job{attemptDeadline: attemptDeadline, pool: p, handler: p.handlerOf(t), function: t.GetFunction(), payload: t.GetPayload(), metadata: t.GetMetadata()}
-	j.key, j.priority, j.takesOutput = t.GetKey(), t.GetPriority(), t.GetTakesOutput()
+	j.key, j.priority, j.takesOutput, j.lastAttempt = t.GetKey(), t.GetPriority(), t.GetTakesOutput(), t.GetLastAttempt()
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
 	return j
@@ -182,7 +183,7 @@ func (j *job) run() (abandon error) {
 	if j.pool.tracing != nil {
 		ctx = j.pool.tracing.Begin(j, &j.answer, j.function, j.metadata)
 	}
-	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
+	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), LastAttempt: j.lastAttempt, Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
 	var err error
 	returned := false
 	defer func() {

@@ -47,6 +47,9 @@ type Task struct {
 	// Inputs are the outcomes of the tasks that this one has waited for, in the order of its
 	// client.After; nil if there are none, or with After.Pipe.
 	Inputs []Input
+	// LastAttempt reports that a failure now uses up the task's MaxAttempts. An older balancer
+	// never sets it.
+	LastAttempt bool
 }
 
 // Handler runs one task and returns its result or an error, which fails the task. If it

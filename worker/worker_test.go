@@ -29,11 +29,11 @@ func TestRun_TasksThenStop_AnswersAndLeaves(t *testing.T) {
 			t.Errorf("registered as %v", r)
 		}
 		a := assignment("echo", 7)
-		a.Metadata = map[string]string{"k": "v"}
+		a.Metadata, a.LastAttempt = map[string]string{"k": "v"}, true
 		k.send(&pb.WorkResponse{AssignTasks: []*pb.AssignTask{a}})
 		wantResult(t, k.answer(), 7, "in")
 		task := <-seen
-		if task.ID != taskID(7) || task.Function != "echo" || task.Attempt != 2 || string(task.Payload) != "in" || task.Metadata["k"] != "v" {
+		if task.ID != taskID(7) || task.Function != "echo" || task.Attempt != 2 || !task.LastAttempt || string(task.Payload) != "in" || task.Metadata["k"] != "v" {
 			t.Errorf("the handler got %+v", task)
 		}
 		w.stop()

@@ -914,7 +914,7 @@ func (d *decoder) readOutput(m *pb.Output, b []byte) {
 }
 
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 29
+	n := 30
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -978,6 +978,9 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	if m.Priority != 0 {
 		w.varint(15, uint64(m.Priority))
 	}
+	if m.LastAttempt {
+		w.varint(16, protowire.EncodeBool(m.LastAttempt))
+	}
 }
 
 func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
@@ -1018,6 +1021,8 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			m.Key = d.string(v)
 		case 15<<3 | varint:
 			m.Priority = int32(n)
+		case 16<<3 | varint:
+			m.LastAttempt = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -1259,7 +1264,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 32
+	n := 33
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1318,6 +1323,9 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 	if m.TakesOutput {
 		w.varint(14, protowire.EncodeBool(m.TakesOutput))
 	}
+	if m.LastAttempt {
+		w.varint(15, protowire.EncodeBool(m.LastAttempt))
+	}
 	if len(m.Key) > 0 {
 		w.string(30, m.Key)
 	}
@@ -1362,6 +1370,8 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			m.TakesBlob = n != 0
 		case 14<<3 | varint:
 			m.TakesOutput = n != 0
+		case 15<<3 | varint:
+			m.LastAttempt = n != 0
 		case 30<<3 | bytes:
 			m.Key = d.string(v)
 		case 40<<3 | bytes:

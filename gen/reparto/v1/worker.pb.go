@@ -700,7 +700,9 @@ type AssignTask struct {
 	// As in SubmitRequest. Older balancers send neither.
 	Key string `protobuf:"bytes,14,opt,name=key,proto3" json:"key,omitempty"`
 	// 1 to 5. 0: an older balancer.
-	Priority      int32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
+	Priority int32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
+	// If this attempt fails, the task has used its max_attempts. Older balancers never set it.
+	LastAttempt   bool `protobuf:"varint,16,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -831,6 +833,13 @@ func (x *AssignTask) GetPriority() int32 {
 		return x.Priority
 	}
 	return 0
+}
+
+func (x *AssignTask) GetLastAttempt() bool {
+	if x != nil {
+		return x.LastAttempt
+	}
+	return false
 }
 
 // TaskResult is the answer to an assignment.
@@ -1339,7 +1348,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xca\x04\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xed\x04\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1356,7 +1365,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x06inputs\x18\v \x03(\v2\x11.reparto.v1.InputR\x06inputs\x12!\n" +
 	"\ftakes_output\x18\r \x01(\bR\vtakesOutput\x12\x10\n" +
 	"\x03key\x18\x0e \x01(\tR\x03key\x12\x1a\n" +
-	"\bpriority\x18\x0f \x01(\x05R\bpriority\x1a;\n" +
+	"\bpriority\x18\x0f \x01(\x05R\bpriority\x12!\n" +
+	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x02\n" +

@@ -252,7 +252,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		a, to := &out.Assign[i], w.assign[i]
 		to.TaskId, to.Attempt, to.Token = a.TaskID, int32(a.Attempt), a.Token
 		to.Function, to.Payload, to.Metadata = a.Function, a.Payload, a.Metadata
-		to.Key, to.Priority = a.Key, int32(a.Priority)
+		to.Key, to.Priority, to.LastAttempt = a.Key, int32(a.Priority), a.Last
 		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
 		to.Inputs = api.InputsToWire(a.Inputs)
 		left := a.Deadline.Sub(now)

@@ -297,6 +297,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 	if limit := e.task.AttemptTimeout; limit > 0 {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
+	w.Last = int(e.failed)+1 >= e.task.MaxAttempts
 	w.After = e.task.After()
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size

@@ -61,6 +61,7 @@ type Work struct {
 	// TakesBlob is always set for a durable task.
 	TakesBlob bool
 	Priority  uint8 // 1 to 5
+	Last      bool  // a failure of this attempt uses up MaxAttempts
 	Deadline  time.Time
 	// AttemptMargin is how long before Deadline this attempt times out. 0: it may run
 	// until Deadline.

@@ -26,6 +26,7 @@ type Assignment struct {
 	// TakesOutput means that the worker may send output.
 	TakesOutput bool
 	Priority    uint8 // 1 to 5
+	Last        bool  // a failure of this attempt uses up MaxAttempts
 	Metadata    map[string]string
 	Deadline    time.Time
 	// AttemptMargin is how long before Deadline this attempt times out; 0: at Deadline.
@@ -60,7 +61,7 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		metadata, carry = d.trails.assigned(ses, e)
 	}
 	a := Assignment{
-		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token,
+		TaskID: e.TaskID, Attempt: e.Attempt, Token: e.Token, Last: e.Task.Last,
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),

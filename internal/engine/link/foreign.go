@@ -85,9 +85,13 @@ func (o *owner) run(m *linkpb.Assign) {
 		f.number = l.numbers
 		*l.running.Add(f.number) = f
 		inputs := inputsFromWire(t.Inputs)
+		attempts := 2 // only the owner retries; here the limit decides dispatch.Assignment.Last
+		if t.LastAttempt {
+			attempts = 1
+		}
 		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Task: task.Task{
 			ForeignInputs: int32(dispatch.InputBytes(inputs)),
-			ID:            t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: 1,
+			ID:            t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})

@@ -116,7 +116,7 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.TaskId, t.Attempt, t.Token = a.TaskID, int32(a.Attempt), a.Token
 		t.Function, t.Payload, t.Metadata = a.Function, a.Payload, a.Metadata
 		t.PayloadBlob, t.TakesBlob, t.Inputs = nil, a.TakesBlob, inputsToWire(a.Inputs)
-		t.TakesOutput = a.TakesOutput
+		t.TakesOutput, t.LastAttempt = a.TakesOutput, a.Last
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
 		}

@@ -129,6 +129,11 @@ class Context:
         return self._assignment.attempt
 
     @property
+    def last_attempt(self) -> bool:
+        """Whether a failure now uses up `max_attempts`. An older balancer never says so."""
+        return self._assignment.last_attempt
+
+    @property
     def key(self) -> str:
         """The tenant or user that the task is for; empty if it has none."""
         return self._assignment.key

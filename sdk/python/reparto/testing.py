@@ -50,6 +50,7 @@ async def acall(
     *,
     task_id: str = "test",
     attempt: int = 1,
+    last_attempt: bool = False,
     metadata: Mapping[str, str] | None = None,
     cancelled: bool = False,
     on_progress: Callable[[float, str], object] = lambda percent, message: None,
@@ -70,7 +71,7 @@ async def acall(
     Args:
         handler: An `async def` or a plain `def`; it need not belong to a worker.
         payload: As in `Client.submit`.
-        task_id, attempt, metadata, key, priority, cancelled: What the handler's `Context` reports.
+        task_id, attempt, last_attempt, metadata, key, priority, cancelled: What `Context` reports.
         on_progress: Called for each `Context.progress`.
         on_emit, on_log: Called with the bytes of each `Context.emit`, and each line of `log`.
         codec: As in `Worker.task`.
@@ -86,6 +87,7 @@ async def acall(
         task_id=task_id,
         function=target.name,
         attempt=attempt,
+        last_attempt=last_attempt,
         metadata=metadata,
         key=key,
         priority=priority,

@@ -23,7 +23,7 @@ const START_MS = 60_000;
 
 type Overrides = Partial<
   Omit<WorkerContext, "emit" | "log"> &
-    Pick<Task, "id" | "function" | "attempt" | "metadata" | "key" | "priority">
+    Pick<Task, "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority">
 > & {
   /** Gets what the handler emits. */
   emit?: (value: string | Uint8Array) => unknown;
@@ -44,6 +44,7 @@ const checkOverrides = onlyNames<Overrides>("call", {
   id: true,
   function: true,
   attempt: true,
+  lastAttempt: true,
   metadata: true,
   client: true,
   inputs: true,

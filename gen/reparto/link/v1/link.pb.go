@@ -931,6 +931,8 @@ type Task struct {
 	TakesBlob bool `protobuf:"varint,13,opt,name=takes_blob,json=takesBlob,proto3" json:"takes_blob,omitempty"`
 	// The owner stores the task's output.
 	TakesOutput bool `protobuf:"varint,14,opt,name=takes_output,json=takesOutput,proto3" json:"takes_output,omitempty"`
+	// As in AssignTask.
+	LastAttempt bool `protobuf:"varint,15,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
 	// The key of the task. Only the owner applies limits to it.
 	Key string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
 	// The outcomes of the task's dependencies. Only for an offer with `notes`.
@@ -1063,6 +1065,13 @@ func (x *Task) GetTakesBlob() bool {
 func (x *Task) GetTakesOutput() bool {
 	if x != nil {
 		return x.TakesOutput
+	}
+	return false
+}
+
+func (x *Task) GetLastAttempt() bool {
+	if x != nil {
+		return x.LastAttempt
 	}
 	return false
 }
@@ -2336,7 +2345,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xea\x04\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x8d\x05\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2353,7 +2362,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\fpayload_blob\x18\f \x01(\v2\x15.reparto.link.v1.BlobR\vpayloadBlob\x12\x1d\n" +
 	"\n" +
 	"takes_blob\x18\r \x01(\bR\ttakesBlob\x12!\n" +
-	"\ftakes_output\x18\x0e \x01(\bR\vtakesOutput\x12\x10\n" +
+	"\ftakes_output\x18\x0e \x01(\bR\vtakesOutput\x12!\n" +
+	"\flast_attempt\x18\x0f \x01(\bR\vlastAttempt\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x12.\n" +
 	"\x06inputs\x18( \x03(\v2\x16.reparto.link.v1.InputR\x06inputs\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +

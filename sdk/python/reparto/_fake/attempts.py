@@ -168,6 +168,7 @@ def _assignment(record: Record) -> worker_pb2.AssignTask:
         function=task.function,
         payload=record.dependencies[0].task.result if request.after.pipe else request.payload,
         attempt=len(task.attempts),
+        last_attempt=task.failed_attempts + 1 >= task.max_attempts,
         metadata=dict(task.metadata),
         key=task.key,
         priority=task.priority,

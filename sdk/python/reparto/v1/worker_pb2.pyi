@@ -30,7 +30,7 @@ class Ack(_message.Message):
     def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "metadata", "payload", "payload_download", "priority", "takes_output", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "last_attempt", "metadata", "payload", "payload_download", "priority", "takes_output", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class AssignTask(_message.Message):
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     INPUTS_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    LAST_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
@@ -57,6 +58,7 @@ class AssignTask(_message.Message):
     function: str
     inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
     key: str
+    last_attempt: bool
     metadata: _containers.ScalarMap[str, str]
     payload: bytes
     payload_download: _payload_pb2.Download
@@ -66,7 +68,7 @@ class AssignTask(_message.Message):
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]

@@ -154,6 +154,7 @@ function assignmentOf({ task, spec, dependencies, live }: Entry, now: number): A
   return create(AssignTaskSchema, {
     ...{ taskId, function: task.function, key, priority, metadata: { ...task.metadata } },
     attempt: task.attempts.length,
+    lastAttempt: task.failedAttempts + 1 >= task.maxAttempts,
     payload: Uint8Array.from(piped?.task.result ?? spec.payload),
     inputs: piped ? [] : inputs,
     timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),

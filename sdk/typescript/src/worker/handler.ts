@@ -25,6 +25,8 @@ export class Task<T = unknown> extends Content<T> {
   readonly function: string;
   /** Counts the assignments of this task, from 1. */
   readonly attempt: number;
+  /** Whether a failure now uses up `maxAttempts`. An older balancer never says so. */
+  readonly lastAttempt: boolean;
   readonly metadata: Readonly<Record<string, string>>;
   /** The tenant, user or account that the task is for. Empty if it has none, or the balancer is too old. */
   readonly key: string;
@@ -34,7 +36,7 @@ export class Task<T = unknown> extends Content<T> {
   readonly inputs: readonly Input[];
 
   constructor(
-    assigned: { taskId: string; key?: string; priority?: number } & Pick<
+    assigned: { taskId: string; key?: string; priority?: number; lastAttempt?: boolean } & Pick<
       Task,
       "function" | "attempt" | "metadata"
     >,
@@ -46,6 +48,7 @@ export class Task<T = unknown> extends Content<T> {
     this.id = assigned.taskId;
     this.function = assigned.function;
     this.attempt = assigned.attempt;
+    this.lastAttempt = assigned.lastAttempt ?? false;
     this.metadata = assigned.metadata;
     this.key = assigned.key ?? "";
     this.priority = assigned.priority ?? 3;

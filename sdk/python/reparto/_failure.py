@@ -18,6 +18,9 @@ log = logging.getLogger("reparto")
 
 STOPPING = "WORKER_STOPPING"
 
+#: How each line of the log about a failed attempt begins.
+FAILED = "task %s of %s failed"
+
 _MESSAGE_BYTES = 8192
 _MOST_ERRORS = 32  # in one message
 
@@ -30,8 +33,10 @@ class StatusFailure(Fail):
         self.status = status
 
 
-def failure_of(error: BaseException, ctx: Context, handler: Handler | None = None) -> Failure:
-    """Return the answer for a handler that raised `error`, and log what was not intended."""
+def failure_of(
+    error: BaseException, ctx: Context, handler: Handler | None = None, *, quiet: bool = False
+) -> Failure:
+    """Return the answer for a handler that raised `error`. Unless `quiet`, log the unintended."""
     if ctx._exit is not None:
         message, stack = describe(ctx._exit), stack_of(ctx._exit)
         return Failure(reason="PANIC", message=message, stack=stack, error_type=_name(ctx._exit))
@@ -39,14 +44,18 @@ def failure_of(error: BaseException, ctx: Context, handler: Handler | None = Non
     if reason := ctx.cancel_reason or (not ctx.time_remaining and ctx._timeout_reason()):
         return cancellation(reason)
     if isinstance(error, ProcessDied):
+        if not quiet:
+            log.error(
+                f"{FAILED}: %s", ctx.task_id, ctx.function, f"{error}\n{error.stack}".rstrip()
+            )
         return _death(error, ctx, handler)
     if not (errors := [each for each in _leaves(error) if not isinstance(each, Snooze)]):
         after = max(each.after for each in _leaves(error) if isinstance(each, Snooze))
         wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
         return Failure(reason="CANCELLED", retry=True, retry_after_ms=wait, message=message)
     unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
-    if unexpected:
-        log_error(error, "task %s of %s failed", ctx.task_id, ctx.function)
+    if unexpected and not quiet:
+        log_error(error, FAILED, ctx.task_id, ctx.function)
     if not unexpected or handler and all(map(handler.policy.matches, unexpected)):
         failure = _intended(
             [each if isinstance(each, (Fail, Retry)) else Retry() for each in errors]
@@ -63,6 +72,13 @@ def failure_of(error: BaseException, ctx: Context, handler: Handler | None = Non
     if not isinstance(error, StatusFailure):
         failure.stack = stack_of(error)
     return failure
+
+
+def ends_task(failure: Failure, ctx: Context) -> bool:
+    """Report whether no attempt will follow, as far as a worker can tell."""
+    if failure.reason == "CANCELLED":
+        return ctx.cancel_reason in ("TASK_CANCELLED", "DEADLINE")
+    return not failure.retry or ctx.last_attempt
 
 
 def is_snooze(failure: Failure) -> bool:
@@ -100,8 +116,6 @@ def log_error(error: BaseException, message: str, *args: object) -> None:
 
 
 def _death(error: ProcessDied, ctx: Context, handler: Handler | None) -> Failure:
-    text = f"{error}\n{error.stack}".rstrip()
-    log.error("task %s of %s failed: %s", ctx.task_id, ctx.function, text)
     failure = Failure(reason=error.reason, message=str(error), stack=error.stack)
     if handler and handler.policy.matches(error):
         failure.retry, failure.retry_after_ms = True, milliseconds(handler.policy.wait(ctx.attempt))

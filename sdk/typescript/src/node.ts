@@ -27,6 +27,7 @@ export type { ErrorMatcher, HandlerOptions, Middleware } from "./worker/offer.js
 export type { WorkerOptions } from "./worker/options.js";
 export { ProcessDied } from "./worker/processes/child.js";
 export type { ProcessOptions } from "./worker/processes/options.js";
+export { sentryHooks } from "./worker/sentry.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 
 export interface ClientOptions extends CommonClientOptions, GrpcOptions {}

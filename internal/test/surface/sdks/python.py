@@ -97,9 +97,11 @@ def describe_module(name: str) -> Iterator[str]:
 
 def main() -> None:
     inside = pkgutil.iter_modules(importlib.import_module("reparto").__path__)
-    # The package v1 is generated from the contract, which has a check of its own.
+    # The package v1 is generated from the contract, which has a check of its own. The other two
+    # import packages that this Python lacks; .ci/frameworks runs programs that use them.
+    apart = "v1", "django", "sentry"
     modules = ["reparto"] + [
-        f"reparto.{m.name}" for m in inside if public(m.name) and m.name != "v1"
+        f"reparto.{m.name}" for m in inside if public(m.name) and m.name not in apart
     ]
     print("\n".join(sorted({fact for name in modules for fact in describe_module(name)})))
 

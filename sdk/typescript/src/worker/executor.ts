@@ -104,8 +104,10 @@ export class Executor {
 
   #onThrow(job: Job, task: Task, offer: Offer, error: unknown): void {
     const fail = () => {
-      if (!job.cancelled) reportFailure(this.settings, error, task);
-      this.#fail(job, error, offer);
+      const cancelled = job.cancelled; // failureFor also cancels a job whose time is up
+      const failure = failureFor(job, error, offer);
+      if (!cancelled) reportFailure(this.settings, error, task, failure);
+      this.host.finish(job, { failure });
     };
     const { stopping } = this.host;
     if (job.cancelled || !stopping || !isTerminated(error)) return fail();
@@ -129,8 +131,8 @@ export class Executor {
     );
   }
 
-  #fail(job: Job, error: unknown, offer?: Offer): void {
-    this.host.finish(job, { failure: failureFor(job, error, offer) });
+  #fail(job: Job, error: unknown): void {
+    this.host.finish(job, { failure: failureFor(job, error) });
   }
 
   /** Fails the task at once, because its handler may wait for the failed step for ever. */

@@ -73,8 +73,11 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * always reported on stderr.
    */
   logger?: Logger;
-  /** Gets the errors of handlers that were not cancelled, e.g. for a tracker. It can't affect the task. */
-  onError?: (error: unknown, task: Task) => unknown;
+  /**
+   * Gets the errors of handlers that were not cancelled, e.g. for a tracker. It can't affect the task. `willRetry`
+   * means that the error asks for another attempt, and that this was not `task.lastAttempt`.
+   */
+  onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;
   /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
   /** Middleware for the tasks that handlers send with their `client`. */

@@ -18,7 +18,7 @@ export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
 }
 
 /** Logs the error unless it is a Fail or a Retry, and passes it to `onError`. */
-export function reportFailure(settings: Settings, error: unknown, task: Task): void {
+export function reportFailure(settings: Settings, error: unknown, task: Task, failure: Failure): void {
   if (isUnexpected(error)) {
     // The message may quote a payload, which must neither control a terminal nor pass for a line of the log.
     const stack = stackOf(error)
@@ -28,12 +28,18 @@ export function reportFailure(settings: Settings, error: unknown, task: Task): v
       `${task.function} has failed for task ${task.id}, attempt ${task.attempt}: ${stack}`,
     );
   }
-  if (settings.onError && !isSnooze(failureOf(error))) void callOnError(settings, error, task);
+  if (settings.onError && !isSnooze(failureOf(error)))
+    void callOnError(settings, error, task, failure.retry && !task.lastAttempt);
 }
 
-export async function callOnError({ onError, logger }: Settings, error: unknown, task: Task): Promise<void> {
+export async function callOnError(
+  { onError, logger }: Settings,
+  error: unknown,
+  task: Task,
+  willRetry = false,
+): Promise<void> {
   try {
-    await onError?.(error, task);
+    await onError?.(error, task, { willRetry });
   } catch (thrown) {
     logger.warn(`onError threw for task ${task.id}${framesOf(thrown)}`);
   }

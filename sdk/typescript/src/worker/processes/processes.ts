@@ -199,7 +199,7 @@ export class Processes {
     const failure = failureFor(job, death, offer);
     if (!job.cancelled) {
       Object.assign(failure, { reason: death.reason, stack: death.stderr });
-      reportFailure(this.settings, death, new Task(assigned, assigned.payload, offer?.typed?.input));
+      reportFailure(this.settings, death, new Task(assigned, assigned.payload, offer?.typed?.input), failure);
     }
     host.finish(job, { failure });
   }

@@ -1,0 +1,126 @@
+"""Converts between a call of a Django task and a task of the balancer."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any
+
+from django.tasks import Task, TaskResult
+from django.utils import timezone
+from django.utils.json import normalize_json
+
+from .._after import After
+from .._graphs import Step
+from .._inputs import Input
+from . import _functions
+from ._config import Config
+
+#: The entry of the metadata that names a task in the function of a queue.
+PATH = "django-task"
+
+
+@dataclasses.dataclass
+class Call:
+    """The payload, as JSON. It is stored, so a field may be added but never changed.
+
+    Attributes:
+        results: Where an argument is the ID of a task and stands for its return value: each is a
+            path such as ["args", 0, "total"].
+    """
+
+    args: list[Any] = dataclasses.field(default_factory=list)
+    kwargs: dict[str, Any] = dataclasses.field(default_factory=dict)
+    results: list[list[Any]] = dataclasses.field(default_factory=list)
+    priority: int | None = None
+    queue_name: str | None = None
+    run_after: str | None = None
+
+    @classmethod
+    def of(cls, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Call:
+        """Raise TypeError or ValueError for an argument that is not JSON, as Django does."""
+        call = cls(priority=int(task.priority), queue_name=task.queue_name)
+        call.args, call.kwargs = call._plain(args, ["args"]), call._plain(kwargs, ["kwargs"])
+        # Calls with the same ID join only if their payloads are equal.
+        if task.run_after and not getattr(task, "options", {}).get("id"):
+            call.run_after = task.run_after.isoformat()
+        return call
+
+    @classmethod
+    def loads(cls, payload: bytes) -> Call:
+        """Raise ValueError for another format. An empty payload has no arguments."""
+        given = json.loads(payload or b"{}")
+        if isinstance(given, dict) and (not given or given.keys() & {"args", "kwargs"}):
+            call = cls(**{name: given[name] for name in cls.__annotations__ if name in given})
+            if isinstance(call.args, list) and isinstance(call.kwargs, dict):
+                return call
+        raise ValueError('expected {"args": [...], "kwargs": {...}}')
+
+    def dumps(self) -> bytes:
+        fields = {name: value for name, value in vars(self).items() if value not in (None, [])}
+        return json.dumps(fields, separators=(",", ":")).encode()
+
+    def dependencies(self) -> list[str]:
+        return [self._holder(path)[path[-1]] for path in self.results]
+
+    def fill(self, inputs: Sequence[Input]) -> None:
+        """Replace the IDs of dependencies with their return values."""
+        by_id = {input.id: input for input in inputs}
+        for path in self.results:
+            holder = self._holder(path)
+            holder[path[-1]] = json.loads(by_id[holder[path[-1]]].result())
+
+    def applied_to(self, task: Task, alias: str) -> Task:
+        """Return the task as it was enqueued, also if its queue has left the settings since."""
+        run_after = self.run_after and datetime.fromisoformat(self.run_after)
+        changes = {"priority": self.priority, "queue_name": self.queue_name, "run_after": run_after}
+        task = dataclasses.replace(task)
+        for name, value in {**changes, "backend": alias}.items():
+            if value is not None:
+                object.__setattr__(task, name, value)
+        return task
+
+    def _holder(self, path: list[Any]) -> Any:
+        holder: Any = vars(self)
+        for key in path[:-1]:
+            holder = holder[key]
+        return holder
+
+    def _plain(self, value: Any, path: list[Any]) -> Any:
+        if isinstance(value, TaskResult):
+            self.results.append(path)
+            return value.id
+        if isinstance(value, Mapping):
+            named = {_json_key(key): item for key, item in value.items()}
+            return {key: self._plain(item, [*path, key]) for key, item in named.items()}
+        if isinstance(value, list | tuple):
+            return [self._plain(item, [*path, i]) for i, item in enumerate(value)]
+        return normalize_json(value)
+
+
+def step_of(config: Config, task: Task, call: Call) -> Step[bytes]:
+    function, options = _functions.of_task(config, task), config.options_of(task)
+    del options["retry_on"]
+    options["priority"] = _priority(task.priority)
+    if function != task.module_path:
+        options["metadata"] = {**(options.get("metadata") or {}), PATH: task.module_path}
+    if time := task.run_after:
+        zone = timezone.get_default_timezone()
+        options["run_at"] = time if timezone.is_aware(time) else timezone.make_aware(time, zone)
+    if options.get("expire_at"):
+        options.pop("time_to_live", None)
+    if ids := call.dependencies():
+        after = options.get("after") or After()
+        options["after"] = After(list(dict.fromkeys([*after.ids, *ids])), always=after.always)
+    return Step(function, call.dumps(), **options)
+
+
+def _json_key(key: object) -> str:
+    return key if isinstance(key, str) else str(*json.loads(json.dumps({normalize_json(key): 0})))
+
+
+def _priority(of_django: int) -> int:
+    steps = 0 if of_django == 0 else 1 if abs(of_django) < 50 else 2
+    return 3 - steps if of_django > 0 else 3 + steps

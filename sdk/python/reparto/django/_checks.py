@@ -1,0 +1,70 @@
+"""What `manage.py check` reports. It connects to nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
+
+from django.apps import apps
+from django.conf import settings
+from django.core import checks
+from django.db import connections
+from django.tasks.exceptions import InvalidTaskBackend
+from django.utils.module_loading import import_string
+
+from .. import _keywords
+from .._sync import SyncClient
+from . import _schedules, _worker
+
+if TYPE_CHECKING:
+    from ._backend import Backend
+
+
+def problems(backend: Backend) -> Iterator[checks.CheckMessage]:
+    where = f"TASKS[{backend.alias!r}]"
+    if not apps.is_installed("reparto.django"):
+        message = 'there is no command reparto_worker: add "reparto.django" to INSTALLED_APPS'
+        yield checks.Warning(message, obj=where, id="reparto.W001")
+    for id, check in _CHECKS.items():
+        try:
+            check(backend)
+        except InvalidTaskBackend as error:
+            yield checks.Error(str(error), obj=where, id="reparto.E001")
+            return
+        except OSError as error:  # secrets are often absent while an image is built
+            yield checks.Warning(str(error), obj=where, id="reparto.W002")
+        except (TypeError, ValueError, ImportError) as error:
+            yield checks.Error(str(error), obj=where, id=id)
+
+
+def _entry(backend: Backend) -> None:
+    entry = settings.TASKS.get(backend.alias, {})
+    _keywords.check(entry, ["BACKEND", "QUEUES", "OPTIONS"])
+    if isinstance(entry.get("QUEUES"), str):
+        raise TypeError(f"invalid QUEUES {entry['QUEUES']!r}: give a list of names")
+    _worker.offers(backend, [])
+
+
+def _client_and_worker(backend: Backend) -> None:
+    config = backend.config
+    SyncClient(config.address, **config.access).close()
+    _worker.without_handlers(config, {})
+    if config.configure_worker and not callable(import_string(config.configure_worker)):
+        raise TypeError(f"invalid configure_worker {config.configure_worker!r}: name a function")
+
+
+def _outbox(backend: Backend) -> None:
+    if not backend._outbox:
+        return
+    if (alias := backend._outbox.database) not in connections:
+        raise ValueError(f"invalid outbox {alias!r}: give an alias from DATABASES")
+    if connections[alias].vendor != "postgresql":
+        raise ValueError(f"invalid outbox {alias!r}: that database is not PostgreSQL")
+
+
+_CHECKS: dict[str, Callable[[Backend], object]] = {
+    "reparto.E002": _entry,
+    "reparto.E003": _client_and_worker,
+    "reparto.E004": _outbox,
+    "reparto.E005": lambda backend: _schedules.definitions(backend.config),
+}

@@ -1,0 +1,61 @@
+"""The outbox, through one of Django's connections."""
+
+from __future__ import annotations
+
+import time
+from datetime import datetime
+from typing import NamedTuple
+
+from django.db import connections
+
+from .._errors import Code, NoVerdict
+from .._graphs import Step
+from .._outbox import OUTBOX_SQL, outbox_row
+from ._call import PATH
+
+_FIND = """
+SELECT coalesce(options -> 'metadata' ->> %s, function), payload, created_at, refusal
+FROM reparto_outbox.task WHERE id = %s ORDER BY seq LIMIT 1"""
+
+#: Seconds to wait for a relay, if the caller has set no limit.
+_RELAY_TIMEOUT = 30
+
+
+class Row(NamedTuple):
+    path: str
+    payload: bytes
+    created_at: datetime
+    refusal: NoVerdict | None
+
+
+class Outbox:
+    def __init__(self, database: str) -> None:
+        self.database = database
+
+    def add(self, step: Step[bytes]) -> str:
+        row = outbox_row(step.function, step.payload, **step.options)
+        with connections[self.database].cursor() as cursor:
+            cursor.execute(OUTBOX_SQL, row.args)
+        return row.id
+
+    def find(self, id: str) -> Row | None:
+        """Ask this before the balancer: the relay deletes a row after its task is stored."""
+        with connections[self.database].cursor() as cursor:
+            cursor.execute(_FIND, [PATH, id])
+            if not (found := cursor.fetchone()):
+                return None
+        path, payload, created_at, why = found
+        refusal = NoVerdict(Code.FAILED_PRECONDITION, "", why, task_id=id) if why else None
+        return Row(path, bytes(payload), created_at, refusal)
+
+    def wait_until_relayed(self, id: str, end: float | None) -> None:
+        """Raise the task's refusal, or TimeoutError when `time.monotonic` passes `end`."""
+        end, pause = end or time.monotonic() + _RELAY_TIMEOUT, 0.005
+        while row := self.find(id):
+            if row.refusal:
+                raise row.refusal
+            if time.monotonic() > end:
+                raise TimeoutError(
+                    f"the task {id} is still in the outbox: check that its relay is running"
+                )
+            time.sleep(pause := min(2 * pause, 0.25))

@@ -1,0 +1,133 @@
+"""Django's TaskResult, from what a balancer knows."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import time
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any
+
+from django import tasks
+from django.conf import settings
+from django.tasks import TaskResultStatus as Status
+from django.tasks.base import TaskError
+from django.utils import timezone
+
+from .._errors import RepartoError
+from .._info import Attempt, State, TaskInfo
+from .._output_items import OutputItem
+from .._time import Duration, seconds
+from ._call import Call
+
+#: An attempt that ends for one of these reasons has not failed.
+_NO_ERROR = "", "SNOOZED", "CANCELLED"
+
+
+@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+class TaskResult(tasks.TaskResult):
+    """Django's result, with further methods. They block, also while the task is in the outbox."""
+
+    _uncommitted: bool = dataclasses.field(init=False, default=False, repr=False, compare=False)
+
+    def wait(self, timeout: Duration | None = None) -> Any:
+        """Wait for the task, refresh this result, and return the task's return value.
+
+        Raises:
+            TaskFailed, NoVerdict, TimeoutError: As in `Client.wait`.
+        """
+        end = None if timeout is None else time.monotonic() + seconds("timeout", timeout)
+        backend = self._arrived(end)
+        backend._expect(self.id)
+        left = None if end is None else max(end - time.monotonic(), 0.001)
+        try:
+            value = backend.client.wait(self.id, timeout=left)
+        except RepartoError:
+            self.refresh()
+            raise
+        self.refresh()
+        return json.loads(value)
+
+    def output(self, **options: Any) -> Iterator[OutputItem]:
+        """Yield the task's data, log lines and progress; see `Client.output`."""
+        backend = self._arrived()
+        if options.get("follow", True):
+            backend._expect(self.id)
+        yield from backend.client.output(self.id, **options)
+
+    def info(self) -> TaskInfo:
+        """Return what the balancer knows, such as the task's progress; see `Client.get`."""
+        info: TaskInfo = self._arrived().client.get(self.id)
+        return info
+
+    def cancel(self) -> None:
+        """Cancel the task, unless it has finished, and refresh this result."""
+        self._arrived().client.cancel(self.id)
+        self.refresh()
+
+    def _arrived(self, end: float | None = None) -> Any:
+        """Return the backend, once the balancer has the task."""
+        if self._uncommitted:
+            raise RuntimeError(f"the task {self.id} is not committed: end its transaction first")
+        backend = self.task.get_backend()
+        if backend._outbox:
+            backend._outbox.wait_until_relayed(self.id, end)
+        return backend
+
+
+def new(task: tasks.Task, id: str, call: Call, enqueued_at: datetime | None) -> TaskResult:
+    fields: dict[str, Any] = dict.fromkeys(["started_at", "last_attempted_at", "finished_at"])
+    fields |= {"task": task, "id": id, "args": call.args, "kwargs": call.kwargs}
+    fields |= {"backend": task.backend, "status": Status.READY, "errors": [], "worker_ids": []}
+    fields["enqueued_at"] = _local(enqueued_at)
+    return TaskResult(**fields)
+
+
+def update(result: TaskResult, **fields: Any) -> None:
+    """Change the frozen result, as Django's own backends do."""
+    for name, value in fields.items():
+        object.__setattr__(result, name, value)
+
+
+def update_from(result: TaskResult, info: TaskInfo) -> None:
+    """Set everything but the return value."""
+    attempts = info.attempts
+    errors = [_error_of(each) for each in attempts if each.reason not in _NO_ERROR]
+    if info.error and not (errors and info.state is State.FAILED):
+        errors.append(_own_error(info.error))
+    statuses = {State.SUCCEEDED: Status.SUCCESSFUL, State.RUNNING: Status.RUNNING}
+    update(
+        result,
+        status=Status.FAILED if info.error else statuses.get(info.state, Status.READY),
+        enqueued_at=_local(info.enqueued_at),
+        started_at=_local(attempts[0].started_at) if attempts else None,
+        last_attempted_at=_local(attempts[-1].started_at) if attempts else None,
+        finished_at=_local(info.finished_at),
+        worker_ids=[each.worker_id for each in attempts],
+        errors=errors,
+    )
+
+
+def refuse(result: TaskResult, error: RepartoError) -> None:
+    update(result, status=Status.FAILED, errors=[_own_error(error)])
+
+
+def _own_error(error: RepartoError) -> TaskError:
+    return TaskError(exception_class_path=f"reparto.{type(error).__name__}", traceback=f"{error}\n")
+
+
+def _error_of(attempt: Attempt) -> TaskError:
+    path, summary = attempt.error_type, f"{attempt.reason}: {attempt.message}"
+    if not path:
+        path, text = "reparto.TaskFailed", f"{attempt.stack}\n{summary}".lstrip()
+    else:
+        path, text = path if "." in path else f"builtins.{path}", attempt.stack or summary
+    return TaskError(exception_class_path=path, traceback=f"{text}\n")
+
+
+def _local(moment: datetime | None) -> Any:
+    """Return a time that can be compared with `timezone.now()`."""
+    if moment and not settings.USE_TZ and timezone.is_aware(moment):
+        return timezone.make_naive(moment, timezone.get_default_timezone())
+    return moment

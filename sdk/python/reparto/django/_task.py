@@ -1,0 +1,86 @@
+"""Django's Task with Reparto's options."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from django import tasks
+
+from .. import _keywords, _options
+from .._after import After
+from .._retry_policy import RetryPolicy
+
+_COMMON = (
+    "max_attempts",
+    "backoff",
+    "attempt_timeout",
+    "time_to_live",
+    "retention",
+    "failed_retention",
+    "key",
+    "metadata",
+)
+_OF_DEFINITION = (*_COMMON, "retry_on")
+_OF_CALL = (*_COMMON, "id", "delay", "expire_at", "after")
+_OF_DJANGO = "priority", "queue_name", "backend"
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Task(tasks.Task):
+    """What both `task` and Django's own decorator return with this backend.
+
+    An argument of `enqueue` may be a `TaskResult`, also within lists and dicts. The task then waits
+    for that one, and gets its return value in that place.
+    """
+
+    options: Mapping[str, Any] = dataclasses.field(default_factory=dict, hash=False)
+
+    def using(self, **changes: Any) -> Task:
+        """Return a copy with other options: Django's, or those of `Client.enqueue`.
+
+        `after` takes results as well as IDs. There is no `on_finish` or `run_at`.
+        """
+        _keywords.check(changes, (*_OF_DJANGO, "run_after", *_OF_CALL))
+        own = {name: changes.pop(name) for name in _OF_CALL if name in changes}
+        if own.get("after") is not None:
+            own["after"] = _after(own["after"])
+        changed: Task = super().using(**changes)
+        return dataclasses.replace(changed, options={**self.options, **own})
+
+
+def task(function: Callable[..., Any] | None = None, **options: Any) -> Any:
+    """Like `django.tasks.task`, with further options, which other backends ignore.
+
+    These are `retry_on`, as in `Worker.task`; and max_attempts, backoff, attempt_timeout,
+    time_to_live, retention, failed_retention, key and metadata, as in `Client.enqueue`.
+    """
+    _keywords.check(options, (*_OF_DJANGO, "takes_context", *_OF_DEFINITION))
+    own = {name: options.pop(name) for name in _OF_DEFINITION if name in options}
+    check_definition(own)
+
+    def define(function: Callable[..., Any]) -> Task:
+        plain = tasks.task(function, **options)
+        fields = {each.name: getattr(plain, each.name) for each in dataclasses.fields(tasks.Task)}
+        return Task(**fields, options=own)
+
+    return define(function) if function else define
+
+
+def check_definition(options: Any) -> None:
+    """Raise TypeError or ValueError unless the options suit the definition of a task."""
+    _keywords.check(options, _OF_DEFINITION)
+    options = dict(options)
+    RetryPolicy(options.pop("retry_on", None), options.get("backoff"))
+    if options.get("max_attempts") not in (None, *range(1, 101)):
+        raise ValueError(f"invalid max_attempts {options['max_attempts']!r}: give 1 to 100")
+    _options.enqueue_task("", options)
+
+
+def _after(given: Any) -> After:
+    after = given if isinstance(given, After) else After(given, omit_results=True)
+    if after.pipe:
+        raise ValueError("a task of Django takes no pipe: pass the result as an argument")
+    several = [after.ids] if isinstance(after.ids, str | tasks.TaskResult) else after.ids
+    return dataclasses.replace(after, ids=tuple(getattr(each, "id", each) for each in several))

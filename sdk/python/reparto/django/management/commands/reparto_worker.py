@@ -1,0 +1,78 @@
+"""manage.py reparto_worker"""
+
+import argparse
+import logging
+import os
+from typing import Any
+
+from django.conf import settings
+from django.core.management.base import BaseCommand, CommandError
+from django.db import connections
+from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
+
+from .... import _reload
+from ...._errors import WorkerError
+from ... import Backend, _functions, _schedules, _worker, testing
+
+_OF_WORKER = "slots", "processes", "max_tasks", "max_memory"
+
+
+class Command(BaseCommand):
+    help = "Runs tasks. SIGTERM or Ctrl-C drains the worker; a second signal ends it at once."
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        add = parser.add_argument
+        add("--backend", metavar="ALIAS", default=DEFAULT_TASK_BACKEND_ALIAS, help="in TASKS")
+        add("--queue", metavar="NAME,...", action="append", help="only these queues (default: all)")
+        add("--slots", metavar="N", type=int, help="run N tasks at once, in threads (default: 8)")
+        add("--processes", metavar="N", type=int, help="instead, in N processes, a task in each")
+        add("--max-tasks", metavar="N", type=int, help="replace a process after N tasks")
+        add("--max-memory", metavar="SIZE", help="end a process above this, such as 500MiB")
+        add(
+            "--reload",
+            action=argparse.BooleanOptionalAction,
+            help="restart when a Python file changes (default: the setting DEBUG)",
+        )
+
+    def handle(self, *args: str, **options: Any) -> None:
+        alias = options["backend"]
+        backend = task_backends[alias] if alias in task_backends else None
+        if not isinstance(backend, Backend) or isinstance(backend, testing.Backend):
+            message = f"TASKS[{alias!r}] does not use reparto.django.Backend: set it, or --backend"
+            raise CommandError(message, returncode=_reload.USAGE)
+        if self._reloads(options["reload"]) and not _reload.is_supervised():
+            connections.close_all()
+            raise SystemExit(_reload.supervise(_reload.directories(["__main__"])))
+        _configure_logging(options["verbosity"])
+        _functions.discover(alias)  # an error in the application's code keeps its traceback
+        queues = [name.strip() for names in options["queue"] or () for name in names.split(",")]
+        flags = {name: options[name] for name in _OF_WORKER if options[name] is not None}
+        try:
+            worker = _worker.for_command(alias, queues, flags)
+            schedules = _schedules.Publisher(backend.config, worker)
+        except (TypeError, ValueError, OSError) as error:
+            raise CommandError(error, returncode=_reload.USAGE) from error
+        try:
+            worker.run()
+        except WorkerError as error:
+            raise CommandError(error) from None
+        if schedules.problem:
+            raise CommandError(schedules.problem)
+
+    def _reloads(self, flag: bool | None) -> bool:
+        if flag is not None:
+            return flag
+        # It starts the whole command line again, which is wrong for call_command.
+        possible = self._called_from_command_line and hasattr(os, "posix_spawn")
+        return bool(possible and settings.DEBUG)
+
+
+def _configure_logging(verbosity: int) -> None:
+    """Log to standard error, unless LOGGING gives the root logger a handler."""
+    handler = logging.StreamHandler()
+    if settings.DEBUG and not settings.LOGGING:  # Django then prints its own records
+        handler.addFilter(lambda record: record.name.partition(".")[0] != "django")
+    level = [logging.WARNING, logging.INFO, logging.DEBUG][min(verbosity, 2)]
+    handler.setLevel(level)
+    form = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+    logging.basicConfig(level=level, format=form, handlers=[handler])

@@ -1,0 +1,76 @@
+"""A backend for an application's tests, which needs no balancer::
+
+    TASKS = {"default": {"BACKEND": "reparto.django.testing.Backend"}}
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import cast
+
+from asgiref.sync import async_to_sync, sync_to_async
+
+from .._context import Context
+from .._errors import RepartoError
+from .._fake.attempts import WORKER_ID
+from .._graphs import Step
+from .._outgoing import checked
+from .._worker import Worker
+from ..testing import FakeSyncClient
+from . import _backend, _functions, _worker
+from ._attempt import Attempts
+from ._result import TaskResult
+
+__all__ = ["Backend"]
+
+
+class Backend(_backend.Backend):
+    """Records tasks in a `FakeSyncClient`, and runs them in `drain` or when you wait for them.
+
+    A task runs in the caller's thread, so it shares the transaction of a TestCase. Retries follow
+    at once. It uses no outbox, and runs no schedules.
+    """
+
+    @property
+    def results(self) -> list[TaskResult]:
+        """The current results of all tasks, in the order of their `enqueue`."""
+        return [self.get_result(task.id) for task in self._fake.tasks]
+
+    def drain(self, *, delayed: bool = False) -> None:
+        """Run all tasks that can run, and those that they enqueue; see `FakeClient.drain`."""
+        async_to_sync(self._fake._async.drain, force_new_loop=True)(delayed=delayed)
+
+    def clear(self) -> None:
+        """Forget all tasks."""
+        if client := _backend._clients.pop(self.alias, None):
+            client.close()
+
+    @property
+    def _fake(self) -> FakeSyncClient:
+        return cast(FakeSyncClient, self.client)
+
+    @property
+    def _outbox(self) -> None:
+        return None
+
+    def _expect(self, id: str) -> None:
+        with contextlib.suppress(RepartoError):
+            async_to_sync(self._fake._async.wait, force_new_loop=True)(id)
+
+    def _store(self, step: Step[bytes]) -> str:
+        handlers = self._fake._fake.workers[0]._handlers
+        handlers.setdefault(step.function, next(iter(handlers.values())))  # QUEUES may allow any
+        return super()._store(step)
+
+    def _new_client(self) -> FakeSyncClient:
+        worker, tasks = Worker("localhost:9090"), _functions.discover(self.alias)
+        attempts = Attempts(self, tasks, WORKER_ID)
+
+        async def run(ctx: Context, payload: bytes) -> bytes:
+            call = worker._settings.hooks.wrap_plain(attempts.run)
+            return cast(bytes, await sync_to_async(call)(ctx, payload))
+
+        _worker.equip(worker, self, _worker.offers(self, tasks), attempts, run)
+        fake = FakeSyncClient(worker)
+        fake._client._middleware = checked(self.config.access.get("middleware"))
+        return fake

@@ -1,0 +1,139 @@
+import re
+
+import psycopg
+import pytest
+
+from reparto import State, Step
+
+from .conftest import eventually
+
+WORKER = "manage.py", "reparto_worker"
+
+
+def run_tests(project, *classes):
+    report = project.run("manage.py", "test", *(f"shop.tests.{name}" for name in classes))
+    assert re.search(r"Ran [1-9]", report)
+
+
+def use_backend(project, path):
+    project.append("settings.py", f"TASKS['default']['BACKEND'] = {path!r}")
+
+
+def test_sdk_imports_no_framework(project):
+    loaded = project.run("-c", "import sys, reparto.testing; print(*sys.modules)").split()
+    assert "reparto" in loaded and not {"django", "sentry_sdk"} & {*loaded}
+
+
+def test_expectations_hold_for_djangos_own_backend(shop):
+    use_backend(shop, "django.tasks.backends.immediate.ImmediateBackend")
+    run_tests(shop, "Interface")
+
+
+def test_backend_for_tests_needs_no_balancer(shop, database, balancer):
+    balancer.process.kill()
+    use_backend(shop, "reparto.django.testing.Backend")
+    run_tests(shop, "Interface", "Additions", "WithFake")
+
+
+@pytest.mark.parametrize(("flag", "use_tz"), [("--slots=1", True), ("--processes=1", False)])
+def test_worker_runs_tasks_and_keeps_no_connection(shop, database, sync, flag, use_tz):
+    shop.append("settings.py", f"USE_TZ = {use_tz}")
+    worker = shop.start(*WORKER, flag)
+    run_tests(shop, "Interface", "Additions", "WithWorker")
+    with psycopg.connect(database, autocommit=True) as db:
+        count = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()"
+        eventually(lambda: db.execute(count).fetchone() == (1,))
+    if "processes" in flag:
+        assert sync.run("shop.tasks.crash_once") == b"null"
+    worker.terminate()
+    assert worker.wait() == 0
+
+
+def test_worker_serves_its_queues_by_priority(shop, sync):
+    other, *ids = shop.shell(
+        """
+        from shop.tasks import echo, mail
+        for each in echo, echo.using(queue_name="mail"), mail.send:
+            print(each.enqueue().id)
+        """
+    ).split()
+    shop.env["REPARTO_SLOTS"] = "1"
+    shop.start(*WORKER, "--queue=mail")
+    sync.wait_many(ids)
+    usual, urgent = map(sync.get, ids)
+    assert (usual.function, urgent.function) == ("django.mail", "shop.tasks.mail.send")
+    assert urgent.finished_at <= usual.attempts[0].started_at
+    assert sync.get(other).state is State.QUEUED
+    assert "unknown queue 'mial'" in shop.run(*WORKER, "--queue=mial", status=2)
+
+
+def test_more_tasks_than_a_worker_has_functions(shop):
+    many = "".join(f"@task\ndef t{n}(): return {n}\n" for n in range(300))
+    shop.append("shop/tasks/many.py", "from django.tasks import task\n" + many)
+    assert "function_per_task" in shop.run(*WORKER, status=2)
+    shop.append("settings.py", "OPTIONS['function_per_task'] = False")
+    shop.start(*WORKER)
+    assert shop.shell("from shop.tasks.many import t99; print(t99.enqueue().wait())") == "99\n"
+
+
+def test_worker_reloads_in_development(shop, sync):
+    shop.append("settings.py", "DEBUG = True")
+    shop.start(*WORKER)
+    assert sync.run("shop.tasks.mail.send") == b'"sent"'
+    assert shop.log().count("state=SUCCESSFUL") == 1
+    shop.append("shop/tasks/mail.py", "@task\ndef added(): return 1")
+    assert sync.run("shop.tasks.mail.added") == b"1"
+
+
+def test_schedules_follow_the_settings(shop, sync):
+    for id in "django:kept", "django:former", "other":
+        sync.schedules.put(id, Step("f"), cron="@daily", paused=True)
+    entry = {"task": "shop.tasks.echo", "args": [1], "cron": "@yearly", "using": {"key": "acme"}}
+    shop.append("settings.py", f"OPTIONS['schedules'] = {{'kept': {entry}}}")
+    shop.start(*WORKER)
+    eventually(lambda: [each.id for each in sync.schedules.list()] == ["django:kept", "other"])
+    kept = sync.schedules.get("django:kept")
+    assert (kept.paused, kept.time_zone, kept.key) == (True, "Europe/Madrid", "acme")
+    assert sync.wait(sync.schedules.trigger(kept.id).task_id) == b"[[1],{}]"
+    shop.append("settings.py", "OPTIONS['schedules']['kept']['cron'] = '61 * * * *'")
+    assert "can't put the schedule django:kept" in shop.run(*WORKER, status=1)
+
+
+def test_outbox_can_be_switched_on_later(shop, database):
+    assert "0001_outbox" not in shop.run("manage.py", "migrate")
+    shop.append("settings.py", "OPTIONS['outbox'] = 'default'")
+    assert "0001_outbox... OK" in shop.run("manage.py", "migrate")
+    with psycopg.connect(database) as db:
+        version = db.execute("SELECT reparto_outbox.schema_version()").fetchone()
+        assert version == (2,), "a new version needs a file in reparto/django/migrations"
+    ids = shop.shell("from shop import tests; print(tests.before_relay())")
+    shop.relay(database)
+    shop.start(*WORKER)
+    shop.shell(f"from shop import tests; tests.with_relay{ids}")
+
+
+MISTAKES = [
+    ({"adress": "x"}, "E001.*did you mean 'address'"),
+    ({"outbox": True}, "E001.*invalid outbox True"),
+    ({"defaults": {"max_attempts": 101}}, "E001.*1 to 100"),
+    ({"defaults": {"retention": "soon"}}, "E001.*retention"),
+    ({"prefix": "a b"}, "E002.*invalid function"),
+    ({"worker": {"slot": 1}}, "E003.*did you mean 'slots'"),
+    ({"configure_worker": "shop.missing"}, "E003.*missing"),
+    ({"token_file": "absent"}, "W002.*absent"),
+    ({"outbox": "other"}, "E004.*DATABASES"),
+    ({"outbox": "default"}, "E004.*not PostgreSQL"),
+    ({"schedules": {"a": {"task": "shop.tasks.ehco", "every": 60}}}, "E005.*ehco"),
+    ({"schedules": {"a": {"task": "shop.tasks.echo"}}}, "E005.*cron"),
+    ({}, "W001.*INSTALLED_APPS"),
+]
+
+
+def test_check_reports_wrong_settings(shop):
+    assert "no issues" in shop.run("manage.py", "check")
+    shop.append("settings.py", "INSTALLED_APPS.remove('reparto.django')\nimport django.tasks")
+    for n, (options, _) in enumerate(MISTAKES):
+        shop.append("settings.py", f"TASKS['{n}'] = dict(ENTRY, OPTIONS={options})")
+    report = shop.run("manage.py", "check", status=1)
+    for n, (_, expected) in enumerate(MISTAKES):
+        assert re.search(rf"TASKS\['{n}'\]: \(reparto.{expected}", report), report

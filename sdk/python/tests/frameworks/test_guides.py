@@ -1,0 +1,71 @@
+"""Runs the code in the guides."""
+
+import psycopg
+import pytest
+
+from reparto import outbox_schema
+
+from .conftest import eventually
+
+PAGES = """
+from pathlib import Path
+URLS = ["one", "two words"]
+def fetch(url):
+    if not Path(url).exists():
+        Path(url).touch()
+        raise ConnectionError(url)
+    return url
+"""
+
+
+def test_django(project, sync):
+    project.add_guide("django.md")
+    project.start("manage.py", "reparto_worker")
+    project.shell("import demo")
+    eventually(lambda: len([*sync.schedules.list()]) == 2)
+    assert sync.wait(sync.schedules.trigger("django:nightly").task_id) == b"3"
+    assert "Ran 1 test" in project.run("manage.py", "test")
+
+
+def test_celery_before(project):
+    project.add_guide("celery.md")
+    project.append("pages.py", PAGES)
+    project.env |= {"CELERY_BROKER_URL": "memory://", "CELERY_RESULT_BACKEND": "cache+memory://"}
+    eager = "from before import *; app.conf.task_always_eager = True; report.delay()"
+    assert "3 words" in project.run("-c", eager)
+
+
+@pytest.mark.parametrize("command", ["manage.py reparto_worker", "-m reparto after:worker"])
+def test_celery_after(project, sync, command):
+    project.add_guide("celery.md")
+    project.append("pages.py", PAGES)
+    project.start(*command.split(), "--processes=1")
+    [nightly] = eventually(lambda: [*sync.schedules.list()])
+    sync.schedules.trigger(nightly.id)
+    eventually(lambda: "3 words" in project.log())
+    assert {t.failed_attempts for t in sync.list() if t.function.endswith("count")} == {1}
+
+
+def test_flask_and_sqlalchemy(project, database, sync):
+    def order(id):
+        code = f"import orders; print(orders.app.test_client().post('/orders/{id}').text)"
+        return project.run("-c", code).strip()
+
+    project.add_guide("recipes.md")
+    with psycopg.connect(database, autocommit=True) as db:
+        db.execute(outbox_schema())
+        db.execute("CREATE TABLE orders (id int PRIMARY KEY, billed bool)")
+        id = order(1)
+        assert "UniqueViolation" in order(1)
+        assert db.execute("SELECT id FROM reparto_outbox.task").fetchall() == [(id,)]
+        project.relay(database)
+        project.start("-m", "reparto", "orders:worker")
+        assert sync.wait_for_arrival(id).max_attempts == 15
+        sync.wait(id)
+        db.execute(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+            "WHERE datname = current_database() AND pid <> pg_backend_pid()"
+        )
+        db.execute("INSERT INTO orders VALUES (2)")
+        sync.run("bill", 2)
+        assert db.execute("SELECT count(*) FROM orders WHERE billed").fetchone() == (2,)

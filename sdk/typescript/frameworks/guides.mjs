@@ -1,0 +1,202 @@
+// Runs the code in the guides. .ci/frameworks installs and builds what it needs.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import { Queue } from "bullmq";
+import { createClient, Schedules } from "../dist/node.js";
+import { startBalancer } from "../dist/testing.js";
+
+const here = import.meta.dirname;
+const sdk = dirname(here);
+// Below this directory, so that it finds the packages. It gets a copy of the SDK, as from a tarball.
+const project = join(here, "project");
+const PATIENCE = 300_000;
+
+fs.rmSync(project, { recursive: true, force: true });
+after(() => fs.rmSync(project, { recursive: true }));
+for (const name of ["package.json", "dist"])
+  fs.cpSync(join(sdk, name), join(project, "node_modules/@reparto/sdk", name), { recursive: true });
+write("package.json", "{}");
+for (const guide of ["recipes.md", "bullmq.md"]) {
+  const text = fs.readFileSync(join(sdk, "../../docs/guides", guide), "utf8");
+  for (const [, name, code] of text.matchAll(/```[jt]s\n\/\/ (\S+)\n(.*?)```/gs)) write(name, code);
+}
+write(
+  "pages.mjs",
+  `export const urls = ["one", "two words"], connection = { path: process.env.REDIS_SOCKET };
+  const tried = new Set();
+  export async function fetchPage(url) {
+    if (tried.has(url)) return url;
+    tried.add(url);
+    throw new Error("busy");
+  }`,
+);
+
+function write(name, text) {
+  fs.mkdirSync(dirname(join(project, name)), { recursive: true });
+  fs.writeFileSync(join(project, name), text);
+}
+
+async function eventually(condition, explain = () => "") {
+  for (const end = Date.now() + PATIENCE; Date.now() < end; await setTimeout(20)) {
+    const value = await condition();
+    if (value) return value;
+  }
+  assert.fail(`the condition did not come true\n${explain()}`);
+}
+
+/** Starts a balancer, and returns its client and the means to start programs that use it. */
+async function setUp(t, variables = {}) {
+  const balancer = await startBalancer();
+  const client = createClient({ balancer: balancer.grpc });
+  t.after(() => (client.close(), balancer.stop()));
+  const env = {
+    PATH: process.env.PATH,
+    REPARTO_BALANCER: balancer.grpc,
+    NEXT_TELEMETRY_DISABLED: "1",
+    NEXT_IGNORE_INCORRECT_LOCKFILE: "1", // it would ask the registry
+    NO_COLOR: "1",
+    ...variables,
+  };
+  const start = (program, ...args) => {
+    const child = spawn(program, args, { cwd: project, env, timeout: PATIENCE, killSignal: "SIGKILL" });
+    const ended = once(child, "close");
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
+    t.after(() => (child.kill("SIGKILL"), ended));
+    const succeeds = async () => (assert.equal((await ended)[0], 0, output), output);
+    const prints = (pattern) =>
+      eventually(
+        () => pattern.exec(output) ?? assert.equal(child.exitCode, null, output),
+        () => output,
+      );
+    return { succeeds, prints, stop: () => (child.kill(), succeeds()) };
+  };
+  return { client, start };
+}
+
+test("NestJS and Jest", async (t) => {
+  const { client, start } = await setUp(t);
+  write(
+    "mailer.ts",
+    `export class Mailer {
+      async send(email: string) {
+        await new Promise((stopped) => (process.once("SIGTERM", stopped), console.log("sending")));
+        console.log("sent to", email);
+      }
+      onModuleDestroy() { console.log("closed"); }
+    }`,
+  );
+  const flags =
+    "--ignoreConfig --strict --skipLibCheck --module nodenext --types node,jest --outDir built --experimentalDecorators --emitDecoratorMetadata";
+  await start(
+    join(sdk, "node_modules/.bin/tsc"),
+    ...flags.split(" "),
+    "worker.ts",
+    "users.spec.ts",
+  ).succeeds();
+  const jest = start(join(sdk, "node_modules/.bin/jest"), "--roots=built", "--cacheDirectory=.cache");
+  assert.match(await jest.succeeds(), /Tests: +1 passed/);
+
+  const worker = start("node", "built/worker.js");
+  const id = await client.enqueue("welcome", '{"email":"ada@example.com"}');
+  await worker.prints(/sending/);
+  assert.match(await worker.stop(), /sent to ada@example.com\nclosed/);
+  assert.equal((await client.get(id)).state, "succeeded");
+});
+
+test("Next.js", async (t) => {
+  const { client, start } = await setUp(t);
+  const next = join(here, "node_modules/.bin/next");
+  write("next.config.js", `module.exports = ${JSON.stringify({ turbopack: { root: sdk } })}`);
+  await start(next, "build").succeeds();
+  const [url] = await start(next, "start", "-H", "127.0.0.1", "-p", "0").prints(/http:\S+(?=\n)/);
+  const body = '{"email":"ada@example.com"}';
+  const { id } = await (await fetch(`${url}/api/welcome`, { method: "POST", body })).json();
+  const task = await client.get(id, { payload: true });
+  assert.deepEqual([task.function, task.maxAttempts, task.payload.text()], ["welcome", 15, body]);
+});
+
+test("Sentry", async (t) => {
+  const { client, start } = await setUp(t);
+  const local = `{
+    dsn: "http://key@sentry.invalid/1",
+    transport: () => ({
+      flush: async () => true,
+      async send([, items]) {
+        for (const [{ type }, event] of items)
+          if (type === "event") process.stdout.write("event " + JSON.stringify(event) + "\\n");
+        return {};
+      },
+    }),
+  }`;
+  write(
+    "tracked.mjs",
+    `${fs.readFileSync(join(project, "tracked.mjs"), "utf8").replace("init()", `init(${local})`)}
+    import { once } from "node:events";
+    import { Snooze } from "@reparto/sdk/node";
+    async function act(task, { signal }) {
+      if (task.key) Sentry.setUser({ id: task.key });
+      Sentry.addBreadcrumb({ message: task.id });
+      await (task.id === "slow" ? once(signal, "abort") : new Promise(setImmediate));
+      if (task.attempt <= task.json()) throw task.id === "snooze" ? new Snooze(1) : new Error(task.id);
+    }
+    await worker.task("plain", act).task("retried", act, { retryOn: Error }).run({ signals: true });
+    await Sentry.close();`,
+  );
+  const ids = await client.enqueueAll([
+    { function: "plain", input: "1", id: "known", key: "ada" },
+    { function: "plain", input: "1", id: "anonymous" },
+    { function: "retried", input: "2", id: "recovers", key: "bob" },
+    { function: "retried", input: "3", id: "exhausted", key: "eve" },
+    { function: "plain", input: "1", id: "snooze", maxAttempts: 1 },
+  ]);
+  ids.push(
+    await client.enqueue("plain", "0", {
+      id: "slow",
+      maxAttempts: 1,
+      attemptTimeout: "2s",
+      after: { ids: [...ids], always: true },
+    }),
+  );
+  const worker = start("node", "tracked.mjs");
+  await Promise.race([worker.succeeds(), Promise.allSettled(ids.map((id) => client.wait(id)))]);
+
+  const events = [...(await worker.stop()).matchAll(/^event (.*)/gm)].map(([, text]) => JSON.parse(text));
+  const seen = events.map(({ tags, user, breadcrumbs }) => [
+    tags["reparto.task_id"],
+    tags["reparto.attempt"],
+    user?.id,
+    ...breadcrumbs.map((each) => each.message),
+  ]);
+  assert.deepEqual(seen.sort(), [
+    ["anonymous", 1, undefined, "anonymous"],
+    ["exhausted", 3, "eve", "exhausted"],
+    ["known", 1, "ada", "known"],
+    ["slow", 1, undefined, "slow"],
+  ]);
+});
+
+test("BullMQ: before", async (t) => {
+  const path = join(fs.mkdtempSync(join(tmpdir(), "redis-")), "socket");
+  const { start } = await setUp(t, { REDIS_SOCKET: path });
+  t.after(() => fs.rmSync(dirname(path), { recursive: true }));
+  await start("redis-server", "--port", "0", "--unixsocket", path, "--save", "").prints(/ready to accept/i);
+  const queue = new Queue("report", { connection: { path } });
+  await queue.add("now", {}).finally(() => queue.close());
+  await start("node", "before.mjs").prints(/^3 words/m);
+});
+
+test("BullMQ: after", async (t) => {
+  const { client, start } = await setUp(t);
+  const worker = start("node", "after.mjs");
+  await eventually(() => new Schedules(client).trigger("nightly").catch(() => false));
+  await worker.prints(/^3 words/m);
+  await worker.stop();
+});

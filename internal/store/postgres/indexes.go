@@ -58,7 +58,8 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, checkSession func() error
 }
 
 func addIndexes(ctx context.Context, conn *pgx.Conn) error {
-	if _, err := conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET enable_seqscan = off"); err != nil {
+	// A scan that can't be avoided then looks so costly that the server would compile it, for a second.
+	if _, err := conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET enable_seqscan = off; SET jit = off"); err != nil {
 		return err
 	}
 	for _, x := range taskIndexes {

@@ -1,13 +1,16 @@
 package dispatch
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/store/memory"
 )
 
@@ -133,6 +136,46 @@ func TestPromoter_Drain_LeavesATaskThatItsClientWillJoin(t *testing.T) {
 		c.expect("t", task.Queued)
 		if err := c.submit(2, "late").Err; !errors.Is(err, ErrDraining) {
 			t.Errorf("a new task: %v", err)
+		}
+	})
+}
+
+// silentHome stores no task of the function "silent". Other tasks succeed at once.
+type silentHome struct{ Tasks }
+
+func (h silentHome) allTasks() Tasks { return h }
+
+func (silentHome) Task(context.Context, string) (*task.Record, error) { return nil, ErrTaskNotFound }
+
+func (silentHome) Enqueue(_ context.Context, batch []Enqueuing) {
+	for i := range batch {
+		if batch[i].Task.Function == "silent" {
+			batch[i].Err = &StoreError{errors.New("no answer")}
+		}
+	}
+}
+
+func (silentHome) WaitTask(context.Context, string) (*task.Record, error) {
+	return &task.Record{State: task.Succeeded}, nil
+}
+
+func TestPromoter_HomeIsSilent_RepeatsItsTaskAndDelaysNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, c := time.Now(), &promoterClient{finished: make(chan Finished, 2)}
+		p := newPromoter(t.Context(), silentHome{}, new(sync.Mutex), new(DefaultOptions()))
+		p.mu.Lock()
+		for i, name := range []string{"silent", "other"} {
+			p.submit(c, &Submission{Number: uint64(i), Task: task.Task{ID: name, Function: name, Deadline: began.Add(time.Hour)}}, new(account.Account))
+		}
+		p.mu.Unlock()
+		if f := <-c.finished; f.TaskID != "other" || f.Outcome.State != task.Succeeded || time.Since(began) != 0 {
+			t.Errorf("first %+v after %v", f, time.Since(began))
+		}
+		if f := <-c.finished; f.Err == nil || time.Since(began) != promotePatience {
+			t.Errorf("then %+v after %v", f, time.Since(began))
+		}
+		if p.running.Wait(); p.tasks+p.bytes+len(p.waiting)+len(p.queues)+len(p.byID) != 0 {
+			t.Errorf("the promoter keeps %d tasks and %d queues", p.tasks, len(p.queues))
 		}
 	})
 }

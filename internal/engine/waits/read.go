@@ -237,9 +237,9 @@ func (t *Tracker) watch(d *dependency, stored *task.Record) {
 		d.foreign.Stop()
 		d.foreign = nil
 	} else if d.foreign == nil {
-		owner := stored.Owner
+		owner, enqueued := stored.Owner, stored.Enqueued
 		d.foreign = t.watcher.Subscribe(d.id, stored, watch.Background, func(e watch.Event) {
-			if !e.Unfinished() || e.Record.Owner != owner {
+			if !e.Unfinished() || e.Record.Owner != owner || !e.Record.Enqueued.Equal(enqueued) { // its ID may be used again
 				t.Recheck([]string{d.id})
 			}
 		})

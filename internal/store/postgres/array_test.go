@@ -3,12 +3,10 @@ package postgres
 import (
 	"testing"
 	"time"
-
-	"reparto/internal/store/postgres/pgarray"
 )
 
 func TestArray_EachType_ArrivesUnchanged(t *testing.T) {
-	var texts, bytes, small, large, times, empty pgarray.Array
+	var texts, bytes, small, large, times, empty array
 	texts.AddString("")
 	texts.AddString("ñ")
 	bytes.AddBytes(nil)
@@ -19,7 +17,7 @@ func TestArray_EachType_ArrivesUnchanged(t *testing.T) {
 	times.AddTime(time.Date(2026, 3, 8, 2, 30, 0, 1000, time.UTC))
 	times.AddTime(time.Time{})
 	s := open(t, database(t), "a")
-	for condition, a := range map[string]*pgarray.Array{
+	for condition, a := range map[string]*array{
 		`$1::text[] = ARRAY['', 'ñ']`:                                   &texts,
 		`$1::bytea[] = ARRAY[NULL, '', '\x00ff'::bytea]`:                &bytes,
 		`$1::smallint[] = '{-2}'`:                                       &small,

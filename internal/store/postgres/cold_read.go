@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/record"
 )
 
@@ -43,7 +42,7 @@ func (s *Store) readCold(ctx context.Context, journals []int32, q *task.ColdQuer
 	var b pgx.Batch
 	shelves, others := make([][]task.ColdRecord, len(q.Shelves)), make([][]task.ColdRecord, 2)
 	if len(q.Shelves) > 0 {
-		var names, places, seqs, ids, limits pgarray.Array
+		var names, places, seqs, ids, limits array
 		for i, want := range q.Shelves {
 			names.AddBytes(record.AppendShelf(nil, want.Shelf))
 			places.AddInt64(want.From.At)
@@ -58,7 +57,7 @@ func (s *Store) readCold(ctx context.Context, journals []int32, q *task.ColdQuer
 		b.Queue(selectByWake, journals, q.RangeBytes(), want.From.At, int64(want.From.Seq), want.From.ID, want.Limit).Query(s.intoPages(others[:1]))
 	}
 	if len(q.IDs) > 0 {
-		b.Queue(selectColdByID, journals, pgarray.Strings(q.IDs)).Query(s.intoPages(others[1:]))
+		b.Queue(selectColdByID, journals, stringArray(q.IDs)).Query(s.intoPages(others[1:]))
 	}
 	if err := s.reads.SendBatch(ctx, &b).Close(); err != nil {
 		return nil, err
@@ -107,7 +106,7 @@ func merged(page []task.ColdRecord, limit int, place func(*task.ColdRecord) task
 // readContents returns the payloads and metadata of unfinished tasks, up to about maxBytes. It leaves out
 // those with damaged metadata. It works with tables of any version.
 func readContents(ctx context.Context, db *pgxpool.Pool, ids []string, maxBytes int) (found []task.Content, err error) {
-	rows, err := db.Query(ctx, "SELECT id, payload, metadata FROM reparto.task WHERE id = ANY($1::text[])", pgarray.Strings(ids))
+	rows, err := db.Query(ctx, "SELECT id, payload, metadata FROM reparto.task WHERE id = ANY($1::text[])", stringArray(ids))
 	if err != nil {
 		return nil, err
 	}

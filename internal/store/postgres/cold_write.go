@@ -4,7 +4,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/record"
 )
 
@@ -55,13 +54,13 @@ const keepCounted = `UPDATE reparto.journal SET counted = -epoch WHERE id = ANY(
 type marks struct {
 	// Used reports whether any task is or was cold.
 	Used                                bool
-	shelves, places, seqs, wakes, bytes pgarray.Array
+	shelves, places, seqs, wakes, bytes array
 	skipped                             int // warm tasks after the last cold one; unnest fills up with NULL
 	buffer                              []byte
 }
 
-func (m *marks) arrays() [5]*pgarray.Array {
-	return [...]*pgarray.Array{&m.shelves, &m.places, &m.seqs, &m.wakes, &m.bytes}
+func (m *marks) arrays() [5]*array {
+	return [...]*array{&m.shelves, &m.places, &m.seqs, &m.wakes, &m.bytes}
 }
 
 // Add adds the next task.
@@ -145,6 +144,6 @@ func (n *shelfCounts) QueueAfter(b *pgx.Batch, journals []int32) { queueCount(b,
 
 func queueCount(b *pgx.Batch, ids []string, journals []int32, sign int) {
 	if len(ids) > 0 {
-		b.Queue(countRows, pgarray.Strings(ids), journals, sign)
+		b.Queue(countRows, stringArray(ids), journals, sign)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/record"
 )
 
@@ -15,9 +14,9 @@ type columns struct {
 	record  []byte // a buffer
 	marks   marks
 
-	ids, journals, states, was, records, messages   pgarray.Array
-	functions, owners, payloads, metadata, enqueued pgarray.Array // of new tasks
-	forgetAt, results, finished                     pgarray.Array // of finished tasks
+	ids, journals, states, was, records, messages   array
+	functions, owners, payloads, metadata, enqueued array // of new tasks
+	forgetAt, results, finished                     array // of finished tasks
 }
 
 // add adds the task of e, with the values for its columns journal and state.
@@ -57,7 +56,7 @@ func (c *columns) reset() {
 	c.marks.Reset()
 	clear(c.entries)
 	c.entries = c.entries[:0]
-	for _, a := range [...]*pgarray.Array{
+	for _, a := range [...]*array{
 		&c.ids, &c.journals, &c.states, &c.was, &c.records, &c.messages,
 		&c.functions, &c.owners, &c.payloads, &c.metadata, &c.enqueued, &c.forgetAt, &c.results, &c.finished,
 	} {

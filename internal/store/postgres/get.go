@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/record"
 )
 
@@ -103,7 +102,7 @@ func (s *Store) answer(calls []*get) {
 // readTasks sets the results of the calls whose tasks exist. A damaged record fails only
 // its own call.
 func (s *Store) readTasks(ctx context.Context, calls []*get) error {
-	var ids pgarray.Array
+	var ids array
 	for _, g := range calls {
 		ids.AddString(g.id)
 	}

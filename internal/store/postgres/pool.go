@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"reparto/internal/store/postgres/pgarray"
 	"reparto/internal/store/postgres/pgdial"
 )
 
@@ -37,7 +36,7 @@ func (s *Store) newPool(ctx context.Context, size int, ready func(context.Contex
 	c.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool { return p.IdleDuration > idle }
 	c.BeforeConnect = s.configure
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-		pgarray.Register(conn.TypeMap())
+		registerArrays(conn.TypeMap())
 		_, err := conn.PgConn().Exec(ctx, s.settings()).ReadAll()
 		if err == nil && ready != nil {
 			err = ready(ctx, conn)

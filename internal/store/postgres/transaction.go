@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/core/task"
-	"reparto/internal/store/postgres/pgarray"
 )
 
 // transaction collects the statements for some entries.
@@ -154,7 +153,7 @@ func (t *transaction) queueNew(conflicts bool) {
 		t.batch.Queue(insert, args...)
 	}
 	var used []string
-	recent := map[time.Time]*pgarray.Array{} // by the day on which an outcome of now is forgotten
+	recent := map[time.Time]*array{} // by the day on which an outcome of now is forgotten
 	now := time.Now()
 	for _, e := range c.entries {
 		switch r := &e.change.Record.Task; {
@@ -164,7 +163,7 @@ func (t *transaction) queueNew(conflicts bool) {
 			usual, failed := forgetDay(now, r.Durable.Retention), forgetDay(now, r.Durable.KeptFor(task.Failed, t.s.o.FailedRetention))
 			for _, day := range slices.Compact([]time.Time{usual, failed}) {
 				if recent[day] == nil {
-					recent[day] = &pgarray.Array{}
+					recent[day] = &array{}
 				}
 				recent[day].AddString(e.id)
 			}

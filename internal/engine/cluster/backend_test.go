@@ -61,8 +61,7 @@ func TestWaitTask_NoReport_ReturnsTheOutcomeSoon(t *testing.T) {
 		a.enqueue(t, "t")
 		w := a.attach(t, "w")
 		time.AfterFunc(10*time.Second, func() {
-			a.c.watches.take()
-			clear(a.c.watches.askers)
+			a.c.reports.expire(0)
 			w.answer(<-w.assigned, "y")
 		})
 		began := time.Now()

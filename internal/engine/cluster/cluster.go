@@ -90,7 +90,7 @@ type Cluster struct {
 	mail      *mail.Box
 	watcher   *watch.Watcher
 	reads     chan struct{} // holds a value for each call that reads an awaited task
-	watches   watches
+	reports   reports
 	follows   follows
 	questions mail.Pending[*message]
 	features  features
@@ -136,7 +136,7 @@ func New(s Store, o Options) (*Cluster, error) {
 		newcomer: make(chan struct{}, 1),
 		loader:   loader{ready: make(chan struct{}, 1)},
 		reads:    make(chan struct{}, maxReads),
-		watches:  watches{askers: map[string][]uint32{}, finished: map[uint32][]string{}, ready: make(chan struct{}, 1)},
+		reports:  reports{ready: make(chan struct{}, 1)},
 		ranks:    ranks{told: map[string]*scheduledWorkers{}},
 		features: features{beat: make(chan struct{}, 1)},
 	}
@@ -180,7 +180,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
-		c.runBeats, c.runAdoptions, c.runWatches, c.runFeatures, c.runRanks, c.feed.Run,
+		c.runBeats, c.runAdoptions, c.runReports, c.runFeatures, c.runRanks, c.feed.Run,
 		func(ctx context.Context) error { return c.mail.Run(ctx, c.local.Stalls(), c.settingsChanged) },
 	} {
 		running.Go(func() {

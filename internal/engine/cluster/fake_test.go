@@ -100,7 +100,7 @@ func startBalancer(t *testing.T, s *memory.Store, o Options, beforeRun ...func(*
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dispatch.Open(dispatch.Options{Store: b.store, Peers: c})
+	d, err := dispatch.Open(dispatch.Options{Store: b.store, Cold: s, Peers: c})
 	if err != nil {
 		t.Fatal(err)
 	}

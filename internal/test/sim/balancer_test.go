@@ -59,6 +59,7 @@ func (b *balancer) serve(l *life) {
 	defer b.server.CompareAndSwap(s, nil)
 	l.ready()
 	_ = s.Run(l.ctx) // the log has the reason
+	w.checkStopped(b, s.Memory())
 }
 
 // connectStore sets the store of o, and returns what the balancer's death does to it.

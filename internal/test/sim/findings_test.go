@@ -33,8 +33,8 @@ const (
 	everyTaskEnds     promise = "16 every task ends"
 	troubleStaysApart promise = "17 trouble stays apart"
 	troubleIsReported promise = "18 trouble is reported"
-	nothingStays      promise = "nothing stays counted"
-	noRightOutlives   promise = "19 no call outlives its right"
+	allIsCounted      promise = "19 all is counted and given back"
+	noRightOutlives   promise = "21 no call outlives its right"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"
 )

@@ -14,6 +14,7 @@ func (w *world) checkInvariants() {
 	for sleep(w.ctx, time.Second) {
 		for _, b := range w.balancers {
 			if s := b.server.Load(); s != nil {
+				w.checkMemory(b, s.Memory())
 				if _, err := s.Inspect(); err != nil {
 					w.findings.report(invariant, nil, "%s at %s: %v", b.name, short(time.Since(w.history.start)), err)
 					return

@@ -92,6 +92,7 @@ type plan struct {
 	Theme     string
 
 	MaxWarm, MaxDurable, MaxQueued, MaxResident, MaxPayload, MaxKeys, Quota int
+	MaxMemory                                                               int
 	MaxTaskOutput, MaxOutputMemory, MaxEnqueueBytes, MaxReads, PageSize     int
 
 	Lease, Heartbeat, ClaimWindow, DrainTimeout, Retention, FailedRetention time.Duration
@@ -157,6 +158,7 @@ func (p *plan) chooseLimits(d dice) {
 	const s = time.Second
 	p.MaxWarm, p.MaxDurable, p.MaxQueued = pick(d, 0, 12, 24, 60), pick(d, 0, 0, 0, 40, 200), pick(d, 0, 0, 4)
 	p.MaxResident, p.MaxPayload, p.MaxKeys = pick(d, 0, 1, 512), pick(d, 0, 4<<10), pick(d, 0, 0, 0, 10)
+	p.MaxMemory = pick(diceOf(p.Seed, "memory"), 1<<30, 1<<30, 512<<10, 64<<10)
 	p.MaxTaskOutput, p.MaxOutputMemory = pick(d, 0, 16<<10), pick(d, 0, 0, 32<<10)
 	p.MaxEnqueueBytes, p.MaxReads, p.PageSize, p.Quota = pick(d, 0, 0, 2<<10), pick(d, 0, 1), pick(d, 1000, 1000, 50), pick(d, 0, 30)
 	p.Lease, p.Heartbeat = pick(d, 4*s, 8*s, 15*s), pick(d, 2*s, 2*s, 10*s)
@@ -197,6 +199,7 @@ func (p *plan) options() (o server.Options) {
 	d.Heartbeat, d.ClaimWindow, d.DefaultRetention, d.MaxPayload, d.MaxReads = p.Heartbeat, p.ClaimWindow, p.Retention, p.MaxPayload, p.MaxReads
 	d.Output.MaxTask, d.Output.MaxMemory = p.MaxTaskOutput, p.MaxOutputMemory
 	b.MaxWarmTasks, b.MaxDurableTasks, b.MaxFunctionQueuedTasks = p.MaxWarm, p.MaxDurable, p.MaxQueued
+	b.MaxMemory = p.MaxMemory
 	b.MaxResident, b.MaxKeys, b.FailedRetention = p.MaxResident, p.MaxKeys, p.FailedRetention
 	return o
 }

@@ -44,7 +44,7 @@ func (w *world) settle() {
 	}
 	var held string
 	if !w.until(func() bool { held = w.held(); return held == "" }) {
-		w.findings.report(nothingStays, nil, "all tasks have ended, but %s", held)
+		w.findings.report(allIsCounted, nil, "all tasks have ended, but %s", held)
 		return
 	}
 	w.findings.settled = true
@@ -117,6 +117,7 @@ func (w *world) held() string {
 		if s == nil {
 			return b.name + " is down"
 		}
+		held = append(held, leftInAccount(b, s.Memory())...)
 		if c, _ := s.Inspect(); c.Queued != 0 || c.Scheduled != 0 || c.Running != 0 || c.Bytes != 0 {
 			held = append(held, fmt.Sprintf("%s counts %+v", b.name, c))
 		}

@@ -16,7 +16,7 @@ import (
 
 // What calls take in memory, with their goroutines, in bytes: measured, and rounded up.
 const (
-	callBytes    = 12 << 10
+	callBytes    = 14 << 10
 	streamBytes  = 24 << 10
 	fewBytes     = 6 << 10 // the part of streamBytes for small responses
 	watchedBytes = 512     // each task that a watch names

@@ -172,7 +172,7 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 		}
 		// A few lines fit into what the stream has anyway.
 		encoded := output.MemoryBytes(b.Items)
-		need := max(streamBytes-fewBytes+o.queued+o.reader.Buffered()+2*encoded+len(b.Items)*itemBytes, streamBytes)
+		need := max(streamBytes-fewBytes+o.queued+o.reader.Buffered()+encoded+len(b.Items)*itemBytes, streamBytes)
 		if o.held.Resize(need) != nil {
 			o.reader.Rewind(from)
 			if err := o.rest(); err != nil {

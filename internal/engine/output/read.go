@@ -38,6 +38,7 @@ type Reader struct {
 	ready   chan struct{}
 	pos     Position // of the last item that Next has passed
 	buf     []Item   // after pos
+	filled  int      // the memory of buf when it was filled
 	attempt int32    // the task's last, as far as Saw has reported
 	left    int      // bytes until a reader that does not follow stops, even if more have come
 
@@ -74,8 +75,9 @@ func (r *Reader) Close() {
 // Ready returns a channel that receives when Next may have more.
 func (r *Reader) Ready() <-chan struct{} { return r.ready }
 
-// Buffered returns the memory of the items that Next has read but not returned, in bytes.
-func (r *Reader) Buffered() int { return MemoryBytes(r.buf) }
+// Buffered returns the memory of the items that Next has read last, in bytes. The last Batch is a
+// part of them.
+func (r *Reader) Buffered() int { return r.filled }
 
 // Rewind goes back to an earlier result of Position, and frees the items that were read since.
 func (r *Reader) Rewind(to Position) {
@@ -116,7 +118,7 @@ func (r *Reader) Next(ctx context.Context) (Batch, bool, error) {
 		}
 		if more, err := r.fill(ctx); err != nil {
 			return Batch{}, false, err
-		} else if !more {
+		} else if r.filled = MemoryBytes(r.buf); !more {
 			break
 		}
 	}

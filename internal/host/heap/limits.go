@@ -57,7 +57,7 @@ func Derive(memory int) Limits {
 	part := func(divisor, least, most int) int { return max(least, min(memory/divisor, most)) }
 	l := Limits{
 		Intake:        memory / 2,
-		Account:       memory / 5 * 2,
+		Account:       min(memory/5*2, memory/2-16*mib),
 		Window:        part(4096, 64<<10, mib),
 		Tasks:         part(5, 8*mib, gib),
 		FunctionTasks: part(8, 8*mib, 256*mib),

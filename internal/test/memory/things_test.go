@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/host/heap"
 	"reparto/internal/test/testkit"
 )
 
@@ -35,7 +36,7 @@ func (b *balancer) enqueue(tasks ...*pb.EnqueueTask) error {
 
 // enqueueUpTo enqueues tasks until one is refused.
 func (b *balancer) enqueueUpTo(n int, task func(i int) *pb.EnqueueTask) error {
-	batch := make([]*pb.EnqueueTask, 200)
+	batch := make([]*pb.EnqueueTask, 100)
 	return repeat(n/len(batch), func(i int) error {
 		for j := range batch {
 			batch[j] = task(i*len(batch) + j)
@@ -71,7 +72,7 @@ func (b *balancer) functions() error {
 var largeMetadata = map[string]string{"m": strings.Repeat("x", 15_000)}
 
 func (b *balancer) metadata() error {
-	return b.enqueueUpTo(5000, func(int) *pb.EnqueueTask { return &pb.EnqueueTask{Function: "f", Metadata: largeMetadata} })
+	return b.enqueueUpTo(3000, func(int) *pb.EnqueueTask { return &pb.EnqueueTask{Function: "f", Metadata: largeMetadata} })
 }
 
 func (b *balancer) callbacks() error {
@@ -102,7 +103,7 @@ func (b *balancer) dependencies() error {
 
 // work answers n assignments of function f.
 func (b *balancer) work(n int, answer func(*pb.AssignTask, *pb.TaskResult, *pb.WorkRequest)) {
-	stream, _ := testkit.Register(b.ctx, b.t, b.conn, &pb.Register{Functions: []string{"f"}, Slots: 100})
+	stream, _ := testkit.Register(b.ctx, b.t, b.conn, &pb.Register{Functions: []string{"f"}, Slots: 50})
 	for n > 0 {
 		frame, err := stream.Recv()
 		b.must(err)
@@ -123,7 +124,7 @@ func (b *balancer) work(n int, answer func(*pb.AssignTask, *pb.TaskResult, *pb.W
 }
 
 func (b *balancer) stacks() error {
-	const tasks, attempts = 1000, 4
+	const tasks, attempts = 700, 4
 	b.inOrder()
 	b.must(b.enqueueUpTo(tasks, func(i int) *pb.EnqueueTask {
 		return &pb.EnqueueTask{Function: "f", Key: name(i), TaskId: name(i), MaxAttempts: 10}
@@ -141,7 +142,7 @@ func (b *balancer) stacks() error {
 
 // calls starts more calls than fit, and returns the first error.
 func (b *balancer) calls(call func(i int) error) error {
-	ended := make(chan error, 3000)
+	ended := make(chan error, 1500)
 	for i := range cap(ended) {
 		go func() { ended <- call(i) }()
 	}
@@ -224,7 +225,7 @@ func (b *balancer) unreadOutcomes() error {
 		}
 		b.must(stream.Send(frame))
 		b.work(len(frame.Tasks), func(_ *pb.AssignTask, r *pb.TaskResult, _ *pb.WorkRequest) { r.Result = make([]byte, mib/2) })
-		if b.counted(`\w+`) < memory/5*2 {
+		if b.counted(`\w+`) < heap.Derive(memory).Account {
 			return nil
 		}
 		return b.waits()

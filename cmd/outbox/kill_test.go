@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -25,12 +26,15 @@ import (
 const order = `BEGIN; INSERT INTO orders SELECT reparto_outbox.enqueue('f', 'x') FROM generate_series(1, 3); COMMIT;
 	BEGIN; INSERT INTO orders SELECT reparto_outbox.enqueue('f', 'x'); ROLLBACK; SELECT pg_sleep(0.002)`
 
-// placeOrders runs order until ctx ends, and counts the times.
-func placeOrders(ctx context.Context, url string, placed *atomic.Int64) {
-	for ctx.Err() == nil {
+// placeOrders runs order until ctx ends, and counts the times. It pauses when it is 20 ahead of
+// wanted, so that the test has the same size however long a restart takes.
+func placeOrders(ctx context.Context, url string, placed, wanted *atomic.Int64) {
+	for pause := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-pause {
 		conn, err := pgx.Connect(ctx, url)
 		for err == nil && ctx.Err() == nil {
-			if _, err = conn.Exec(context.WithoutCancel(ctx), order); err == nil {
+			if placed.Load() >= wanted.Load()+20 {
+				<-pause
+			} else if _, err = conn.Exec(context.WithoutCancel(ctx), order); err == nil {
 				placed.Add(1)
 			}
 		}
@@ -58,19 +62,19 @@ func TestRelay_AnythingKilled_EachCommittedRowIsOneTask(t *testing.T) {
 	}
 	balancer, relays := startBalancer(), []*testkit.Process{startRelay(), startRelay()}
 
-	var placed atomic.Int64
+	var placed, wanted atomic.Int64
 	var placing sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	defer placing.Wait()
 	defer stop()
 	for range 2 {
-		placing.Go(func() { placeOrders(ctx, s.url, &placed) })
+		placing.Go(func() { placeOrders(ctx, s.url, &placed, &wanted) })
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range rounds / 3 {
 		for _, victim := range random.Perm(3) {
-			until := placed.Load() + 20 + random.Int64N(100)
-			testkit.Eventually(t, "orders are placed", func() bool { return placed.Load() >= until })
+			wanted.Store(placed.Load() + 20 + random.Int64N(100))
+			testkit.Eventually(t, "orders are placed", func() bool { return placed.Load() >= wanted.Load() })
 			switch i := random.IntN(2); victim {
 			case 0:
 				relays[i].Kill()

@@ -307,7 +307,7 @@ func TestRun_BalancerRestarts_RepliesOnce(t *testing.T) {
 }
 
 func TestRun_RabbitMQRestarts_GoesOn(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	server := servers.SharedRabbitMQ(t)
 	m := openBroker(t, server)
 	b := startBalancer(t, balance.Options{})

@@ -70,7 +70,7 @@ func TestFixtures_OfReleases_KeepTheirChecksums(t *testing.T) {
 // Today's programs write a store, which shows the version of their format. With -fixture.by, the
 // test adds fixtures instead.
 func TestFixtures_EachVersionOfEachFormat_HasOne(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for name, k := range kinds {
 		t.Run(name, func(t *testing.T) {

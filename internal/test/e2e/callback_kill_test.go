@@ -45,9 +45,9 @@ func TestCallback_BalancerIsKilled_EachStoredOutcomeHasOne(t *testing.T) {
 	defer b.workWithCallbacks(func() {})()
 	c := client.New(b.conn)
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
-	defer cancel()
 	for _, id := range ids {
+		ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+		t.Cleanup(cancel)
 		_, _ = c.Wait(ctx, id) // some tasks fail
 		info, err := c.Get(ctx, id)
 		if err != nil {

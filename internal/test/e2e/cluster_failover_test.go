@@ -58,7 +58,7 @@ func (f *failover) enqueue(prefix string, n int) (ids []string) {
 // TestFailover_SynchronousStandby_LosesNothing: each accepted task runs once. While the
 // only standby is away, no durable task is accepted.
 func TestFailover_SynchronousStandby_LosesNothing(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	f := startFailover(t, true)
 	r := newRuns(t)

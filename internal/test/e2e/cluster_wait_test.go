@@ -16,6 +16,7 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/test/testkit"
+	"reparto/internal/test/testkit/servers"
 )
 
 // cpu returns the processor time that the balancer has used.
@@ -41,7 +42,9 @@ func (b *balancer) cpu() time.Duration {
 func TestCluster_TenThousandWaitsAtTheOtherBalancer_UseLittleProcessorTime(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	a, b := pair(t)
+	url := servers.SharedPostgres(t).Database(t)
+	patient := []string{"--lease", "1m", "--store-limit", "1m"} // all waits begin with a read, at once
+	a, b := startNode(t, url, "a", patient...), startNode(t, url, "b", patient...)
 	const tasks = 10_000
 	var ids []string
 	for len(ids) < tasks {

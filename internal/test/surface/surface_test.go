@@ -77,7 +77,7 @@ func TestShapeOf_EachFormat_GivesNamesAndTypes(t *testing.T) {
 
 // One environment often serves all programs, so a value that suits one must not stop another.
 func TestVariables_AllCommands_HaveOneTypeEach(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	binaries := &testkit.Binaries{Programs: []string{"..."}}
 	t.Cleanup(binaries.Remove)
 	commands, err := readCommands(t.Context(), filepath.Dir(binaries.Path(t, "client")))

@@ -35,7 +35,7 @@ func TestGenerate_Contract_IsCommitted(t *testing.T) {
 // The test adds testdata/kinds.txtpb to the contract of the link, and runs the tests of the codec
 // with the code that is generated for that.
 func TestGenerate_EveryKindOfField_Arrives(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	request := contract()
 	link := request.ProtoFile[len(request.ProtoFile)-1]
 	added := &descriptorpb.FileDescriptorProto{}

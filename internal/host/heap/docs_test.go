@@ -22,9 +22,10 @@ func documented() string {
 		of   func(Limits) int
 		text func(int) string
 	}{
+		{"the account", func(l Limits) int { return l.Account }, size},
 		{"tasks that wait or run: `--max-bytes`", func(l Limits) int { return l.Tasks }, size},
 		{"tasks that wait for one function: `--max-function-queued-bytes`", func(l Limits) int { return l.FunctionTasks }, size},
-		{"durable tasks without an outcome, and those in memory: `--max-durable-tasks`, `--max-warm-tasks`", func(l Limits) int { return l.DurableTasks }, number},
+		{"durable tasks in memory: `--max-warm-tasks`", func(l Limits) int { return l.DurableTasks }, number},
 		{"their payloads in memory: `--max-resident`", func(l Limits) int { return l.Resident }, size},
 		{"tasks that `Enqueue` writes: `--max-enqueue-bytes`", func(l Limits) int { return l.Enqueues }, size},
 		{"payloads read from disk at a time: `--store-reads`", func(l Limits) int { return l.Reads }, number},

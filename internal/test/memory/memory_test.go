@@ -97,7 +97,7 @@ type balancer struct {
 
 func start(t *testing.T) *balancer {
 	p, address := testkit.StartBalancer(t, binaries.Path(t, "balancer"), "--memory", strconv.Itoa(memory), "--store", "file:"+t.TempDir(),
-		"--pprof", "--max-streams", "100000", "--keep-outcomes", "1ms", "--send-limit", "10m", "--store-limit", "1m", "--heartbeat", "1m")
+		"--store-memory", "2MiB", "--pprof", "--max-streams", "100000", "--keep-outcomes", "1ms", "--send-limit", "10m", "--store-limit", "1m", "--heartbeat", "1m")
 	b := &balancer{t: t, address: address, site: "http://" + p.WaitLine(`listening for HTTP.*address=(\S+)`)[1]}
 	b.ctx, b.end = context.WithTimeout(t.Context(), 3*testkit.Patience)
 	b.conn = b.dial(t.Context())

@@ -80,3 +80,13 @@ func TestStart_LogsLimits(t *testing.T) {
 		t.Errorf("exit code %d, and it logged %s", code, errs.String())
 	}
 }
+
+func TestSize_LimitIsRaised_AccountHasRoomForIt(t *testing.T) {
+	o, err := settingsOf(t, "--memory", "256MiB", "--max-bytes", "900000000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b := o.Dispatch.Balance; b.MaxMemory <= b.MaxBytes {
+		t.Errorf("the account has %d bytes, and --max-bytes is %d", b.MaxMemory, b.MaxBytes)
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"reparto/internal/border/textport"
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/engine/output"
 	"reparto/internal/engine/payloads"
@@ -50,6 +51,7 @@ func TestMetrics_Documentation_ListsAll(t *testing.T) {
 	m.WatchLink(func() Link { return Link{} })
 	m.WatchSchedules(func() map[string]scheduler.Stats { return map[string]scheduler.Stats{"s": {Next: time.Now()}} }, 0)
 	m.WatchBlobs(func() payloads.Counts { return payloads.Counts{} })
+	m.WatchMemory(&account.Account{})
 	m.WatchOutput(func() output.Stats { return output.Stats{} })
 	m.HTTPRequest("GET /v1/tasks", 200, time.Second)
 	m.WatchCluster(Cluster{

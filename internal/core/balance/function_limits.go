@@ -69,6 +69,9 @@ func (s *State) LimitFunction(now time.Time, name string, l task.FunctionLimits)
 		q.refresh(k)
 	}
 	s.deferAssigning()
+	if l.IsZero() {
+		s.unplaceOrphans(f)
+	}
 	s.trackRivals(now, f)
 	if l.Lined() && !f.lined() {
 		s.formLines(now, f)

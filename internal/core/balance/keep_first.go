@@ -20,11 +20,11 @@ func (s *State) keepFirst(f *function, t *task.Task) error {
 	if f == nil || !f.lined() || f.queue.limits.OnLimit != task.KeepFirst || t.Durable == nil || t.After() != nil || task.IsCallbackID(t.ID) {
 		return nil
 	}
-	k := f.queue.findKey(t.Owner, t.Key)
-	if k == nil || k.line == nil {
-		return nil
+	var members []*member
+	if k := f.queue.findKey(t.Owner, t.Key); k != nil && k.line != nil {
+		members = k.line.members
 	}
-	for _, m := range k.line.members {
+	for _, m := range members {
 		if e := m.entry; !e.state.Terminal() {
 			if e.task.Durable.Submitted {
 				s.acknowledge(e)
@@ -32,6 +32,9 @@ func (s *State) keepFirst(f *function, t *task.Task) error {
 			state, _ := s.Where(e.ref)
 			return &KeyInUseError{e.task.ID, state}
 		}
+	}
+	if f.lines.incomplete { // the first may be among those that an adoption has left in the store
+		return s.queueFull("tasks in memory, which lacks adopted ones of function ", f.name, s.opt.MaxWarmTasks)
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ const (
 	attemptBytes  = 112
 	failureBytes  = 112
 	pastBytes     = 160
+	markBytes     = 640 // an orphan, or a mark that is not written yet
 	// A map of metadata, and each of its entries.
 	mapBytes, mapEntryBytes = 280, 64
 )
@@ -51,6 +52,7 @@ func (s *State) Memory() Memory {
 	m.Tasks += s.counts.bytes + s.counts.resident
 	m.Keys = s.counts.keys*keyBytes + s.cold.shelves*shelfBytes + len(s.functions)*functionBytes + len(s.owners.usage)*ownerBytes
 	m.Dependencies += s.outside.Awaited * task.DependencyBytes
+	m.Attempts += (s.orphans.len + s.marks.unwritten) * markBytes
 	m.Outcomes = s.tasks.kept.bytes
 	return m
 }

@@ -27,6 +27,7 @@ type orphan struct {
 // orphanTable holds the orphans by worker and token.
 type orphanTable struct {
 	byWorker   map[string]map[uint64]*orphan
+	len        int
 	nextExpiry time.Time // no wait ends earlier; zero if there is none
 }
 
@@ -38,6 +39,7 @@ func (t *orphanTable) add(o *orphan) {
 		t.byWorker[o.WorkerID] = map[uint64]*orphan{}
 	}
 	t.byWorker[o.WorkerID][o.Token] = o
+	t.len++
 }
 
 // of returns the orphans of a worker, in an order that depends only on the facts.
@@ -203,9 +205,22 @@ func (s *State) expireOrphans(now time.Time) {
 	}
 }
 
+// unplaceOrphans is for a function that loses its limits, and may then be dropped with its keys.
+func (s *State) unplaceOrphans(f *function) {
+	for _, worker := range slices.Sorted(maps.Keys(s.orphans.byWorker)) {
+		for _, o := range s.orphans.of(worker) {
+			if o.Function == f.name {
+				s.uncount(o.key)
+				o.key = nil
+			}
+		}
+	}
+}
+
 // endOrphan frees the place of an orphan. Call assignReopened before the fact ends.
 func (s *State) endOrphan(o *orphan) {
 	all := s.orphans.byWorker
+	s.orphans.len--
 	if delete(all[o.WorkerID], o.Token); len(all[o.WorkerID]) == 0 {
 		delete(all, o.WorkerID)
 	}

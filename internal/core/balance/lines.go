@@ -256,7 +256,7 @@ func (s *State) InLine(id string) bool {
 // behind it in its line.
 func (s *State) Blocks(ref Ref, id string) bool {
 	first, second := s.tasks.get(ref), s.tasks.byID[id]
-	if first == nil || !second.isUnsettled() || second.state != task.Scheduled || !second.behind() {
+	if !first.isUnsettled() || !second.isUnsettled() || second.state != task.Scheduled || !second.behind() {
 		return false
 	}
 	a, b := first.member(), second.member()

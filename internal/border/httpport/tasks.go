@@ -70,7 +70,8 @@ func do[Resp proto.Message](ctx context.Context, b *Border, r *http.Request, met
 // runDurable enqueues a task and waits for its outcome. If the wait ends before that, the
 // response says where the client can ask for the outcome.
 func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.EnqueueTask, wait time.Duration) error {
-	if t.TaskId == "" { // chosen here, so that it is known even if RunTask fails
+	unnamed := t.TaskId == ""
+	if unnamed { // chosen here, so that it is known even if RunTask fails
 		t.TaskId, t.FreshId = uuid.Must(uuid.NewV7()).String(), true
 	}
 	var now *pb.Task
@@ -79,7 +80,12 @@ func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.Enqueu
 	}, &t.Payload)
 	if err == nil {
 		now = resp.GetTask()
-	} else if now, err = b.unfinished(r, t.GetTaskId(), err); err != nil {
+	} else if first := api.FrameError(err).GetMetadata()["first_task_id"]; first != "" && unnamed {
+		now, err = b.waitFor(r, first, wait)
+	} else {
+		now, err = b.unfinished(r, t.GetTaskId(), err)
+	}
+	if err != nil {
 		return err
 	}
 	if finished(now) && (wait > 0 || resp.GetExisted()) {
@@ -125,6 +131,10 @@ func (b *Border) waited(r *http.Request) (*pb.Task, error) {
 	if _, err := waitParameter.apply(&wait, r.URL.Query()[waitParameter.name]); err != nil {
 		return nil, api.Invalid("wait", err.Error())
 	}
+	return b.waitFor(r, id, wait)
+}
+
+func (b *Border) waitFor(r *http.Request, id string, wait time.Duration) (*pb.Task, error) {
 	if wait == 0 { // WaitTask would use its default
 		return b.taskNow(r, id)
 	}

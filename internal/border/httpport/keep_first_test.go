@@ -1,0 +1,25 @@
+package httpport
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"reparto/internal/api"
+	"reparto/internal/core/task"
+)
+
+func TestTasks_KeepFirst_LeadsToTheUnfinishedTask(t *testing.T) {
+	p := open(t, api.Options{}, Options{})
+	if err := p.dispatch.SetFunctionLimits(t.Context(), "hang", task.FunctionLimits{OnLimit: task.KeepFirst}); err != nil {
+		t.Fatal(err)
+	}
+	const path, async = "/v1/functions/hang", "Prefer: respond-async"
+	p.do("POST", path, "1", async, "Idempotency-Key: a")
+	if got := p.do("POST", path, "2", async); got.code != http.StatusAccepted || got.header.Get("Location") != "/v1/tasks/a" {
+		t.Errorf("without an ID: %d %v %s", got.code, got.header, got.body)
+	}
+	if got := p.do("POST", path, "3", async, "Idempotency-Key: b"); got.code != http.StatusConflict || !strings.Contains(got.body, "task a ") {
+		t.Errorf("with an ID: %d %s", got.code, got.body)
+	}
+}

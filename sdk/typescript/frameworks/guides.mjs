@@ -93,17 +93,17 @@ test("NestJS and Jest", async (t) => {
       onModuleDestroy() { console.log("closed"); }
     }`,
   );
-  const flags =
-    "--ignoreConfig --strict --skipLibCheck --module nodenext --types node,jest --outDir built --experimentalDecorators --emitDecoratorMetadata";
-  await start(
-    join(sdk, "node_modules/.bin/tsc"),
-    ...flags.split(" "),
-    "worker.ts",
-    "users.spec.ts",
-  ).succeeds();
-  const jest = start(join(sdk, "node_modules/.bin/jest"), "--roots=built", "--cacheDirectory=.cache");
+  // As in older projects of NestJS, and in ts-jest, which don't read the "exports" of a package.
+  const compilerOptions = {
+    ...{ module: "commonjs", target: "es2022", outDir: "built", types: ["node", "jest"] },
+    ...{ strict: true, skipLibCheck: true, experimentalDecorators: true, emitDecoratorMetadata: true },
+  };
+  write("tsconfig.json", JSON.stringify({ compilerOptions }));
+  const jest = start(join(here, "node_modules/.bin/jest"), "--preset=ts-jest", "--cacheDirectory=.cache");
   assert.match(await jest.succeeds(), /Tests: +1 passed/);
 
+  await start(join(here, "node_modules/.bin/tsc"), "--module", "nodenext").succeeds();
+  fs.rmSync(join(project, "tsconfig.json")); // Next.js would adopt it
   const worker = start("node", "built/worker.js");
   const id = await client.enqueue("welcome", '{"email":"ada@example.com"}');
   await worker.prints(/sending/);
@@ -123,9 +123,10 @@ test("Next.js", async (t) => {
   assert.deepEqual([task.function, task.maxAttempts, task.payload.text()], ["welcome", 15, body]);
 });
 
-test("Sentry", async (t) => {
-  const { client, start } = await setUp(t);
-  const local = `{
+for (const options of ["slots: 8", "slots: 1, processes: { module: import.meta.url }"])
+  test(`Sentry with ${options}`, async (t) => {
+    const { client, start } = await setUp(t);
+    const local = `{
     dsn: "http://key@sentry.invalid/1",
     transport: () => ({
       flush: async () => true,
@@ -136,9 +137,10 @@ test("Sentry", async (t) => {
       },
     }),
   }`;
-  write(
-    "tracked.mjs",
-    `${fs.readFileSync(join(project, "tracked.mjs"), "utf8").replace("init()", `init(${local})`)}
+    const recipe = fs.readFileSync(join(project, "tracked.mjs"), "utf8");
+    write(
+      "acting.mjs",
+      `${recipe.replace("init()", `init(${local})`).replace("Worker({", `Worker({ ${options},`)}
     import { once } from "node:events";
     import { Snooze } from "@reparto/sdk/node";
     async function act(task, { signal }) {
@@ -149,39 +151,39 @@ test("Sentry", async (t) => {
     }
     await worker.task("plain", act).task("retried", act, { retryOn: Error }).run({ signals: true });
     await Sentry.close();`,
-  );
-  const ids = await client.enqueueAll([
-    { function: "plain", input: "1", id: "known", key: "ada" },
-    { function: "plain", input: "1", id: "anonymous" },
-    { function: "retried", input: "2", id: "recovers", key: "bob" },
-    { function: "retried", input: "3", id: "exhausted", key: "eve" },
-    { function: "plain", input: "1", id: "snooze", maxAttempts: 1 },
-  ]);
-  ids.push(
-    await client.enqueue("plain", "0", {
-      id: "slow",
-      maxAttempts: 1,
-      attemptTimeout: "2s",
-      after: { ids: [...ids], always: true },
-    }),
-  );
-  const worker = start("node", "tracked.mjs");
-  await Promise.race([worker.succeeds(), Promise.allSettled(ids.map((id) => client.wait(id)))]);
+    );
+    const ids = await client.enqueueAll([
+      { function: "plain", input: "1", id: "known", key: "ada" },
+      { function: "plain", input: "1", id: "anonymous" },
+      { function: "retried", input: "2", id: "recovers", key: "bob" },
+      { function: "retried", input: "3", id: "exhausted", key: "eve" },
+      { function: "plain", input: "1", id: "snooze", maxAttempts: 1 },
+    ]);
+    ids.push(
+      await client.enqueue("plain", "0", {
+        id: "slow",
+        maxAttempts: 1,
+        attemptTimeout: "2s",
+        after: { ids: [...ids], always: true },
+      }),
+    );
+    const worker = start("node", "acting.mjs");
+    await Promise.race([worker.succeeds(), Promise.allSettled(ids.map((id) => client.wait(id)))]);
 
-  const events = [...(await worker.stop()).matchAll(/^event (.*)/gm)].map(([, text]) => JSON.parse(text));
-  const seen = events.map(({ tags, user, breadcrumbs }) => [
-    tags["reparto.task_id"],
-    tags["reparto.attempt"],
-    user?.id,
-    ...breadcrumbs.map((each) => each.message),
-  ]);
-  assert.deepEqual(seen.sort(), [
-    ["anonymous", 1, undefined, "anonymous"],
-    ["exhausted", 3, "eve", "exhausted"],
-    ["known", 1, "ada", "known"],
-    ["slow", 1, undefined, "slow"],
-  ]);
-});
+    const events = [...(await worker.stop()).matchAll(/^event (.*)/gm)].map(([, text]) => JSON.parse(text));
+    const seen = events.map(({ tags, user, breadcrumbs }) => [
+      tags["reparto.task_id"],
+      tags["reparto.attempt"],
+      user?.id,
+      ...breadcrumbs.map((each) => each.message),
+    ]);
+    assert.deepEqual(seen.sort(), [
+      ["anonymous", 1, undefined, "anonymous"],
+      ["exhausted", 3, "eve", "exhausted"],
+      ["known", 1, "ada", "known"],
+      ["slow", 1, undefined, "slow"],
+    ]);
+  });
 
 test("BullMQ: before", async (t) => {
   const path = join(fs.mkdtempSync(join(tmpdir(), "redis-")), "socket");

@@ -77,7 +77,7 @@ class Call:
         run_after = self.run_after and datetime.fromisoformat(self.run_after)
         changes = {"priority": self.priority, "queue_name": self.queue_name, "run_after": run_after}
         task = dataclasses.replace(task)
-        for name, value in {**changes, "backend": alias}.items():
+        for name, value in [*changes.items(), ("backend", alias)]:
             if value is not None:
                 object.__setattr__(task, name, value)
         return task

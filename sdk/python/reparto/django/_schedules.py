@@ -80,7 +80,7 @@ class Publisher:
         await self._worker.ready()
         own = self._worker._settings
         async with Client(own.client_address, **own.client_options) as client:
-            while not await self._publish(client):
+            while not await self._publish(client):  # noqa: ASYNC110 (it retries a call)
                 await asyncio.sleep(5)
 
     async def _publish(self, client: Client) -> bool:

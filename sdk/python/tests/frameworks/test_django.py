@@ -49,6 +49,16 @@ def test_worker_runs_tasks_and_keeps_no_connection(shop, database, sync, flag, u
     assert worker.wait() == 0
 
 
+def test_tasks_return_their_connections_to_a_pool(shop, database, sync):
+    shop.append("settings.py", "POOL = {'pool': {'min_size': 1, 'max_size': 1}}")
+    shop.append("settings.py", "DATABASES['default'] |= {'CONN_MAX_AGE': 0, 'OPTIONS': POOL}")
+    shop.start(*WORKER)
+    call = {"args": ["SELECT pg_backend_pid()"]}
+    ids = sync.enqueue_many(Step(f"shop.tasks.{name}", call) for name in ["query", "aquery"] * 20)
+    assert len({*sync.wait_many(ids)}) == 1
+    assert sync.run("shop.tasks.lose_connection") == b"1"
+
+
 def test_worker_serves_its_queues_by_priority(shop, sync):
     other, *ids = shop.shell(
         """

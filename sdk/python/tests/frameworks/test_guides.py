@@ -1,9 +1,12 @@
 """Runs the code in the guides."""
 
+import hashlib
+import json
+
 import psycopg
 import pytest
 
-from reparto import outbox_schema
+from reparto import Client, outbox_schema, testing
 
 from .conftest import eventually
 
@@ -18,12 +21,30 @@ def fetch(url):
 """
 
 
-def test_django(project, sync):
+@pytest.fixture
+def rights(tmp_path):
+    """A file with the rights that the guide for Django names, for the token "secret"."""
+    patterns, digest = ["shop.*", "django.*"], hashlib.sha256(b"secret").hexdigest()
+    shop = {"name": "shop", "tokens": [f"sha256:{digest}"], "submit": patterns, "work": patterns}
+    (file := tmp_path / "auth.yaml").write_text(
+        json.dumps({"principals": [shop | {"schedule": ["django:*"]}]})
+    )
+    return file
+
+
+def test_django(project, rights):
     project.add_guide("django.md")
-    project.start("manage.py", "reparto_worker")
-    project.shell("import demo")
-    eventually(lambda: len([*sync.schedules.list()]) == 2)
-    assert sync.wait(sync.schedules.trigger("django:nightly").task_id) == b"3"
+    with testing.balancer(f"--auth={rights}") as own, Client.sync(
+        own.address, token="secret"
+    ) as sync:
+        access = {"address": own.address, "token": "secret"}
+        project.append("settings.py", f"TASKS['default']['OPTIONS'] |= {access}")
+        worker = project.start("manage.py", "reparto_worker")
+        project.shell("import demo")
+        eventually(lambda: len([*sync.schedules.list()]) == 2)
+        assert sync.wait(sync.schedules.trigger("django:nightly").task_id) == b"3"
+        worker.terminate()
+        assert worker.wait() == 0
     assert "Ran 1 test" in project.run("manage.py", "test")
 
 

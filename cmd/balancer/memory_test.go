@@ -82,7 +82,7 @@ func TestStart_LogsLimits(t *testing.T) {
 }
 
 func TestSize_LimitIsRaised_AccountHasRoomForIt(t *testing.T) {
-	o, err := settingsOf(t, "--memory", "256MiB", "--max-bytes", "900000000")
+	o, err := settingsOf(t, "--memory", "268435456", "--max-bytes", "900000000")
 	if err != nil {
 		t.Fatal(err)
 	}

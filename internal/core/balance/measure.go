@@ -21,6 +21,10 @@ type Measure struct {
 	// Dispatch measures from when a task may run until it is assigned to a worker, and
 	// Run from then until the worker's answer. Nil if there is no measurement.
 	Dispatch, Run *Histogram
+	// Demand is how many slots the tasks could occupy now, or have occupied recently if that is more; 0
+	// in the common counts.
+	Demand int
+	busy   busyTime
 }
 
 // measures holds all counts. They outlast their functions, which State drops when they
@@ -71,9 +75,11 @@ func (s *State) Measures(now time.Time) []Measure {
 	var list []Measure
 	for _, own := range s.measures.own {
 		m := own.copied()
+		m.Demand = m.busy.slots(now)
 		if f := s.functions[m.Function]; f != nil && f.measure == own {
 			m.Queued, m.Scheduled, m.Waiting, m.Running = f.queue.len, f.waiting-f.dependents, f.dependents, f.running
 			m.addLeftOut(s.leftOutOf(f))
+			m.Demand = max(m.Demand, s.demand(now, f))
 			m.Keys, m.Limited = f.queue.named, f.queue.limited()
 			m.Totals = m.Totals.plus(f.totals, 1)
 			if head := f.queue.oldest(); head != nil {

@@ -67,6 +67,9 @@ func (s *State) Result(now time.Time, ses *Session, r *Result) (durable bool) {
 	case current:
 		e.current = nil
 		e.fn.answered(now, took)
+		if !e.foreign() {
+			e.fn.measure.busy.add(now, took)
+		}
 		s.settle(now, worker, e, attempt, r)
 	case e != nil:
 		e.removeLate(a)

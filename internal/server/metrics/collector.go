@@ -22,6 +22,7 @@ var (
 	scheduled = describe("scheduled_tasks", "Tasks that wait for their time, or for the end of a backoff.", "function")
 	waiting   = describe("waiting_tasks", "Tasks that wait for other tasks. They are not among the scheduled ones.", "function")
 	running   = describe("running_tasks", "Tasks that a worker has.", "function")
+	demand    = describe("demand_slots", "Slots that the tasks could keep busy if there were enough workers.", "function")
 	oldest    = describe("oldest_queued_seconds", "How long the oldest queued task has waited.", "function")
 	submitted = describe("tasks_submitted_total", "Tasks accepted.", "function")
 	handed    = describe("tasks_handed_over_total", "Tasks that were handed over to other balancers.", "function")
@@ -78,6 +79,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			name = others
 		} else {
 			gauge(oldest, f.OldestAge.Seconds(), name)
+			gauge(demand, float64(f.Demand), name)
 			gauge(keys, float64(f.Keys), name)
 			gauge(limited, float64(f.Limited), name)
 		}

@@ -12,6 +12,13 @@ auth: /etc/reparto/auth.yaml
 store: file:/var/lib/reparto
 drain-timeout: 30s
 
+# For background jobs: retry for about 8 hours, and keep failures for a week. The defaults
+# suit remote calls.
+max-attempts: 20
+backoff: 1s
+max-backoff: 1h
+failed-retention: 7d
+
 # Ports for the text protocol, open only to programs on this machine. '' turns a port off.
 legacy-clients: localhost:8888
 legacy-workers: localhost:8889

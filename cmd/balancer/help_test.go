@@ -36,6 +36,11 @@ func TestHelp_ManyFlags_IsShortAndHelpAllHasEachFlagOnce(t *testing.T) {
 	if len(common) < 10 || len(common) > 25 || !strings.Contains(short, "--help-all shows all") {
 		t.Errorf("--help has %d flags, want 10 to 25, and a pointer to --help-all:\n%s", len(common), short)
 	}
+	for _, name := range []string{"backoff", "max-backoff", "default-retention", "failed-retention"} {
+		if !strings.Contains(short, "--"+name+" duration") {
+			t.Errorf("--help lacks --%s, which jobs need", name)
+		}
+	}
 	full, all := helpFlags(t, "--help-all")
 	count := map[string]int{}
 	for _, name := range all {

@@ -70,12 +70,13 @@ var flagGroups = []flagGroup{
 	{"Schedules", nil, words("schedules schedule-* max-schedule*")},
 	{"Several balancers", nil, words("node cluster lease pg-connections migrate link link-grace handover-after")},
 	{
-		"Tasks", words("run-at delay priority key timeout metadata max-attempts ttl retention drain-timeout default-timeout"),
-		words("attempt-timeout expire-at backoff* max-backoff default-* max-timeout max-ttl max-retention failed-retention max-lost* " +
+		"Tasks", words("run-at delay priority key timeout metadata max-attempts ttl retention drain-timeout default-timeout " +
+			"backoff max-backoff default-retention failed-retention"),
+		words("attempt-timeout expire-at backoff-* default-* max-timeout max-ttl max-retention max-lost* " +
 			"claim-window worker-wait expiry-grace reconnect-window fit-wait submit-share priority-aging keep-outcomes heartbeat send-limit fail-fast idempotent"),
 	},
-	{"Limits", words("memory max-queued-tasks max-payload max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
-	{"Text protocol", words("legacy-clients legacy-workers legacy-function legacy-tls"), words("legacy-* text-peers-for")},
+	{"Limits", words("memory max-running rate burst key-max-running key-rate key-burst key-weight on-limit admit"), words("functions max-* principal-* address-* intake-limit stream-window window window-bytes")},
+	{"Text protocol", words("legacy-clients legacy-workers"), words("legacy-* text-peers-for")},
 	{"Output", words("output log log-level"), words("log-rate metrics-functions metrics-schedules")},
 	{"Configuration", words("config print-config"), nil},
 	// TLS flags belong to Connection if the command has --balancer, else to Security.

@@ -3,6 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -26,7 +29,13 @@ func TestHealth_EachState_HasItsExitCode(t *testing.T) {
 	if code, said := ask("--service", "nobody"); code != cli.Failed {
 		t.Errorf("exit %d, %q of a service that there is not", code, said)
 	}
+	if code, said := ask("--service", "nobody", "--if-process", filepath.Base(os.Args[0])); code != cli.Failed {
+		t.Errorf("exit %d, %q although the process runs", code, said)
+	}
 	b.stop()
+	if code, said := ask("--if-process", "no such program"); code != cli.OK && runtime.GOOS == "linux" {
+		t.Errorf("exit %d, %q without the process", code, said)
+	}
 	if code, said := ask(); code != cli.NoConnection {
 		t.Errorf("exit %d, %q of nobody", code, said)
 	}

@@ -67,7 +67,7 @@ func TestImage_Contents_HaveNoExtras(t *testing.T) {
 	if user != "65532:65532" {
 		t.Errorf("it runs as %q", user)
 	}
-	if len(health) < 3 || health[0] != "CMD" || health[1] != "client" || health[2] != "health" {
+	if len(health) < 3 || health[0] != "CMD" || health[1] != "client" || health[2] != "health" || !slices.Contains(health, "--if-process") {
 		t.Errorf("its health is asked by %q", health)
 	}
 	if len(command) == 0 || command[0] != "balancer" {

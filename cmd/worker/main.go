@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/resolver/dns"
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/functions"
@@ -18,6 +19,8 @@ import (
 
 func main() {
 	functions.Supervise()
+	// After gRPC's own 30 s, a balancer at a new address would have given up on the running tasks.
+	dns.SetMinResolutionInterval(addresses.Interval)
 	os.Exit(cli.Main(run))
 }
 

@@ -8,8 +8,17 @@ import subprocess
 import pytest
 from conftest import PATIENCE, Proxy, echo, refuse, until
 
-from reparto import TLS, Client, NoVerdict, Worker, WorkerError, testing
-from reparto import _lookup, _runners, _store_refusals
+from reparto import (
+    TLS,
+    Client,
+    NoVerdict,
+    Worker,
+    WorkerError,
+    _lookup,
+    _runners,
+    _store_refusals,
+    testing,
+)
 
 
 class Name:
@@ -85,7 +94,7 @@ async def test_tasks_follow_their_balancers(name, tmp_path, monkeypatch, after, 
     async def balancers(nodes):
         async with contextlib.AsyncExitStack() as stack:
             clients = []
-            for proxy, node in zip(proxies, nodes):
+            for proxy, node in zip(proxies, nodes, strict=True):
                 proxy.target = None
                 if node != "-":
                     store = f"--store=file:{tmp_path / min(node, 'b')}"

@@ -11,36 +11,66 @@ balancer:
   volume: {size: 10Gi, storageClass: ""}
   # A Secret whose key balancer.yaml has the settings with passwords: store, and perhaps link.
   secret: ""
-  # s3://BUCKET/PREFIX for large payloads, and a Secret whose key credentials is a file like
-  # ~/.aws/credentials. Without that, the role of the service account is used.
+  # s3://BUCKET/PREFIX?region=REGION for large payloads, and a Secret whose key credentials is a file
+  # like ~/.aws/credentials. Without that, the role of the service account is used.
   blobs: ""
   blobsSecret: ""
-  serviceAccountName: ""
   # A Secret whose key auth.yaml has the principals. Without it, every pod may do everything.
   authSecret: ""
   drainSeconds: 30
-  # Further flags, such as {max-payload: 8MiB}. A list repeats its flag.
+  # Further flags, such as {max-payload: 8MiB}. A list repeats its flag. See also jobs.yaml.
   flags: {}
   # The balancer derives its own limits from that of the memory.
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 1Gi}
+  # As in any pod. A variable in env replaces the chart's own setting.
+  env: []
+  envFrom: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  serviceAccountName: ""
+  serviceAccount: {create: false, annotations: {}}
 
 # A Secret with tls.crt, tls.key and ca.crt, for the name of the release. Without it, nothing is encrypted.
 tlsSecret: ""
+
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # Those by which your Prometheus selects PodMonitors.
+  labels: {}
+  interval: 15s
+  # With authSecret: a Secret whose key token has the token of a principal that may monitor.
+  tokenSecret: ""
 
 worker:
   enabled: true
   # Your own program. The default runs the built-in functions.
   image: ""
   command: [worker]
-  env: []
   # A Secret whose key token has the worker's token.
   tokenSecret: ""
+  # For each balancer.
   slots: 8
   drainSeconds: 30
   resources:
     requests: {cpu: 100m, memory: 128Mi}
+  # As in any pod. A variable in env replaces the chart's own setting.
+  env: []
+  envFrom: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  serviceAccountName: ""
+  serviceAccount: {create: false, annotations: {}}
   # Without autoscaling.
   replicas: 1
   # This needs KEDA, and a Prometheus that scrapes the balancers.

@@ -1,13 +1,36 @@
+{{/* A workload is a dict with the "root" and a "component": balancer or worker. */}}
 {{- define "reparto.labels" -}}
 app.kubernetes.io/name: reparto
 app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 app.kubernetes.io/component: {{ .component }}
 {{- end }}
 
+{{- define "reparto.account" -}}
+{{- $own := get .root.Values .component }}
+{{- if $own.serviceAccountName }}{{ $own.serviceAccountName }}
+{{- else if dig "serviceAccount" "create" false $own }}{{ .root.Release.Name }}-{{ .component }}
+{{- end }}
+{{- end }}
+
+{{/* The workload may have "annotations", which those in the values override. */}}
+{{- define "reparto.podMetadata" -}}
+{{- $own := get .root.Values .component -}}
+labels: {{- merge (include "reparto.labels" . | fromYaml) (default dict $own.podLabels) | toYaml | nindent 2 }}
+{{- with merge dict (default dict $own.podAnnotations) (default dict .annotations) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
 {{- define "reparto.pod" -}}
 # The variables of Services would begin with REPARTO_, like those of flags.
 enableServiceLinks: false
-imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+imagePullSecrets: {{ toJson .root.Values.imagePullSecrets }}
+{{- with include "reparto.account" . }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- range $key, $value := pick (get .root.Values .component) "nodeSelector" "tolerations" "affinity" "priorityClassName" }}{{ if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}{{ end }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -18,7 +41,24 @@ securityContext:
   seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
+{{/* The workload's "env" maps names to values. The API server refuses a name that comes twice. */}}
 {{- define "reparto.container" -}}
+{{- $own := get .root.Values .component }}
+{{- $ours := .env }}
+{{- range $own.env }}{{ $ours = omit $ours .name }}{{ end -}}
+resources: {{ toJson $own.resources }}
+{{- if or $ours $own.env }}
+env:
+  {{- range $name, $value := $ours }}
+  - {name: {{ $name }}, value: {{ quote $value }}}
+  {{- end }}
+  {{- range $own.env }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+{{- with $own.envFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

@@ -1,11 +1,20 @@
 {{- $b := .Values.balancer }}
 {{- $name := .Release.Name }}
-{{- $labels := include "reparto.labels" (dict "root" . "component" "balancer") }}
 {{- $several := gt (int $b.replicas) 1 }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
+{{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/scheme" (lower $scheme) }}
+{{- $env := ternary dict (dict "AWS_SHARED_CREDENTIALS_FILE" "/etc/reparto/aws/credentials") (empty $b.blobsSecret) }}
+{{- $workload := dict "root" . "component" "balancer" "annotations" $annotations "env" $env }}
+{{- $labels := include "reparto.labels" $workload }}
 {{- $secrets := dict "config" $b.secret "auth" $b.authSecret "aws" $b.blobsSecret "tls" .Values.tlsSecret }}
 {{- /* Until the Service has forgotten a pod, the pod should serve. A single one has no substitute. */}}
 {{- $preStop := ternary 5 0 $several }}
+{{- /*
+Workers must find a new balancer by DNS before the next one stops. Older controllers ignore
+minReadySeconds under the policy Parallel, which can't be changed, so there a pod gets ready that late.
+*/}}
+{{- $apart := 40 }}
+{{- $knowsMinReady := semverCompare ">=1.34.3-0" .Capabilities.KubeVersion.Version }}
 {{- if and $several (eq $b.store "volume") }}
 {{- fail "balancer.replicas is above 1, but each balancer would have its own tasks: set balancer.store to postgres" }}
 {{- else if and (eq $b.store "postgres") (not $b.secret) }}
@@ -14,29 +23,23 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
+  name: {{ include "reparto.balancers" . }}
   labels: {{- $labels | nindent 4 }}
 spec:
   # A pod keeps its name, so a balancer takes back its tasks after a restart.
   serviceName: {{ $name }}-balancers
-  replicas: {{ int $b.replicas }}
+  replicas: {{ default 1 $b.replicas | int }}
   podManagementPolicy: Parallel
-  {{- if $several }}
-  # Workers find a new balancer by DNS before the next one stops.
-  minReadySeconds: 40
+  {{- if and $several $knowsMinReady }}
+  minReadySeconds: {{ $apart }}
   {{- end }}
   selector:
     matchLabels: {{- $labels | nindent 6 }}
   template:
-    metadata:
-      labels: {{- $labels | nindent 8 }}
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: {{ lower $scheme }}}
+    metadata: {{- include "reparto.podMetadata" $workload | nindent 6 }}
     spec:
-      {{- include "reparto.pod" . | nindent 6 }}
-      {{- with $b.serviceAccountName }}
-      serviceAccountName: {{ quote . }}
-      {{- end }}
-      terminationGracePeriodSeconds: {{ add $preStop $b.drainSeconds 15 }}
+      {{- include "reparto.pod" $workload | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add $preStop (default 30 $b.drainSeconds) 15 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -46,54 +49,25 @@ spec:
       containers:
         - name: balancer
           image: {{ quote .Values.image }}
-          command:
-            - balancer
-            - --grpc=0.0.0.0:9090
-            - --http=0.0.0.0:8080
-            - --http-host={{ $name }}.{{ .Release.Namespace }}
-            - --http-host={{ $name }}.{{ .Release.Namespace }}.svc
-            - --http-host={{ $name }}.{{ .Release.Namespace }}.svc.cluster.local
-            - --legacy-clients=
-            - --legacy-workers=
-            - --log=json
-            - --drain-timeout={{ int $b.drainSeconds }}s
-            {{- if eq $b.store "volume" }}
-            - --store=file:/data/store
-            {{- end }}
-            {{- if $b.secret }}
-            - --config=/etc/reparto/config/balancer.yaml
-            {{- end }}
-            {{- if $b.authSecret }}
-            - --auth=/etc/reparto/auth/auth.yaml
-            {{- end }}
-            {{- if .Values.tlsSecret }}
-            - --tls-cert=/etc/reparto/tls/tls.crt
-            - --tls-key=/etc/reparto/tls/tls.key
-            - --http-tls
-            {{- else }}
-            - --insecure
-            {{- end }}
-            {{- with $b.blobs }}
-            - {{ print "--blobs=" . | quote }}
-            {{- end }}
-            {{- range $flag, $values := $b.flags }}{{ range ternary $values (list $values) (kindIs "slice" $values) }}
-            - {{ print "--" $flag "=" (include "reparto.value" .) | quote }}
-            {{- end }}{{ end }}
-          {{- if $b.blobsSecret }}
-          env: [{name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/reparto/aws/credentials}]
-          {{- end }}
+          command: {{- include "reparto.command" . | nindent 12 }}
           ports:
             - {name: grpc, containerPort: 9090}
             - {name: http, containerPort: 8080}
           # /healthz answers while the balancer drains; /readyz does not, nor while its store fails.
           startupProbe: {httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
+          readinessProbe:
+            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+            {{- if and $several (not $knowsMinReady) }}
+            initialDelaySeconds: {{ $apart }}
+            {{- end }}
           {{- if $preStop }}
           lifecycle: {preStop: {sleep: {seconds: {{ $preStop }}}}}
           {{- end }}
-          resources: {{ toJson $b.resources }}
-          {{- include "reparto.container" . | nindent 10 }}
+          {{- include "reparto.container" $workload | nindent 10 }}
           volumeMounts:
             {{- include "reparto.mounts" $secrets | nindent 12 }}
             {{- if eq $b.store "volume" }}
@@ -103,12 +77,7 @@ spec:
   {{- if eq $b.store "volume" }}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with $b.volume.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources: {requests: {storage: {{ quote $b.volume.size }}}}
+      spec: {{- include "reparto.claimSpec" (include "reparto.volume" . | fromJson).template | nindent 8 }}
   {{- end }}
 ---
 # For clients: any balancer that is ready.

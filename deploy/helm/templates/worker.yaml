@@ -1,7 +1,18 @@
 {{- $w := .Values.worker }}
 {{- if $w.enabled }}
 {{- $name := .Release.Name }}
-{{- $labels := include "reparto.labels" (dict "root" . "component" "worker") }}
+{{- $drain := default 30 $w.drainSeconds | int }}
+{{- $slots := default 8 $w.slots | int }}
+{{- range $w.env }}{{ if and (eq .name "REPARTO_SLOTS") (int .value) }}{{ $slots = int .value }}{{ end }}{{ end }}
+{{- $env := dict "REPARTO_BALANCER" (print $name "-balancers:9090") "REPARTO_ALL_ADDRESSES" true "REPARTO_SLOTS" $slots "REPARTO_DRAIN_TIMEOUT" (print $drain "s") }}
+{{- if .Values.tlsSecret }}
+{{- $env = merge $env (dict "REPARTO_TLS_CA" "/etc/reparto/ca/ca.crt" "REPARTO_TLS_SERVER_NAME" $name) }}
+{{- else }}
+{{- $env = set $env "REPARTO_INSECURE" true }}
+{{- end }}
+{{- if $w.tokenSecret }}{{ $env = set $env "REPARTO_TOKEN_FILE" "/etc/reparto/token/token" }}{{ end }}
+{{- $workload := dict "root" . "component" "worker" "env" $env }}
+{{- $labels := include "reparto.labels" $workload }}
 {{- $secrets := dict "token" $w.tokenSecret "ca" .Values.tlsSecret }}
 {{- if and .Values.balancer.authSecret (not $w.tokenSecret) }}
 {{- fail "the balancer identifies its callers: name a Secret with the worker's token in worker.tokenSecret" }}
@@ -12,47 +23,29 @@ metadata:
   name: {{ $name }}-worker
   labels: {{- $labels | nindent 4 }}
 spec:
-  {{- if not $w.autoscaling.enabled }}
-  replicas: {{ int $w.replicas }}
+  {{- if not ($w.autoscaling).enabled }}
+  replicas: {{ dig "replicas" 1 $w | int }}
   {{- end }}
   # A worker opens no port, so it has no probe. By then it has connected.
   minReadySeconds: 5
   selector:
     matchLabels: {{- $labels | nindent 6 }}
   template:
-    metadata:
-      labels: {{- $labels | nindent 8 }}
+    metadata: {{- include "reparto.podMetadata" $workload | nindent 6 }}
     spec:
-      {{- include "reparto.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: {{ add $w.drainSeconds 15 }}
+      {{- include "reparto.pod" $workload | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add $drain 15 }}
       containers:
         - name: worker
           image: {{ default .Values.image $w.image | quote }}
-          command: {{ toJson $w.command }}
-          env:
-            - {name: REPARTO_BALANCER, value: "{{ $name }}-balancers:9090"}
-            - {name: REPARTO_ALL_ADDRESSES, value: "true"}
-            - {name: REPARTO_SLOTS, value: "{{ int $w.slots }}"}
-            - {name: REPARTO_DRAIN_TIMEOUT, value: "{{ int $w.drainSeconds }}s"}
-            {{- if .Values.tlsSecret }}
-            - {name: REPARTO_TLS_CA, value: /etc/reparto/ca/ca.crt}
-            - {name: REPARTO_TLS_SERVER_NAME, value: {{ quote $name }}}
-            {{- else }}
-            - {name: REPARTO_INSECURE, value: "true"}
-            {{- end }}
-            {{- if $w.tokenSecret }}
-            - {name: REPARTO_TOKEN_FILE, value: /etc/reparto/token/token}
-            {{- end }}
-            {{- range $w.env }}
-            - {{ toJson . }}
-            {{- end }}
-          resources: {{ toJson $w.resources }}
-          {{- include "reparto.container" . | nindent 10 }}
+          {{- /* Without a command, Reparto's own image would start a balancer. */}}
+          command: {{ if or $w.command $w.image }}{{ toJson $w.command }}{{ else }}[worker]{{ end }}
+          {{- include "reparto.container" $workload | nindent 10 }}
           volumeMounts: {{- include "reparto.mounts" $secrets | nindent 12 }}
       volumes: {{- include "reparto.volumes" $secrets | nindent 8 }}
 {{- with $w.autoscaling }}{{ if .enabled }}
 {{- if not .functions }}{{ fail "list the functions that the worker offers in worker.autoscaling.functions" }}{{ end }}
-{{- $balancers := default (printf `namespace="%s",pod=~"%s-[0-9]+"` $.Release.Namespace $name) .selector }}
+{{- $balancers := default (printf `namespace="%s",pod=~"%s-[0-9]+"` $.Release.Namespace (include "reparto.balancers" $)) .selector }}
 {{- $tasks := printf `{%s,function=~"%s"}` $balancers (join "|" .functions | replace "." "[.]") }}
 ---
 apiVersion: keda.sh/v1alpha1
@@ -63,21 +56,22 @@ metadata:
 spec:
   scaleTargetRef: {name: {{ $name }}-worker}
   minReplicaCount: {{ int .minReplicas }}
-  maxReplicaCount: {{ int .maxReplicas }}
+  maxReplicaCount: {{ default 20 .maxReplicas | int }}
   pollingInterval: 10
-  cooldownPeriod: {{ int .cooldownSeconds }}
+  cooldownPeriod: {{ dig "cooldownSeconds" 300 . | int }}
   triggers:
     - type: prometheus
       metadata:
-        serverAddress: {{ quote .prometheus }}
-        # One worker for so many tasks. More workers don't help tasks that wait for a limit.
-        threshold: "{{ int $w.slots }}"
+        serverAddress: {{ required "give the URL of Prometheus in worker.autoscaling.prometheus" .prometheus | quote }}
+        # A worker offers its slots to each balancer, so the one with the highest demand decides.
+        threshold: {{ quote $slots }}
         # Functions that are not in use count as 0. Balancers that are not scraped are an error.
         ignoreNullValues: "false"
+        # The sum of tasks stands in for balancers before 0.4.0.
         query: >-
-          sum(reparto_queued_tasks{{ $tasks }})
-          - (sum(reparto_limited_tasks{{ $tasks }}) or vector(0))
-          + sum(reparto_running_tasks{{ $tasks }})
+          max(sum without (function) (
+          reparto_demand_slots{{ $tasks }}
+          or reparto_queued_tasks{{ $tasks }} - reparto_limited_tasks + reparto_running_tasks))
           or 0 * count(reparto_build_info{ {{- $balancers -}} })
 {{- end }}{{ end }}
 {{- end }}

@@ -4,7 +4,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,6 +20,8 @@ import (
 
 	"reparto/internal/test/testkit"
 )
+
+const chart = deploy + "helm"
 
 // scaledObject has those of the documented fields of KEDA's type that the chart may use.
 type scaledObject struct {
@@ -38,6 +42,25 @@ type scaledObject struct {
 	} `json:"spec"`
 }
 
+// podMonitor is the same for the Prometheus Operator.
+type podMonitor struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
+		Selector  metav1.LabelSelector `json:"selector"`
+		Endpoints []struct {
+			Port     string `json:"port"`
+			Interval string `json:"interval"`
+			Scheme   string `json:"scheme"`
+			TLS      struct {
+				ServerName string                              `json:"serverName"`
+				CA         map[string]corev1.SecretKeySelector `json:"ca"`
+			} `json:"tlsConfig"`
+			Authorization map[string]corev1.SecretKeySelector `json:"authorization"`
+		} `json:"podMetricsEndpoints"`
+	} `json:"spec"`
+}
+
 // release has the objects of the rendered chart.
 type release struct {
 	balancers         appsv1.StatefulSet
@@ -45,6 +68,9 @@ type release struct {
 	service, headless corev1.Service
 	budget            policyv1.PodDisruptionBudget
 	scaler            scaledObject
+	monitor           podMonitor
+	claim             corev1.PersistentVolumeClaim
+	accounts          [2]corev1.ServiceAccount
 }
 
 func must[V any](v V, err error) func(*testing.T) V {
@@ -60,26 +86,34 @@ func must[V any](v V, err error) func(*testing.T) V {
 func helm(t *testing.T, values string, args ...string) (string, error) {
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	must(0, os.WriteFile(file, []byte(values), 0o600))(t)
-	out, err := exec.CommandContext(t.Context(), testkit.Program(t, "helm"), append(args, deploy+"helm", "--namespace", "shop", "--values", file, "--kube-version", "1.30.0")...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), testkit.Program(t, "helm"), slices.Concat(args[:1], []string{"--namespace", "shop", "--values", file, "--kube-version", "1.30.0"}, args[1:], []string{chart})...).CombinedOutput()
 	return string(out), err
 }
 
-// render lints and renders the chart, and decodes each object as the API server would.
-func render(t *testing.T, values string) *release {
+// render lints and renders the chart without a cluster.
+func render(t *testing.T, values string, args ...string) *release {
 	if out, err := helm(t, values, "lint", "--strict"); err != nil {
 		t.Fatal(out)
 	}
-	out, err := helm(t, values, "template", "reparto")
+	out, err := helm(t, values, append([]string{"template", "reparto"}, args...)...)
 	if err != nil {
 		t.Fatal(out)
 	}
+	return decode(t, out)
+}
+
+// decode refuses unknown objects and fields.
+func decode(t *testing.T, manifest string) *release {
 	r := &release{}
 	objects := map[string]any{
 		"apps/v1 StatefulSet reparto": &r.balancers, "apps/v1 Deployment reparto-worker": &r.workers,
 		"v1 Service reparto": &r.service, "v1 Service reparto-balancers": &r.headless,
 		"policy/v1 PodDisruptionBudget reparto": &r.budget, "keda.sh/v1alpha1 ScaledObject reparto-worker": &r.scaler,
+		"apps/v1 StatefulSet reparto-postgres": &r.balancers, "v1 PersistentVolumeClaim data-reparto-0": &r.claim,
+		"v1 ServiceAccount reparto-balancer": &r.accounts[0], "v1 ServiceAccount reparto-worker": &r.accounts[1],
+		"monitoring.coreos.com/v1 PodMonitor reparto": &r.monitor,
 	}
-	for _, document := range strings.Split(out, "---\n")[1:] {
+	for _, document := range strings.Split(manifest, "---\n")[1:] {
 		var head metav1.PartialObjectMetadata
 		must(0, yaml.Unmarshal([]byte(document), &head))(t)
 		strict, err := json.UnmarshalStrict(must(yaml.YAMLToJSONStrict([]byte(document)))(t), objects[head.APIVersion+" "+head.Kind+" "+head.Name])
@@ -90,11 +124,18 @@ func render(t *testing.T, values string) *release {
 	return r
 }
 
-// clusterValues are those of the manual.
-func clusterValues(t *testing.T) string {
+// manualValues returns each example of the manual.
+func manualValues(t *testing.T) (all []string) {
 	page := must(os.ReadFile("../../../docs/operate/kubernetes.md"))(t)
-	return string(regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1])
+	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1) {
+		all = append(all, string(block[1]))
+	}
+	return all
 }
+
+func clusterValues(t *testing.T) string { return manualValues(t)[0] }
+
+func jobValues(t *testing.T) string { return string(must(os.ReadFile(chart + "/jobs.yaml"))(t)) }
 
 func TestHelm_Objects_FitEachOther(t *testing.T) {
 	one, several := render(t, ""), render(t, clusterValues(t))
@@ -134,10 +175,72 @@ func TestHelm_WrongValues_AreRefused(t *testing.T) {
 	for values, want := range map[string]string{
 		"balancer: {replicas: 2}": "set balancer.store to postgres", "balancer: {store: postgres}": "balancer.secret",
 		"balancer: {authSecret: a}": "worker.tokenSecret", "worker: {autoscaling: {enabled: true}}": "functions",
-		"balancer: {replica: 2}": "replica", "balancer: {store: disk}": "store",
+		"balancer: {replica: 2}": "replica", "balancer: {store: disk}": "store", "balancer: {store: }": "store", "image:": "image",
+		"balancer: {volume: {size: 10GB}}": "such as 10Gi", "worker: {env: [{name: A, value: 1}]}": "string",
 	} {
 		if out, err := helm(t, values, "template", "reparto"); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %.300s", values, out)
 		}
+	}
+}
+
+func TestHelm_EmptyValues_HaveTheirDefaults(t *testing.T) {
+	got := render(t, `
+balancer: {replicas: , drainSeconds: , volume: , flags: {store: }, env: , podAnnotations: , podLabels: , serviceAccount: }
+worker: {command: , slots: , drainSeconds: , replicas: , autoscaling: , serviceAccount: }
+podMonitor:`)
+	if want := render(t, ""); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v\nwant %+v", got, want)
+	}
+}
+
+func TestHelm_SeveralBalancers_AreReplacedApart(t *testing.T) {
+	for version, want := range map[string][2]int32{"1.31.4": {0, 40}, "v1.35.1-eks-1": {40, 0}} {
+		set := render(t, clusterValues(t), "--kube-version", version).balancers.Spec
+		if got := [2]int32{set.MinReadySeconds, set.Template.Spec.Containers[0].ReadinessProbe.InitialDelaySeconds}; got != want {
+			t.Errorf("%s: minReadySeconds and the probe's delay are %v, want %v", version, got, want)
+		}
+	}
+}
+
+func TestHelm_PodSettings_ReachEachWorkload(t *testing.T) {
+	r := render(t, `
+balancer: &settings
+  env: [{name: REPARTO_DRAIN_TIMEOUT, value: 5s}]
+  envFrom: [{secretRef: {name: more}}]
+  podAnnotations: {prometheus.io/scrape: "false"}
+  podLabels: {team: shop}
+  nodeSelector: {pool: jobs}
+  tolerations: [{operator: Exists}]
+  affinity: {nodeAffinity: {}}
+  priorityClassName: high
+  serviceAccount: {create: true, annotations: {role: r}}
+worker: *settings`)
+	for i, p := range []corev1.PodTemplateSpec{r.balancers.Spec.Template, r.workers.Spec.Template} {
+		c, account := p.Spec.Containers[0], r.accounts[i]
+		for setting, arrives := range map[string]bool{
+			"env":               variable(p.Spec, "REPARTO_DRAIN_TIMEOUT") == "5s" && !slices.Contains(c.Command, "--drain-timeout=30s"),
+			"envFrom":           len(c.EnvFrom) == 1,
+			"podAnnotations":    p.Annotations["prometheus.io/scrape"] == "false",
+			"podLabels":         p.Labels["team"] == "shop",
+			"nodeSelector":      p.Spec.NodeSelector["pool"] == "jobs",
+			"tolerations":       len(p.Spec.Tolerations) == 1,
+			"affinity":          p.Spec.Affinity != nil,
+			"priorityClassName": p.Spec.PriorityClassName == "high",
+			"serviceAccount":    p.Spec.ServiceAccountName == account.Name && account.Annotations["role"] == "r",
+		} {
+			if !arrives {
+				t.Errorf("%s.%s has no effect", c.Name, setting)
+			}
+		}
+	}
+}
+
+func TestHelm_PodMonitor_UsesTLSAndAToken(t *testing.T) {
+	r := render(t, "{tlsSecret: tls, podMonitor: {enabled: true, tokenSecret: monitor}}")
+	e := r.monitor.Spec.Endpoints[0]
+	got := []string{e.Port, e.Scheme, e.TLS.ServerName, e.TLS.CA["secret"].Name, e.Authorization["credentials"].Name}
+	if !slices.Equal(got, []string{"http", "https", "reparto", "tls", "monitor"}) || !reflect.DeepEqual(&r.monitor.Spec.Selector, r.balancers.Spec.Selector) {
+		t.Errorf("%+v", r.monitor.Spec)
 	}
 }

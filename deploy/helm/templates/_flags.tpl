@@ -1,0 +1,53 @@
+{{/* The flags that the chart gives a balancer, as a YAML list. */}}
+{{- define "reparto.ownFlags" -}}
+{{- $b := .Values.balancer }}
+{{- $host := print .Release.Name "." .Release.Namespace }}
+- --grpc=0.0.0.0:9090
+- --http=0.0.0.0:8080
+- --http-host={{ $host }}
+- --http-host={{ $host }}.svc
+- --http-host={{ $host }}.svc.cluster.local
+- --legacy-clients=
+- --legacy-workers=
+- --log=json
+- --drain-timeout={{ default 30 $b.drainSeconds | int }}s
+{{- if eq $b.store "volume" }}
+- --store=file:/data/store
+{{- end }}
+{{- if $b.secret }}
+- --config=/etc/reparto/config/balancer.yaml
+{{- else }}
+# The cluster's DNS may hide a new pod's address from workers for 30 s.
+- --claim-window=45s
+{{- end }}
+{{- if $b.authSecret }}
+- --auth=/etc/reparto/auth/auth.yaml
+{{- end }}
+{{- if .Values.tlsSecret }}
+- --tls-cert=/etc/reparto/tls/tls.crt
+- --tls-key=/etc/reparto/tls/tls.key
+- --http-tls
+{{- else }}
+- --insecure
+{{- end }}
+{{- with $b.blobs }}
+- {{ print "--blobs=" . | quote }}
+{{- end }}
+{{- end }}
+
+{{/* A flag would override its variable, so the chart leaves out those that balancer.env sets. */}}
+{{- define "reparto.command" -}}
+- balancer
+{{- $variables := list }}
+{{- range .Values.balancer.env }}{{ $variables = append $variables .name }}{{ end }}
+{{- range include "reparto.ownFlags" . | fromYamlArray }}
+{{- if not (has (regexFind "[a-z][a-z-]*" . | replace "-" "_" | upper | print "REPARTO_") $variables) }}
+- {{ toYaml . }}
+{{- end }}
+{{- end }}
+{{- range $flag, $values := .Values.balancer.flags }}{{ range ternary $values (list $values) (kindIs "slice" $values) }}
+{{- if not (kindIs "invalid" .) }}
+- {{ print "--" $flag "=" (include "reparto.value" .) | quote }}
+{{- end }}
+{{- end }}{{ end }}
+{{- end }}

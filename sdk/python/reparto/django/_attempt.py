@@ -10,7 +10,7 @@ import uuid
 from collections.abc import Awaitable, Callable
 from datetime import datetime
 from datetime import timezone as zones
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from asgiref.sync import async_to_sync
 from django.tasks import Task, TaskContext
@@ -29,16 +29,14 @@ from .._stack import stack_of
 from .._threads import post
 from . import _functions, _result
 from ._call import PATH, Call
+from ._configured import Configured
 from ._result import TaskResult
-
-if TYPE_CHECKING:
-    from ._backend import Backend
 
 
 class Attempts:
     """Runs the tasks of all functions of one worker. Any number of threads may call `run`."""
 
-    def __init__(self, backend: Backend, tasks: list[Task], worker_id: str) -> None:
+    def __init__(self, backend: Configured, tasks: list[Task], worker_id: str) -> None:
         self._backend, self._worker_id = backend, worker_id
         self._tasks = {task.module_path: task for task in tasks}
         self.policy = RetryPolicy(self._retries)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -11,38 +10,24 @@ from typing import Any, TypeVar, cast
 
 from asgiref.sync import sync_to_async
 from django import tasks
-from django.core.signals import setting_changed
 from django.db import connections, transaction
-from django.tasks.backends.base import BaseTaskBackend
-from django.tasks.exceptions import InvalidTask, InvalidTaskBackend, TaskResultDoesNotExist
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
 from django.utils import timezone
 
 from .._errors import Code, NoVerdict
 from .._graphs import Step
 from .._info import State
-from .._sync import SyncClient
-from . import _checks, _config, _functions, _result
+from . import _checks, _functions, _result
 from ._call import PATH, Call, step_of
-from ._outbox import Outbox
+from ._configured import Configured
 from ._result import TaskResult
 from ._task import Task
 
 T = TypeVar("T")
 
-#: Django makes a backend for each thread, and under ASGI for each request. They share a client.
-_clients: dict[str, SyncClient] = {}
 
-
-def _forget_clients(*, setting: str, **_: object) -> None:
-    if setting == "TASKS":
-        _clients.clear()
-
-
-setting_changed.connect(_forget_clients)
-
-
-class Backend(BaseTaskBackend):
+class Backend(Configured):
     """Sends tasks to a balancer. Its calls raise `NoVerdict` as those of `Client` do."""
 
     task_class = Task
@@ -50,19 +35,6 @@ class Backend(BaseTaskBackend):
     supports_async_task = True
     supports_get_result = True
     supports_priority = True
-
-    @functools.cached_property
-    def config(self) -> _config.Config:
-        """The checked OPTIONS. The constructor accepts any, so that `check` can report them."""
-        try:
-            return _config.parse(self.alias, self.options)
-        except (TypeError, ValueError) as error:
-            raise InvalidTaskBackend(f"invalid OPTIONS: {error}") from None
-
-    @property
-    def client(self) -> SyncClient:
-        """The client of this process, for all other calls. Don't close it."""
-        return _clients.get(self.alias) or _clients.setdefault(self.alias, self._new_client())
 
     def enqueue(
         self, task: tasks.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
@@ -106,13 +78,6 @@ class Backend(BaseTaskBackend):
 
     def check(self, **kwargs: Any) -> list[Any]:
         return list(_checks.problems(self))
-
-    @property
-    def _outbox(self) -> Outbox | None:
-        return Outbox(self.config.outbox) if self.config.outbox else None
-
-    def _new_client(self) -> SyncClient:
-        return SyncClient(self.config.address, **self.config.access)
 
     def _expect(self, id: str) -> None:
         """Called before a wait for a task. The backend for tests runs it then."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING
 
 from django.apps import apps
 from django.conf import settings
@@ -15,12 +14,10 @@ from django.utils.module_loading import import_string
 from .. import _keywords
 from .._sync import SyncClient
 from . import _schedules, _worker
-
-if TYPE_CHECKING:
-    from ._backend import Backend
+from ._configured import Configured
 
 
-def problems(backend: Backend) -> Iterator[checks.CheckMessage]:
+def problems(backend: Configured) -> Iterator[checks.CheckMessage]:
     where = f"TASKS[{backend.alias!r}]"
     if not apps.is_installed("reparto.django"):
         message = 'there is no command reparto_worker: add "reparto.django" to INSTALLED_APPS'
@@ -37,7 +34,7 @@ def problems(backend: Backend) -> Iterator[checks.CheckMessage]:
             yield checks.Error(str(error), obj=where, id=id)
 
 
-def _entry(backend: Backend) -> None:
+def _entry(backend: Configured) -> None:
     entry = settings.TASKS.get(backend.alias, {})
     _keywords.check(entry, ["BACKEND", "QUEUES", "OPTIONS"])
     if isinstance(entry.get("QUEUES"), str):
@@ -45,7 +42,7 @@ def _entry(backend: Backend) -> None:
     _worker.offers(backend, [])
 
 
-def _client_and_worker(backend: Backend) -> None:
+def _client_and_worker(backend: Configured) -> None:
     config = backend.config
     SyncClient(config.address, **config.access).close()
     _worker.without_handlers(config, {})
@@ -53,7 +50,7 @@ def _client_and_worker(backend: Backend) -> None:
         raise TypeError(f"invalid configure_worker {config.configure_worker!r}: name a function")
 
 
-def _outbox(backend: Backend) -> None:
+def _outbox(backend: Configured) -> None:
     if not backend._outbox:
         return
     if (alias := backend._outbox.database) not in connections:
@@ -62,7 +59,7 @@ def _outbox(backend: Backend) -> None:
         raise ValueError(f"invalid outbox {alias!r}: that database is not PostgreSQL")
 
 
-_CHECKS: dict[str, Callable[[Backend], object]] = {
+_CHECKS: dict[str, Callable[[Configured], object]] = {
     "reparto.E002": _entry,
     "reparto.E003": _client_and_worker,
     "reparto.E004": _outbox,

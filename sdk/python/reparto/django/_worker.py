@@ -8,7 +8,7 @@ import json
 import os
 import sys
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import django
 from django.core.cache import caches
@@ -26,9 +26,7 @@ from .._worker import Worker, check_function
 from . import _functions
 from ._attempt import Attempts
 from ._config import Config
-
-if TYPE_CHECKING:
-    from ._backend import Backend
+from ._configured import Configured
 
 #: The most functions that a balancer accepts from one worker.
 _MAX_FUNCTIONS = 256
@@ -89,7 +87,7 @@ def _from_environment() -> dict[str, Any]:
     return {name: value for name, value in found.items() if value}
 
 
-def offers(backend: Backend, tasks: list[Task], queues: Sequence[str] = ()) -> list[str]:
+def offers(backend: Configured, tasks: list[Task], queues: Sequence[str] = ()) -> list[str]:
     """Return the functions of some queues, or of all: first the shared ones."""
     if backend.queues and (unknown := set(queues) - backend.queues):
         raise ValueError(f"unknown queue {min(unknown)!r}: give one of {sorted(backend.queues)}")
@@ -103,7 +101,7 @@ def offers(backend: Backend, tasks: list[Task], queues: Sequence[str] = ()) -> l
 
 def equip(
     worker: Worker,
-    backend: Backend,
+    backend: Configured,
     functions: list[str],
     attempts: Attempts,
     run: Callable[[Context, bytes], Any],
@@ -115,7 +113,7 @@ def equip(
         import_string(backend.config.configure_worker)(worker)
 
 
-def _fitting(backend: Backend, functions: list[str]) -> list[str]:
+def _fitting(backend: Configured, functions: list[str]) -> list[str]:
     if not backend.config.function_per_task:  # some may still have tasks from before
         return functions[: _MAX_FUNCTIONS - 32]  # the rest is for configure_worker
     if len(functions) > _MAX_FUNCTIONS:

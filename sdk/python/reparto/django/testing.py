@@ -17,7 +17,7 @@ from .._graphs import Step
 from .._outgoing import checked
 from .._worker import Worker
 from ..testing import FakeSyncClient
-from . import _backend, _functions, _worker
+from . import _backend, _configured, _functions, _worker
 from ._attempt import Attempts
 from ._result import TaskResult
 
@@ -42,7 +42,7 @@ class Backend(_backend.Backend):
 
     def clear(self) -> None:
         """Forget all tasks."""
-        if client := _backend._clients.pop(self.alias, None):
+        if client := _configured._clients.pop(self.alias, None):
             client.close()
 
     @property

@@ -36,7 +36,9 @@ func (s *Tasks) CancelTasks(ctx context.Context, req *pb.CancelTasksRequest) (*p
 		}
 	}
 	if first && paged {
-		if err := s.scanAll(ctx, q, next, func(some []task.Record) error { return s.hold(ctx, some) }); err != nil {
+		scheduled := q // the index spares it a backlog of queued tasks
+		scheduled.Among = 1 << task.Scheduled
+		if err := s.scanAll(ctx, scheduled, next, func(some []task.Record) error { return s.hold(ctx, some) }); err != nil {
 			return nil, err
 		}
 	}

@@ -88,24 +88,18 @@ func (c *committer) halt() {
 	}
 }
 
-// writeBytes limits the payloads and results of one call of Store.Write, so that a slow
+// writeBytes limits the task.Change.Cost of one call of Store.Write, so that a slow
 // store can write them within the time limit. Without it, a store that is slower than its
 // tasks come in, or that was away for long, would fail each time that a large group is
 // tried again.
-const writeBytes = 16 << 20
+const writeBytes = task.WriteCost
 
 // write writes the changes to the store, in parts if they are large.
 func (c *committer) write(changes []task.Change) (verdicts []task.Verdict, err error) {
 	for from := 0; ; {
 		to, bytes := from, 0
 		for ; to < len(changes) && (to == from || bytes < writeBytes); to++ {
-			if r := changes[to].Record; r != nil {
-				bytes += len(r.Payload) + len(r.Outcome.Result)
-			}
-			bytes += task.NoteBytes(changes[to].Notes) + completionBytes(&changes[to])
-			if r := changes[to].Callback; r != nil {
-				bytes += len(r.Payload)
-			}
+			bytes += changes[to].Cost() + completionBytes(&changes[to])
 		}
 		some, err := c.writePart(changes[from:to])
 		if err != nil {

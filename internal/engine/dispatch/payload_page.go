@@ -22,6 +22,7 @@ type Contents interface {
 const (
 	maxPagedPayload = 64 << 10 // larger ones are read only when their session has room for them
 	maxPageBytes    = 8 << 20
+	maxPagedTasks   = 16_384
 	// pageWait is how long the effects of a written group wait for its payloads.
 	pageWait = 250 * time.Millisecond
 )
@@ -65,7 +66,7 @@ func pagedIDs(effects []balance.Effect) (ids []string) {
 		if e.Kind != balance.Assign || !e.Task.Absent || e.Task.Size > maxPagedPayload || e.Session.Owner.(*session).unsent.Load() >= maxFetched {
 			continue
 		}
-		if bytes += int(e.Task.Size); bytes > maxPageBytes {
+		if bytes += int(e.Task.Size); bytes > maxPageBytes || len(ids) == maxPagedTasks {
 			break
 		}
 		ids = append(ids, e.TaskID)

@@ -121,7 +121,7 @@ func (s *State) refuseIfLate(now time.Time, t *task.Task, f *function, k *keyQue
 	ofKey, all := s.tasksAhead(t, q, k)
 	wait := max(l.wait(now, &k.gate, k.rule, ofKey), l.wait(now, &q.gate, &l.whole, all))
 	if k.line != nil {
-		wait = max(wait, l.wait(now, &k.gate, k.rule, k.waitingTasks()), l.service.toFinish(len(k.line.members), 1))
+		wait = max(wait, l.wait(now, &k.gate, k.rule, k.waitingTasks()), l.service.toFinish(k.line.tasks(), 1))
 	}
 	if f.ring.hasWorkers() && f.ring.next() == nil || !f.ring.hasWorkers() && f.ring.active > 0 && q.first != nil {
 		// All slots are taken. Those that the function has now are its part of them.

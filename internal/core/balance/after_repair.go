@@ -53,12 +53,12 @@ func (s *State) AwaitAgain(ref Ref, outdated []OutdatedInput) {
 // HoldBehind keeps a task that is behind another in its line from starting before the given time.
 func (s *State) HoldBehind(ref Ref, until time.Time) {
 	if e := s.tasks.get(ref); e != nil && e.state == task.Scheduled && e.behind() {
-		e.due = later(e.due, until)
+		e.due, e.member().held = later(e.due, until), true
 	}
 }
 
 // Overtakes reports whether a task that waits for others is first in a line with a task that is not
-// newer, as after a retry of that one.
+// newer, as after a retry of that one. A cold one may be.
 func (s *State) Overtakes(ref Ref) bool {
 	e := s.tasks.get(ref)
 	if e == nil || !e.waitsForTasks() {
@@ -73,7 +73,7 @@ func (s *State) Overtakes(ref Ref) bool {
 			return true
 		}
 	}
-	return false
+	return m.line.shelf() != nil
 }
 
 // FirstBefore returns the ID of the first task in the line of one that waits behind it, or "".

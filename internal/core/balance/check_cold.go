@@ -29,8 +29,10 @@ func (s *State) checkShelf(sh *shelf) error {
 	switch {
 	case sh.tasks < 0 || sh.bytes < 0 || sh.tasks == 0 && sh.name.Key != overflowKey:
 		return fmt.Errorf("it has %d tasks with %d bytes", sh.tasks, sh.bytes)
-	case (sh.holder == nil) != sh.name.Delayed() || sh.holder != nil && sh.holder.key == nil:
+	case (sh.holder == nil) != (sh.name.Delayed() || sh.name.OfLine()) || sh.holder != nil && sh.holder.key == nil:
 		return errors.New("only queued tasks have a placeholder, and that is in a queue")
+	case sh.name.OfLine() && !sh.wanted && !sh.paused && !sh.hasLead(1):
+		return errors.New("its first task is next, and will not be read")
 	case sh.wanted != (slices.Contains(c.wanted, sh) || c.read != nil && slices.Contains(c.read.shelves, sh)):
 		return errors.New("it is wanted, and will not be read, or the reverse")
 	}

@@ -49,6 +49,8 @@ func (s *State) checkMember(k *keyQueue, i int, m *member) error {
 		return errors.New("it is not at its place")
 	case compareMembers(m, k.line.members[(i-1)/2]) < 0:
 		return errors.New("it is before its parent")
+	case e.state == task.Queued && m.behindCold():
+		return errors.New("an earlier task may be cold")
 	case i > 0 && (e.state == task.Queued || e.state == task.Running && !m.early):
 		return errors.New("it is not the first")
 	}

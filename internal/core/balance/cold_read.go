@@ -158,6 +158,8 @@ func (s *State) ColdQuery(ids []string) *task.ColdQuery {
 		page := s.pageOf(sh)
 		if overflow {
 			page = s.overflowPage()
+		} else if sh.name.OfLine() && sh.fn.lined() {
+			page = min(page, maxLinePage)
 		}
 		sh.added, tasks = afterAll, tasks+page
 		rd.shelves = append(rd.shelves, sh)
@@ -208,6 +210,7 @@ func (s *State) Loaded(now time.Time, p *task.ColdPages) (l Loading) {
 	for i := range p.ByID {
 		if e, _ := s.load(now, &p.ByID[i]); e != nil {
 			s.cold.lingering = append(s.cold.lingering, e.ref)
+			s.passHold(e)
 		}
 	}
 	for _, sh := range rd.emptied {
@@ -233,6 +236,10 @@ func (s *State) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limi
 	if sh.wanted = false; sh.closed() {
 		return
 	}
+	if s.isHeld(sh) {
+		s.refillLine(sh)
+		return
+	}
 	s.adaptPage(sh)
 	for i := range page {
 		if i == limit-1 || page[i].Cut {
@@ -245,6 +252,11 @@ func (s *State) loadShelf(now time.Time, sh *shelf, page []task.ColdRecord, limi
 	}
 	if from = minPlace(from, sh.added); from == afterAll || sh.tasks == 0 {
 		s.closeShelf(now, sh)
+		return
+	}
+	if sh.name.OfLine() {
+		sh.from, rd.pause = from, rd.pause || !sh.fn.lined()
+		s.reviewShelf(now, sh)
 		return
 	}
 	s.moveHolder(sh, from, rd.last)
@@ -268,7 +280,7 @@ func (s *State) countIfUncounted(sh *shelf, r *task.ColdRecord) {
 
 // adaptPage gives a shelf more than its share while workers take its tasks faster than they are read.
 func (s *State) adaptPage(sh *shelf) {
-	if ranDry := sh.holder.prev == nil && sh.from.At > 0; ranDry {
+	if ranDry := sh.holder != nil && sh.holder.prev == nil && sh.from.At > 0; ranDry {
 		sh.page = min(4*s.pageOf(sh), s.pageRoom()/len(s.cold.read.shelves))
 	} else {
 		sh.page -= sh.page / 8
@@ -336,7 +348,7 @@ func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) 
 	if r.State == task.Queued && !r.Cold.Shelf.Delayed() {
 		r.Due = time.Unix(0, r.Cold.At).Add(s.wall.ahead())
 	}
-	s.cold.loadingBytes = max(r.Cold.Bytes, 1)
+	s.cold.loadingBytes, s.cold.loadingLine = max(r.Cold.Bytes, 1), r.Cold.Shelf.OfLine()
 	e = s.tasks.get(s.Restore(now, &r.Record, now))
 	s.cold.loadingBytes = 0
 	e.d.cold, e.d.wasCold = new(r.Cold), true
@@ -346,6 +358,8 @@ func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) 
 	}
 	if e.state == task.Queued {
 		s.placeLoaded(now, e, sh)
+	} else if r.Cold.Shelf.OfLine() && !e.fn.lined() {
+		s.leaveColdLine(now, e)
 	}
 	return e, true
 }

@@ -60,12 +60,12 @@ func (e *entry) mayGoCold() bool {
 
 // needsMemory reports whether other tasks depend on e in a way that the index does not show.
 func (e *entry) needsMemory() bool {
-	return e.member() != nil || e.task.After() != nil || e.hidesItsAge()
+	return e.member().needsMemory() || e.task.After() != nil || e.hidesItsAge()
 }
 
 // wake returns when a waiting task needs attention, whatever the workers do.
 func (e *entry) wake() time.Time {
-	if e.state == task.Scheduled && e.due.Before(e.task.Deadline) {
+	if e.state == task.Scheduled && e.due.Before(e.task.Deadline) && !e.behind() {
 		return e.due
 	}
 	return e.task.Deadline
@@ -78,6 +78,9 @@ func (s *State) shelfFor(e *entry, pressure int) (name task.Shelf, cold bool) {
 	}
 	if !e.d.offered && e.wake().Sub(s.cold.now) <= lookahead {
 		return name, false
+	}
+	if m := e.member(); m != nil {
+		return s.lineShelfFor(m, pressure)
 	}
 	if e.state == task.Scheduled {
 		name = task.Shelf{Function: e.fn.name, Owner: e.task.Owner}
@@ -139,7 +142,7 @@ func (s *State) markCold(changes []task.Change) {
 			continue
 		}
 		e.d.cold = &task.Cold{Shelf: name, Wake: max(nanos(e.wake().Add(s.wall.ahead())), 0), Bytes: e.bytes}
-		if !name.Delayed() {
+		if e.state == task.Queued {
 			e.d.cold.At = s.placeOf(e).At
 		}
 		changes[i].Cold, e.d.wasCold, c.marked = e.d.cold, true, true
@@ -169,7 +172,7 @@ func (s *State) evictWritten(now time.Time) {
 		s.closeEmptyOverflows(now)
 		s.assignDeferred(now)
 	}
-	if len(c.lingering)+len(c.lingered)+len(c.overflows) > 0 && now.Sub(c.sweptAt) >= time.Second {
+	if len(c.lingering)+len(c.lingered)+len(c.overflows)+len(c.paused) > 0 && now.Sub(c.sweptAt) >= time.Second {
 		s.sweepCold(now)
 	}
 }
@@ -186,6 +189,7 @@ func (s *State) sweepCold(now time.Time) {
 		}
 	}
 	s.assignDeferred(now)
+	s.resumeLines()
 	for _, sh := range c.overflows {
 		s.refillOverflow(sh)
 	}
@@ -196,6 +200,9 @@ func (s *State) farOff(now time.Time, e *entry) bool {
 	if e.state.Terminal() || e.wake().Sub(now) <= lookahead {
 		return false
 	}
+	if m := e.member(); m != nil {
+		return m.behindCold()
+	}
 	sh := e.fn.shelves[e.d.cold.Shelf]
 	return sh != nil && (sh.holder == nil || !e.before(sh.holder))
 }
@@ -204,6 +211,7 @@ func (s *State) farOff(now time.Time, e *entry) bool {
 func (s *State) evictIfIdle(now time.Time, e *entry) {
 	switch {
 	case e.d.cold == nil || e.d.changed || !e.mayGoCold() || (e.d.cold.Shelf.Key == overflowKey) != e.parked():
+	case e.d.cold.Shelf.OfLine() != (e.member() != nil): // lines have begun or ended meanwhile
 	case e.waiter.Receiver != nil:
 		s.cold.lingering = append(s.cold.lingering, e.ref)
 	default:
@@ -219,6 +227,10 @@ func (s *State) evict(now time.Time, e *entry) {
 	sh.lastSeq, sh.added = max(sh.lastSeq, e.seq), minPlace(sh.added, place)
 	if sh.holder != nil && place.Compare(sh.from) < 0 {
 		s.moveHolder(sh, place, e)
+	}
+	if m := e.member(); m != nil {
+		sh.from = minPlace(sh.from, place)
+		f.lines.remove(m)
 	}
 	s.cold.byWake.add(task.Place{At: cold.Wake, Seq: e.seq, ID: id}, s.cold.tasks == 1)
 	if e.state == task.Queued { // not leaveState, which could ask for the task at once

@@ -36,8 +36,10 @@ func (s *State) checkDurableLimits(t *task.Task, f *function) error {
 	return s.queueFull("durable tasks in memory", "", most)
 }
 
-// staysWarm reports whether a task of f can't become cold while it waits. f may be nil.
-func staysWarm(t *task.Task, f *function) bool { return t.After() != nil || f != nil && f.lined() }
+// staysWarm reports whether a task of f is likely to stay in memory while it waits. f may be nil.
+func staysWarm(t *task.Task, f *function) bool {
+	return t.After() != nil || f != nil && f.lined() && f.lineShelf(t.Owner, t.Key) == nil
+}
 
 // fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any
 // number, so memory is the only other bound.

@@ -3,6 +3,7 @@ package balance
 import (
 	"cmp"
 	"container/heap"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -16,9 +17,9 @@ import (
 // The others are SCHEDULED with the time at which they would be due, and their timer is their
 // deadline. So nothing is stored about a line, and a balancer without the setting runs them all.
 //
-// A task in a line is never cold. If lines begin while the function has cold tasks, its backlog
-// stays outside of them, since it would not fit into memory. It runs in the order of its queues, one
-// task of a key at a time, and the lines have the tasks that come later.
+// The end of a line may be cold; see lines_cold.go. If lines begin while the function has other cold
+// tasks, its backlog stays outside of them, since it would not fit into memory. It runs in the order of
+// its queues, one task of a key at a time, and the lines have the tasks that come later.
 
 // lineTable finds the place of each task of a function that has lines.
 type lineTable struct {
@@ -47,7 +48,11 @@ type member struct {
 	early bool
 	// verified says that no earlier task of the key is left out, although the lines are incomplete.
 	verified bool
+	held     bool // see HoldBehind
 }
+
+// follows reports whether an earlier task of the line is unfinished, or may be.
+func (m *member) follows() bool { return m.index > 0 || m.unverified() || m.behindCold() }
 
 // lined reports whether the durable tasks of f stand in lines.
 func (f *function) lined() bool { return f.lines != nil }
@@ -64,7 +69,7 @@ func (e *entry) member() *member {
 // worker does not, yet.
 func (e *entry) behind() bool {
 	m := e.member()
-	return m != nil && (m.index > 0 || m.unverified()) && e.awaitedAttempt == 0
+	return m != nil && m.follows() && e.awaitedAttempt == 0
 }
 
 // unstarted reports whether e waits for its first attempt.
@@ -102,9 +107,9 @@ func (t *lineTable) remove(m *member) {
 	}
 }
 
-// lineUp adds a task that already has its state to its line, anywhere, unless it was cold.
+// lineUp adds a task that already has its state to its line, anywhere, unless it was cold outside of it.
 func (s *State) lineUp(now time.Time, e *entry) {
-	if s.cold.loadingBytes > 0 {
+	if s.cold.loadingBytes > 0 && !s.cold.loadingLine {
 		e.fn.lines.partial = true
 		return
 	}
@@ -112,7 +117,7 @@ func (s *State) lineUp(now time.Time, e *entry) {
 	if k := e.fn.queue.findKey(e.task.Owner, e.task.Key); k != nil && k.line != nil {
 		first = k.line.members[0]
 	}
-	if m := e.fn.lines.add(now, e); m.index > 0 || m.unverified() {
+	if m := e.fn.lines.add(now, e); m.follows() {
 		s.stepBack(now, m)
 	}
 	if first != nil && first.index > 0 {
@@ -152,13 +157,14 @@ func (s *State) leaveLine(now time.Time, e *entry) {
 	if e.fn.lines.remove(m); wasFirst && len(m.line.members) > 0 {
 		s.stepForward(now, m.line.members[0].entry)
 	}
+	s.refillLine(e.fn.lineShelf(e.task.Owner, e.task.Key))
 }
 
 // stepForward queues a task that is no longer behind another, unless it waits for more.
 func (s *State) stepForward(now time.Time, e *entry) {
 	switch {
 	case e.state != task.Scheduled:
-	case e.awaitedAttempt > 0 || e.due.After(now) || !e.task.Deadline.After(now):
+	case e.awaitedAttempt > 0 || e.behind() || e.due.After(now) || !e.task.Deadline.After(now):
 		s.setTimer(e)
 	default:
 		s.due(now, e)
@@ -188,6 +194,7 @@ func (s *State) dissolveLines(now time.Time, f *function) {
 	f.lines = nil
 	for _, m := range all {
 		s.stepForward(now, m.entry)
+		s.refillLine(f.lineShelf(m.entry.task.Owner, m.entry.task.Key))
 	}
 }
 
@@ -199,14 +206,21 @@ func compareMembers(a, b *member) int {
 	return strings.Compare(a.entry.task.ID, b.entry.task.ID)
 }
 
-// ahead yields the members that are before m, in any order, at a cost that grows only with them.
-func (m *member) ahead(yield func(*member) bool) {
-	var visit func(i int) bool
-	visit = func(i int) bool {
-		all := m.line.members
-		return i >= len(all) || compareMembers(all[i], m) >= 0 || yield(all[i]) && visit(2*i+1) && visit(2*i+2)
+// ahead yields the members that are before m.
+func (m *member) ahead(yield func(*member) bool) { m.line.before(m.place())(yield) }
+
+func (m *member) place() task.Place { return task.Place{Seq: m.entry.seq, ID: m.entry.task.ID} }
+
+// before yields the members that are before a place, in any order, at a cost that grows only with them.
+func (l *line) before(p task.Place) iter.Seq[*member] {
+	return func(yield func(*member) bool) {
+		var visit func(i int) bool
+		visit = func(i int) bool {
+			all := l.members
+			return i >= len(all) || all[i].place().Compare(p) >= 0 || yield(all[i]) && visit(2*i+1) && visit(2*i+2)
+		}
+		visit(0)
 	}
-	visit(0)
 }
 
 // waitingTasks counts the tasks of the key that are queued, or that wait in its line.
@@ -214,7 +228,7 @@ func (k *keyQueue) waitingTasks() int {
 	if k.line == nil {
 		return k.len
 	}
-	return max(k.len, len(k.line.members)-k.running)
+	return max(k.len, k.line.tasks()-k.running)
 }
 
 // behindFirst counts the tasks in the key's line other than the first.
@@ -222,7 +236,7 @@ func (k *keyQueue) behindFirst() int {
 	if k.line == nil {
 		return 0
 	}
-	return len(k.line.members) - 1
+	return k.line.tasks() - 1
 }
 
 func (l *line) Len() int           { return len(l.members) }
@@ -298,6 +312,7 @@ func (s *State) linePlace(e *entry) (p LinePlace) {
 			break
 		}
 	}
+	p.Ahead = min(p.Ahead+m.coldAhead(), maxPosition)
 	first := m.line.members[0].entry
 	p.ID, p.Attempts = first.task.ID, int(first.attempt)
 	if p.State, _ = s.Where(first.ref); first.due.Before(first.task.Deadline) {

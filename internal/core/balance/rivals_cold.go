@@ -39,7 +39,7 @@ func (s *State) awaitsCold(e *entry) bool {
 			return true
 		}
 	}
-	return s.coldDueBefore(f, e.task.Owner, place)
+	return f.lineShelf(e.task.Owner, e.task.Key) != nil || s.coldDueBefore(f, e.task.Owner, place)
 }
 
 // coldDueBefore reports whether a delayed task of an owner may be due before a place, and still cold.

@@ -166,6 +166,7 @@ func (a *Adoption) Rotate(now time.Time) {
 	s := a.s
 	s.deferAssigning()
 	s.replaceLeftOut(a.counts)
+	a.proposeRead()
 	a.choice.trim()
 	chosen := a.choice.kept
 	a.emptyReserve(now, chosen)
@@ -313,6 +314,7 @@ func (s *State) unload(now time.Time, e *entry) {
 	s.assignBehind(now, e)
 	if m := e.member(); m != nil {
 		f.lines.remove(m)
+		s.refillLine(f.lineShelf(e.task.Owner, e.task.Key))
 	}
 	s.removeWaiting(e)
 	s.dropIfUnused(f)
@@ -341,7 +343,7 @@ func (s *State) setIncomplete(now time.Time, f *function, incomplete bool) {
 func (s *State) reviewLine(now time.Time, l *line) {
 	switch {
 	case len(l.members) == 0:
-	case l.members[0].unverified():
+	case l.members[0].follows():
 		s.stepBack(now, l.members[0])
 	default:
 		s.stepForward(now, l.members[0].entry)

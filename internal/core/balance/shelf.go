@@ -38,6 +38,8 @@ type coldTasks struct {
 	byWake              wakeIndex
 	// loadingBytes is task.Cold.Bytes while Restore adds a cold task, and 0 otherwise.
 	loadingBytes int
+	loadingLine  bool     // that task is from the shelf of a line
+	paused       []*shelf // see resumeLines
 	// held has the tasks that wait until their cold rivals are read. They may have left that state.
 	held []Ref
 
@@ -74,12 +76,14 @@ type shelf struct {
 	tasks, bytes int
 	lastSeq      uint64
 
-	// The other fields are for queued tasks.
+	// The other fields are for queues and lines.
 	cursor
 	holder *entry // the placeholder, at from
 	ahead  int    // so many tasks may leave the queue before it is worth counting them again
 	page   int    // how many tasks to read at once, if that is more than the shelf's share
 	wanted bool   // it is in coldTasks.wanted, or is being read
+	paused bool   // it is in coldTasks.paused
+	hold   lineHold
 }
 
 // placeholder reports whether an entry of a queue stands for cold tasks.
@@ -134,6 +138,9 @@ func (s *State) SetShelves(now time.Time, stored []task.ShelfCount) {
 		if sh.holder != nil {
 			s.moveHolder(sh, task.Place{}, nil)
 			s.cold.want(sh)
+		} else if sh.name.OfLine() {
+			sh.from = task.Place{}
+			s.reviewShelf(now, sh)
 		}
 	}
 	for sh := range s.eachShelf {
@@ -183,7 +190,7 @@ func (s *State) openShelf(f *function, name task.Shelf, from task.Place, near *e
 	f.shelves[name] = sh
 	s.cold.shelves++
 	s.cold.keyShelves += btoi(ofKey(name))
-	if name.Delayed() {
+	if name.Delayed() || name.OfLine() {
 		return sh
 	}
 	sh.holder = &entry{fn: f, d: &durable{}, task: task.Task{Function: f.name, Owner: name.Owner, Key: name.Key, Priority: name.Priority}}
@@ -214,6 +221,8 @@ func (s *State) closeShelf(now time.Time, sh *shelf) {
 	if sh.holder != nil {
 		f.queue.remove(sh.holder)
 		s.assignWaiting(now, f)
+	} else if sh.name.OfLine() {
+		s.reviewShelf(now, sh)
 	}
 	s.dropIfUnused(f)
 }

@@ -169,14 +169,29 @@ const holdTime = 2 * time.Minute
 
 // HoldTasks keeps tasks that are about to be cancelled from being released by the end of others: of
 // their dependencies, or of those before them in a line. It ignores the tasks of other balancers.
-func (d *Dispatcher) HoldTasks(_ context.Context, tasks []task.Record) error {
+func (d *Dispatcher) HoldTasks(ctx context.Context, tasks []task.Record) error {
+	var others []string
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	for i := range tasks {
 		if ref, held := d.state.Find(tasks[i].ID); held {
 			d.state.HoldBehind(ref, d.now().Add(holdTime))
 			d.waits.Hold(waitKey(ref), time.Now().Add(holdTime))
+		} else if d.state.Cold() > 0 {
+			others = append(others, tasks[i].ID)
 		}
+	}
+	d.mu.Unlock()
+	if len(others) == 0 {
+		return nil
+	}
+	stored, err := d.opt.Store.GetMany(ctx, others) // another balancer sends only the IDs
+	if err != nil {
+		return &StoreError{err}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range stored {
+		d.state.HoldCold(&stored[i], d.now().Add(holdTime))
 	}
 	return nil
 }
@@ -206,7 +221,7 @@ func (h holder) Overtakers(keys []uint64) []uint64 {
 }
 
 func (h holder) Ahead(ctx context.Context, id string, stored *task.Record) string {
-	if stored != nil && stored.State == task.Scheduled && h.d.shared() {
+	if stored != nil && stored.State == task.Scheduled { // it is cold, or another balancer holds it
 		if lined, _ := h.d.Lined(stored.Function); lined {
 			if x, err := h.d.allTasks().ExplainTask(ctx, id); err == nil {
 				return x.Line.ID

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,10 +12,27 @@ import (
 	"reparto/internal/engine/stall"
 )
 
-// adoptTooMany adopts n tasks of functions with strict order, more than fit into memory.
-func adoptTooMany(t *testing.T, n int, change func(int, *task.Task)) *Dispatcher {
+// unloaded is a store whose tasks only an adoption finds, and no start.
+type unloaded struct{ Store }
+
+func (s unloaded) Load(ctx context.Context, p task.Page) ([]task.Record, string, error) {
+	if p.Journal == 0 {
+		return nil, "", nil
+	}
+	return s.Store.Load(ctx, p)
+}
+
+// adoptTooMany adopts n tasks of functions with strict order, more than fit into memory. cools says
+// whether the store can keep them cold.
+func adoptTooMany(t *testing.T, n int, cools bool, change func(int, *task.Task)) *Dispatcher {
 	t.Helper()
-	d, _, journal := abandoned(t, n, false, change)
+	d, s, journal := abandoned(t, n, false, change)
+	if !cools {
+		o := d.Options()
+		d.Close()
+		o.Store, o.Cold = unloaded{s}, nil
+		d = open(t, o)
+	}
 	for _, name := range []string{"f", "idle"} {
 		if err := d.SetFunctionLimits(t.Context(), name, task.FunctionLimits{KeyOrder: task.StrictOrder}); err != nil {
 			t.Fatal(err)
@@ -48,20 +66,22 @@ func runInTurns(t *testing.T, d *Dispatcher, n int) (ids []string) {
 }
 
 func TestAdopt_LineDoesNotFit_RunsInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const n = testWarm + 150
-		d := adoptTooMany(t, n, func(i int, tk *task.Task) { tk.ID = backlogID(n - i) }) // the first is read last
-		ids := runInTurns(t, d, n)
-		if slices.Reverse(ids); !slices.IsSorted(ids) {
-			t.Errorf("the tasks ran in the reverse of %v", ids)
-		}
-	})
+	for _, cools := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const n = testWarm + 150
+			d := adoptTooMany(t, n, cools, func(i int, tk *task.Task) { tk.ID = backlogID(n - i) }) // the first is read last
+			ids := runInTurns(t, d, n)
+			if slices.Reverse(ids); !slices.IsSorted(ids) {
+				t.Errorf("the tasks ran in the reverse of %v", ids)
+			}
+		})
+	}
 }
 
 func TestAdopt_MemoryIsFullOfTasksThatCannotRun_OthersRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const idle = testWarm + 120
-		d := adoptTooMany(t, idle+70, func(i int, tk *task.Task) {
+		d := adoptTooMany(t, idle+70, true, func(i int, tk *task.Task) {
 			if i < idle {
 				tk.Function, tk.Key = "idle", fmt.Sprint(i)
 			}
@@ -78,7 +98,7 @@ func TestAdopt_MemoryIsFullOfTasksThatCannotRun_OthersRun(t *testing.T) {
 func TestAdopt_CallNamesALeftOutTask_FindsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = testWarm + 150
-		d := adoptTooMany(t, n, nil)
+		d := adoptTooMany(t, n, false, nil)
 		synctest.Wait()
 		if x, err := d.ExplainTask(t.Context(), backlogID(n-2)); err != nil || len(x.Stalls) != 1 || x.Stalls[0].Kind != stall.Memory {
 			t.Errorf("got %+v, %v; want a stall for memory", x, err)
@@ -92,6 +112,20 @@ func TestAdopt_CallNamesALeftOutTask_FindsIt(t *testing.T) {
 		time.Sleep(2 * roundPause)
 		if stalls := d.Info().Stalls; len(stalls) > 0 {
 			t.Errorf("these stalls remain: %+v", stalls)
+		}
+	})
+}
+
+func TestAdopt_ColdLineBesideLeftOutTasks_RunsInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const line = 2 * testWindow
+		d := adoptTooMany(t, line+testWarm+120, true, func(i int, tk *task.Task) {
+			if i >= line {
+				tk.Key, tk.Durable.RunAt = fmt.Sprint(i), time.Now().Add(10*time.Minute)
+			}
+		})
+		if ids := runInTurns(t, d, line); !slices.IsSorted(ids) || len(d.Info().Stalls) == 0 {
+			t.Errorf("the tasks ran in the order %v, with the stalls %v", ids, d.Info().Stalls)
 		}
 	})
 }

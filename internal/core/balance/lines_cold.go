@@ -1,0 +1,177 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// The end of a long line in strict order is cold, on a shelf of its own, in the order of the tasks'
+// numbers. It has no placeholder: a member waits while the shelf's cursor is not behind it. The next
+// page is read when few members are left before the cursor.
+//
+// If the function loses its lines, the shelf is read to its end, and its tasks go to their queues.
+
+const (
+	// maxLinePage is small because a line runs one task at a time.
+	maxLinePage = 128
+	// lineLead is how many members should be before the cursor, so that none waits for a read.
+	lineLead = 4
+)
+
+// lineHold keeps the cold tasks of a line from being read in turn; see HoldCold.
+type lineHold struct {
+	tasks int // that are yet to be read by their IDs
+	until time.Time
+}
+
+func (f *function) lineShelfName(owner, key string) task.Shelf {
+	return task.Shelf{Function: f.name, Owner: owner, Key: key, Priority: task.LinePriority}
+}
+
+// lineShelf returns the cold end of a key's line, or nil.
+func (f *function) lineShelf(owner, key string) *shelf {
+	if len(f.shelves) == 0 {
+		return nil
+	}
+	return f.shelves[f.lineShelfName(owner, key)]
+}
+
+// lineOf returns the members of a key's line, or nil.
+func (f *function) lineOf(owner, key string) *line {
+	if k := f.queue.findKey(owner, key); k != nil {
+		return k.line
+	}
+	return nil
+}
+
+func (l *line) shelf() *shelf { return l.key.owner.fn.lineShelf(l.key.owner.name, l.key.name) }
+
+// tasks counts the members and the cold tasks.
+func (l *line) tasks() int {
+	if sh := l.shelf(); sh != nil {
+		return len(l.members) + sh.tasks
+	}
+	return len(l.members)
+}
+
+// behindCold reports whether an earlier task of the member's line may be cold.
+func (m *member) behindCold() bool {
+	sh := m.line.shelf()
+	return sh != nil && sh.from.Compare(m.place()) <= 0
+}
+
+// coldAhead estimates how many cold tasks are before the member.
+func (m *member) coldAhead() int {
+	if !m.behindCold() {
+		return 0
+	}
+	sh := m.line.shelf()
+	if seq := m.entry.seq; seq < sh.lastSeq {
+		return int(float64(sh.tasks) * float64(seq-sh.from.Seq) / float64(sh.lastSeq-sh.from.Seq))
+	}
+	return sh.tasks
+}
+
+// needsMemory reports whether the member must stay warm. m may be nil. A task that was retried does,
+// because one before it may wait for it; see Blocks.
+func (m *member) needsMemory() bool {
+	if m == nil {
+		return false
+	}
+	e := m.entry
+	return m.index == 0 || m.held || e.attempt > 0 || e.d.stored.Terminal() || e.fn.queue.limits.KeyOrder != task.StrictOrder
+}
+
+// lineShelfFor is shelfFor for a member.
+func (s *State) lineShelfFor(m *member, pressure int) (name task.Shelf, cold bool) {
+	e := m.entry
+	name = e.fn.lineShelfName(e.task.Owner, e.task.Key)
+	long := len(m.line.members) > max(s.longestWarm(pressure), lineLead)
+	if e.fn.shelves[name] != nil {
+		return name, m.behindCold() || long && e.d.offered
+	}
+	return name, long && s.hasRoomForShelf(e.fn, name)
+}
+
+// refillLine asks for the next page of a line if it is needed soon. sh may be nil.
+func (s *State) refillLine(sh *shelf) {
+	switch {
+	case sh == nil || sh.wanted || sh.paused || sh.hasLead(min(s.pageOf(sh), lineLead)):
+	case s.isHeld(sh) || !sh.fn.lined() && s.occupied() >= s.sixteenths(18):
+		sh.paused, s.cold.paused = true, append(s.cold.paused, sh)
+	default:
+		s.cold.want(sh)
+	}
+}
+
+// hasLead reports whether a line has n members before the cursor of its shelf.
+func (sh *shelf) hasLead(n int) bool {
+	if l := sh.fn.lineOf(sh.name.Owner, sh.name.Key); l != nil {
+		for range l.before(sh.from) {
+			if n--; n == 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// resumeLines looks again at the lines whose reads wait for room, or for the end of a hold.
+func (s *State) resumeLines() {
+	paused := s.cold.paused
+	s.cold.paused = nil
+	for _, sh := range paused {
+		if sh.paused = false; !sh.closed() {
+			s.refillLine(sh)
+		}
+	}
+}
+
+// reviewShelf holds or releases the first member of a line whose cursor has moved, or is gone.
+func (s *State) reviewShelf(now time.Time, sh *shelf) {
+	if l := sh.fn.lineOf(sh.name.Owner, sh.name.Key); l != nil {
+		s.reviewLine(now, l)
+	}
+	if !sh.closed() {
+		s.refillLine(sh)
+	}
+}
+
+// leaveColdLine is for a task from the shelf of a line that has ended. The next write finds its new place.
+func (s *State) leaveColdLine(now time.Time, e *entry) {
+	s.changes.touch(e)
+	s.stepForward(now, e)
+}
+
+// HoldCold is HoldBehind for a stored task that may be cold. Its line is not read on until as many of
+// its tasks were read by their IDs, as for a cancellation; each of these is then held.
+func (s *State) HoldCold(r *task.Record, until time.Time) {
+	if ref, warm := s.Find(r.ID); warm {
+		s.HoldBehind(ref, until)
+	} else if f := s.functions[r.Function]; f != nil && r.State == task.Scheduled {
+		if sh := f.lineShelf(r.Owner, r.Key); sh != nil {
+			sh.hold = lineHold{sh.hold.tasks*btoi(s.isHeld(sh)) + 1, until}
+		}
+	}
+}
+
+func (s *State) isHeld(sh *shelf) bool { return sh.hold.tasks > 0 && sh.hold.until.After(s.cold.now) }
+
+// passHold passes the hold of its shelf to a task that was read by its ID.
+func (s *State) passHold(e *entry) {
+	if sh := e.fn.lineShelf(e.task.Owner, e.task.Key); sh != nil && s.isHeld(sh) {
+		sh.hold.tasks--
+		s.HoldBehind(e.ref, sh.hold.until)
+	}
+}
+
+// proposeRead proposes the members that were read from their shelves and wait to be verified. The pages
+// of a round lack them.
+func (a *Adoption) proposeRead() {
+	for _, e := range a.s.tasks.entries {
+		if e.isUnsettled() && e.d.cold != nil && e.member().unverified() {
+			a.propose(e.fn, &task.Record{Task: e.task, Seq: e.seq}, false)
+		}
+	}
+}

@@ -93,6 +93,7 @@ func (h coldState) loaded(pages *task.ColdPages) (absent map[string]bool, room *
 	for _, page := range append(pages.Shelves, pages.ByWake, pages.ByID) {
 		for i := range page {
 			d.prepare(&page[i].Record, &l)
+			d.homes.await(page[i].Journal.ID)
 		}
 	}
 	now := d.now()

@@ -40,6 +40,7 @@ type homeTable struct {
 	stored  map[string]uint32 // the journal of each function
 	needed  map[string]bool
 	loaded  map[uint32]bool // the journals that this balancer holds, and whether it has all their tasks
+	awaited map[uint32]bool // those that it holds, and has not begun to load; see await
 	orphans []task.Orphan   // that Open has left to SetJournals
 	reloads int             // how often the journals had to be loaded again
 	// table follows from the fields above. It is replaced, not modified, and may be read without
@@ -49,7 +50,10 @@ type homeTable struct {
 }
 
 func newHomeTable(shared bool, setLoading func(string, bool)) *homeTable {
-	h := &homeTable{shared: shared, setLoading: setLoading, needed: map[string]bool{}, loaded: map[uint32]bool{}, changed: make(chan struct{}, 1)}
+	h := &homeTable{
+		shared: shared, setLoading: setLoading, changed: make(chan struct{}, 1),
+		needed: map[string]bool{}, loaded: map[uint32]bool{}, awaited: map[uint32]bool{},
+	}
 	h.table.Store(new(map[string]Home))
 	return h
 }
@@ -76,7 +80,17 @@ func (h *homeTable) setStored(stored map[string]uint32) {
 
 func (h *homeTable) setLoaded(journal uint32, loaded bool) {
 	h.loaded[journal] = loaded
+	delete(h.awaited, journal)
 	h.update()
+}
+
+// await stops the homes in a journal from which a cold task was read, if its load has yet to begin. A
+// store returns those of all its journals, and these are loaded one at a time.
+func (h *homeTable) await(journal uint32) {
+	if _, held := h.loaded[journal]; h.shared && !held && !h.awaited[journal] {
+		h.awaited[journal] = true
+		h.update()
+	}
 }
 
 // beginLoading closes the homes in a journal. The returned function opens them, unless closeAll was
@@ -111,7 +125,7 @@ func (h *homeTable) update() {
 	for name, journal := range h.stored {
 		loaded, held := h.loaded[journal]
 		table[name] = Home{Journal: journal, Here: loaded, Needed: h.needed[name]}
-		h.setLoading(name, held && !loaded)
+		h.setLoading(name, held && !loaded || h.awaited[journal])
 	}
 	if !maps.Equal(table, was) {
 		h.table.Store(&table)

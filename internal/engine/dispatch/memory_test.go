@@ -159,7 +159,7 @@ func TestResolve_CopiesOfAResult_CountAgainstTheQuota(t *testing.T) {
 func TestAdopt_TasksAreLeftOut_CountsAndQuotasHaveThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n, payload = testWarm + 150, 1000
-		d := adoptTooMany(t, n, func(_ int, tk *task.Task) { tk.Owner, tk.Payload = "alice", make([]byte, payload) })
+		d := adoptTooMany(t, n, false, func(_ int, tk *task.Task) { tk.Owner, tk.Payload = "alice", make([]byte, payload) })
 		for _, l := range []OwnerLimits{{Tasks: n}, {Bytes: n * (&task.Task{Payload: make([]byte, payload)}).Bytes()}} {
 			synctest.Wait()
 			all, f, m := d.Info(), d.Functions("", 1)[0], d.Measures().Functions[0]

@@ -44,3 +44,30 @@ func TestStrictOrder_FileSetsItBesideAColdBacklog_OrdersLaterTasksInBoundedMemor
 		}
 	}
 }
+
+func TestStrictOrder_ColdLineIsReadBeforeItsJournalIsLoaded_WaitsForItsHead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := newBacklogStore(memory.New())
+		s, limits := newBacklogStore(first.tasks.Share()), map[string]task.FunctionLimits{"f": {KeyOrder: task.StrictOrder}}
+		holder, d := first.open(t), open(t, Options{Store: s, Cold: s, Peers: idlePeers{}, FileLimits: limits})
+		holder.SetFileLimits(limits)
+		enqueueBacklog(t, holder, 2*testWindow, nil)
+		holder.Close()
+		journals, _ := s.tasks.Beat(t.Context())
+		i := slices.IndexFunc(journals, func(j task.JournalInfo) bool { return !j.Mine })
+		if adopted, err := s.tasks.Adopt(t.Context(), journals[i]); !adopted || err != nil {
+			t.Fatal(adopted, err)
+		}
+		d.SetHomes(map[string]uint32{"f": journals[i].ID})
+		ses := attach(t, d, "w", 1, "f")
+		for _, journal := range []uint32{journals[1-i].ID, journals[i].ID} {
+			if _, err := d.Adopt(t.Context(), journal); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		if a := assigned(t, ses); a.TaskID != backlogID(0) {
+			t.Errorf("task %s has started first", a.TaskID)
+		}
+	})
+}

@@ -34,6 +34,7 @@ const (
 	troubleStaysApart promise = "17 trouble stays apart"
 	troubleIsReported promise = "18 trouble is reported"
 	allIsCounted      promise = "19 all is counted and given back"
+	callsAreBounded   promise = "20 no call of the store is unbounded"
 	noRightOutlives   promise = "21 no call outlives its right"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"

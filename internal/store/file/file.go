@@ -26,7 +26,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -284,7 +283,7 @@ func openError(dir string, err error) error {
 }
 
 func lockError(dir string, err error) error {
-	taken := errors.Is(err, syscall.EAGAIN) || strings.Contains(err.Error(), "held by current process")
+	taken := errors.Is(err, errLocked) || strings.Contains(err.Error(), "held by current process")
 	if taken {
 		return fmt.Errorf("the data directory %s is %w; stop it or give this one another directory (%w)", dir, ErrInUse, err)
 	}

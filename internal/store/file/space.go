@@ -1,9 +1,13 @@
 package file
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"math"
+	"runtime"
+	"slices"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,7 +37,7 @@ const (
 	maxReserve = 8 << 20
 )
 
-// reserveName is the name of the file that holds the reserve. It has blocks, but no content.
+// reserveName is the name of the file that holds the reserve.
 const reserveName = "reserve"
 
 func (o *Options) reserve() int64 { return min(o.StopFree/2, maxReserve) }
@@ -101,10 +105,27 @@ func (s *Store) adjustReserve(free int64) int64 {
 	case !s.reserved && free-size >= s.o.MinFree && size > 0 && s.current.Load() != nil:
 		s.reserved = true
 		if f, err := fs.OpenReadWrite(fs.PathJoin(s.dir, reserveName), vfs.WriteCategoryUnspecified); err == nil {
-			_, _ = f.Preallocate(0, size), f.Close()
+			_, _ = allocate(f, size), f.Close()
 		}
 	}
 	return free
+}
+
+// allocate makes a file hold size bytes of the disk. Pebble's Preallocate does nothing outside Linux,
+// and some file systems lack it. The file is then filled, with bytes that can't be compressed.
+func allocate(f vfs.File, size int64) error {
+	if runtime.GOOS == "linux" {
+		if err := f.Preallocate(0, size); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	if info, err := f.Stat(); err != nil || info.Size() >= size {
+		return err
+	}
+	if _, err := io.CopyN(f, rand.Reader, size); err != nil {
+		return err
+	}
+	return f.Sync()
 }
 
 // recordBytes is about what the record of an outcome takes in the log, with its keys.
@@ -140,4 +161,6 @@ func (s *Store) Full() error {
 }
 
 // noSpace reports whether err says that the disk or the quota is full.
-func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+func noSpace(err error) bool {
+	return slices.ContainsFunc(fullErrors, func(full error) bool { return errors.Is(err, full) })
+}

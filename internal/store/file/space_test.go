@@ -73,6 +73,20 @@ func TestWrite_OthersFillTheDisk_GivesUpTheReserve(t *testing.T) {
 	}
 }
 
+func TestWrite_NoPreallocation_FillsTheReserve(t *testing.T) {
+	mem := vfs.NewMem()
+	s := open(t, "data", errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFilePreallocate && mem.PathBase(op.Path) == reserveName {
+			return syscall.EOPNOTSUPP
+		}
+		return nil
+	})))
+	storetest.Write(t, s)
+	if info, err := mem.Stat(mem.PathJoin("data", reserveName)); err != nil || info.Size() != maxReserve {
+		t.Errorf("the reserve is %+v, %v", info, err)
+	}
+}
+
 func TestCollector_BelowStopFree_MovesWhatIsInUse(t *testing.T) {
 	mem := vfs.NewMem()
 	s := sparse(t, mem)

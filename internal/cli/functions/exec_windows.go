@@ -1,15 +1,18 @@
-//go:build !unix
-
 package functions
 
 import (
 	"context"
 	"os/exec"
+	"syscall"
 	"time"
 )
 
+// shell sets the command line itself, because os/exec would write a quote as \", which cmd.exe does
+// not know. With /S, that removes the outer quotes and keeps all others.
 func shell(ctx context.Context, command string) *exec.Cmd {
-	return exec.CommandContext(ctx, "cmd", "/C", command)
+	cmd := exec.CommandContext(ctx, "cmd")
+	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: `cmd /S /C "` + command + `"`}
+	return cmd
 }
 
 // group does nothing, because this system has no process groups. When ctx ends, the

@@ -1,0 +1,14 @@
+package file
+
+import (
+	"syscall"
+
+	"golang.org/x/sys/windows"
+)
+
+// The errors for a full disk or quota, and for a lock that another process holds. ENOSPC comes
+// from this package. Pebble locks a file by opening it without sharing.
+var (
+	fullErrors = []error{syscall.ENOSPC, windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
+	errLocked  = windows.ERROR_SHARING_VIOLATION
+)

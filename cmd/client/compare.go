@@ -21,6 +21,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/compare"
 	"reparto/internal/core/task"
+	"reparto/internal/host/visible"
 )
 
 const compareLong = `compare shows whether a new worker answers as the old ones did. It submits the
@@ -174,7 +175,7 @@ func (f *compareFlags) print(r *compare.Report) error {
 		f.notef("%s a line break, for which a text client would get an ERROR", count(r.LineBreaks, "answer that counts as the same has", "answers that count as the same have"))
 	}
 	if f.asJSON() {
-		return json.NewEncoder(f.out).Encode(r)
+		return json.NewEncoder(visible.JSONWriter(f.out)).Encode(r)
 	}
 	f.printf("%d of %d answers are the same.\n", r.Same, r.Tasks)
 	for _, g := range r.Differences {

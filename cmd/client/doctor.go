@@ -12,6 +12,7 @@ import (
 	"reparto/internal/cli"
 	"reparto/internal/cli/doctor"
 	"reparto/internal/host/redact"
+	"reparto/internal/host/visible"
 )
 
 // doctorFlags are the command's flags, with those for the balancer.
@@ -211,7 +212,7 @@ func printAdvice(out *watched, a doctor.Advice, asJSON, first bool) {
 }
 
 func printObject(out *watched, v any) {
-	e := json.NewEncoder(out)
+	e := json.NewEncoder(visible.JSONWriter(out))
 	e.SetEscapeHTML(false)
 	_ = e.Encode(v) // our types always marshal; out keeps write errors
 }

@@ -66,6 +66,12 @@ func TestWait_Arrival_FindsATaskThatComesLater(t *testing.T) {
 	b.want(t, cli.OK, `later\n`, "enqueue", "--id", "later", "sum", "1,2")
 }
 
+func TestJSON_HiddenCharacters_AreEscaped(t *testing.T) {
+	b := startBalancer(t, nil)
+	b.want(t, cli.OK, `a\n`, "enqueue", "--id", "a", "--metadata", "x=\u009b\u202e", "echo", "x")
+	b.want(t, cli.OK, `.*"\\u009b\\u202e".*`, "get", "--output", "json", "a")
+}
+
 func TestTaskCommands_DashBesideIDs_IsWrongUsage(t *testing.T) {
 	b := startBalancer(t, nil)
 	b.want(t, cli.Usage, `client get: - for standard input must be the only ID; there are 2 .*\n`, "get", "a", "-")

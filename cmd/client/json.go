@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"reparto/internal/host/visible"
 )
 
 // json prints a value on one line, with the API's field names from the json tags. Zero
@@ -87,7 +89,7 @@ func appendObject(to *bytes.Buffer, v reflect.Value) error {
 }
 
 func appendPlain(to *bytes.Buffer, v any) error {
-	e := json.NewEncoder(to)
+	e := json.NewEncoder(visible.JSONWriter(to))
 	e.SetEscapeHTML(false)
 	err := e.Encode(v)
 	to.Truncate(len(bytes.TrimSuffix(to.Bytes(), []byte("\n"))))

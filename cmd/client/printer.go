@@ -17,6 +17,7 @@ import (
 	"reparto/client"
 	"reparto/gen/reason"
 	"reparto/internal/cli"
+	"reparto/internal/host/visible"
 )
 
 // maxSummary is how many results the summary of --log classic lists.
@@ -43,7 +44,7 @@ type printer struct {
 func newPrinter(stdout *watched, stderr io.Writer, f *submitFlags, function string) *printer {
 	p := &printer{out: bufio.NewWriterSize(stdout, 64<<10), stdout: stdout, stderr: stderr, function: function, classic: f.log.Classic(), raw: f.resultFile != "", ownIDs: f.task.ID != ""}
 	if f.output.Value == "json" {
-		p.json = json.NewEncoder(p.out)
+		p.json = json.NewEncoder(visible.JSONWriter(p.out))
 		p.json.SetEscapeHTML(false)
 	}
 	return p

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/api/auth"
 	"reparto/internal/cli"
+	"reparto/internal/host/visible"
 )
 
 func newToken() *cobra.Command {
@@ -71,7 +72,7 @@ func printToken(out *watched, asJSON bool, until time.Time) error {
 		o.Line = fmt.Sprintf("{hash: %q, expires: %s}", o.Hash, until.Format(time.RFC3339))
 	}
 	if asJSON {
-		return json.NewEncoder(out).Encode(o)
+		return json.NewEncoder(visible.JSONWriter(out)).Encode(o)
 	}
 	_, err := fmt.Fprintf(out, "token:\n  %s\nline for the balancer's auth file:\n  %s\n", o.Token, o.Line)
 	return err

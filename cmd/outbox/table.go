@@ -19,6 +19,7 @@ import (
 	"reparto/internal/border/outbox"
 	"reparto/internal/cli"
 	"reparto/internal/host/location"
+	"reparto/internal/host/visible"
 	"reparto/internal/store/postgres/pgdial"
 )
 
@@ -130,7 +131,7 @@ func newStatus() *cobra.Command {
 				return err
 			}
 			if output.Value == "json" {
-				return json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{
+				return json.NewEncoder(visible.JSONWriter(c.OutOrStdout())).Encode(map[string]any{
 					"rows": s.Rows, "oldest_seconds": s.Oldest.Seconds(), "refused_rows": s.Refused, "refused": refused,
 				})
 			}

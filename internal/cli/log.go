@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"reparto/internal/border/textport/classiclog"
+	"reparto/internal/host/visible"
 )
 
 // Log implements the flags --log and --log-level, and --log-rate if AddRateFlag was
@@ -49,7 +50,7 @@ func (l *Log) Logger(stdout, stderr io.Writer, o classiclog.Options) *slog.Logge
 		o.Other = slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: shortenValue})
 		h, from = classiclog.New(stdout, o), slog.LevelWarn // scripts count the lines about workers, which have level info
 	case "json":
-		h = slog.NewJSONHandler(stderr, options)
+		h = slog.NewJSONHandler(visible.JSONWriter(stderr), options)
 	default:
 		h = slog.NewTextHandler(stderr, options)
 	}

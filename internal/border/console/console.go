@@ -88,7 +88,7 @@ func New(o Options) *Console {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	c := &Console{o: o, routes: http.NewServeMux(), assets: readAssets(), closed: make(chan struct{})}
-	c.sessions, c.attempts.byAddress = session.New(o.Sessions), map[string]int{}
+	c.sessions = session.New(o.Sessions)
 	if o.Others != nil {
 		recentTopic.Serve(o.Others, c.answerRecent)
 	}

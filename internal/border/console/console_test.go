@@ -138,6 +138,7 @@ var fields = regexp.MustCompile(`(?s) value="[^"]*"|<textarea.*?</textarea>`)
 func TestPages_TextOfOthers_IsShownAsText(t *testing.T) {
 	store := memory.New()
 	r := full("bad", task.Failed)
+	r.Owner, r.Key, r.Attempts[0].WorkerID = nasty, nasty, nasty
 	r.Metadata, r.Payload = map[string]string{nasty: nasty}, []byte(nasty)
 	r.Outcome.Failure = &task.Failure{Reason: nasty, Message: strings.Repeat(nasty, 1000)}
 	r.Attempts[0].Failure = &task.Failure{Reason: nasty, Message: strings.Repeat(nasty, 1000)}
@@ -220,10 +221,13 @@ func TestSignIn_Tokens_DecideWhatPagesShowAndDo(t *testing.T) {
 	if code, at, text := s.post("tasks/t1/retry"); code != http.StatusOK || at != "tasks/t1?n=1&notice=HasRetried" || !strings.Contains(text, "queued") {
 		t.Errorf("an administrator retries: %d %s %s", code, at, text)
 	}
-	s.post("signin", "token", "x")
-	s.post("signin", "token", "x")
+	for range maxFailures - 1 {
+		if code, _, _ := s.post("signin", "token", "x"); code != http.StatusForbidden {
+			t.Errorf("a wrong token after two sign-ins: %d", code)
+		}
+	}
 	if code, _, _ := s.post("signin", "token", s.tokens["boss"]); code != http.StatusTooManyRequests {
-		t.Errorf("the sixth attempt within a minute: %d", code)
+		t.Errorf("after five wrong tokens within a minute: %d", code)
 	}
 }
 
@@ -283,10 +287,9 @@ func TestStream_OpenPage_GetsWhatChanges(t *testing.T) {
 	s.post("try", "function", "f", "payload", "1", "limit", "60")
 	until(`"queued f":"1"`)
 	s.console.Close()
-	until("event: end")
 	for events.Scan() { // until the stream ends
-		if line := events.Text(); line != "" && line != "data:" {
-			t.Errorf("the stream goes on with %q", line)
+		if line := events.Text(); line == "event: end" {
+			t.Errorf("after %q, the browser would load the page from a balancer that has stopped", line)
 		}
 	}
 }

@@ -16,9 +16,6 @@ import (
 // clean makes control characters and marks that change the direction of text visible, so
 // that text of others can't disguise itself. Line breaks and tabs stay.
 func clean(s string) string {
-	hidden := func(r rune) bool {
-		return r == unicode.ReplacementChar || unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r) || r == '\u2028' || r == '\u2029'
-	}
 	if strings.IndexFunc(s, hidden) < 0 {
 		return s
 	}
@@ -31,6 +28,27 @@ func clean(s string) string {
 		}
 	}
 	return b.String()
+}
+
+func hidden(r rune) bool {
+	return r == unicode.ReplacementChar || unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r) || r == '\u2028' || r == '\u2029'
+}
+
+// fieldOrText matches the value of a form's field, or characters that may be hidden. Templates escape
+// the quotes and brackets of all text, so that can't pose as a field.
+var fieldOrText = regexp.MustCompile(`(?s) value="[^"]*"|<textarea.*?</textarea>|[^ -~\r\n]+`)
+
+// cleanPage applies clean to a page, except to the values that its forms send back.
+func cleanPage(html string) string {
+	if !strings.ContainsFunc(html, hidden) {
+		return html
+	}
+	return fieldOrText.ReplaceAllStringFunc(html, func(part string) string {
+		if part[0] == ' ' || part[0] == '<' {
+			return part
+		}
+		return clean(part)
+	})
 }
 
 // short returns clean text of at most n characters on one line.

@@ -7,9 +7,13 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 	"weak"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // cells are the parts of a page that change while it is open, by key. The template records
@@ -26,7 +30,7 @@ type cells struct {
 // Cell returns an element whose text is updated. The key must be unique within the page. If
 // a key appears or disappears, the browser loads the page again.
 func (c *cells) Cell(key string, value any) template.HTML {
-	text := fmt.Sprint(value)
+	key, text := clean(key), clean(fmt.Sprint(value))
 	if c.texts == nil {
 		c.texts = map[string]string{}
 	}
@@ -94,8 +98,18 @@ const writeLimit = 10 * time.Second
 // heartbeat is the longest silence of a stream, so that proxies keep it open.
 const heartbeat = 15 * time.Second
 
+func wantsStream(r *http.Request) bool { return r.Header.Get("Accept") == "text/event-stream" }
+
+// lasts reports whether a page would fail in the same way later.
+func lasts(err error) bool {
+	return slices.Contains([]codes.Code{
+		codes.Unauthenticated, codes.PermissionDenied, codes.NotFound, codes.InvalidArgument, codes.FailedPrecondition, codes.Unimplemented,
+	}, status.Code(err))
+}
+
 // stream sends the changes of an open page as server-sent events. Each update identifies
-// the caller again, so that the stream ends when the caller loses its rights.
+// the caller again, so that the stream ends when the caller loses its rights. The event "end" makes
+// the browser load the page, which says why. After any other end, it connects again.
 func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // for Nginx
@@ -111,7 +125,9 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 	for sent := time.Now(); ; {
 		now, err := c.update(r, v, last)
 		if err != nil {
-			send("event: end\ndata:\n\n")
+			if lasts(err) {
+				send("event: end\ndata:\n\n")
+			}
 			return
 		}
 		event := now.event(last)
@@ -130,7 +146,6 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request, v view) {
 		case <-r.Context().Done():
 			return
 		case <-c.closed:
-			send("event: end\ndata:\n\n")
 			return
 		}
 	}

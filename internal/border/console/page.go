@@ -65,12 +65,18 @@ type rights struct{ Administer, Observe, Submit bool }
 
 // open returns the page for a request, without its data.
 func (c *Console) open(r *http.Request) (*page, error) {
-	conn := c.o.Connect(r, c.token(r))
+	conn, unsure := c.connect(r)
+	if r.Method == http.MethodPost {
+		conn = formConn{conn, c, r}
+	}
 	p := &page{c: c, r: r, conn: conn, tasks: pb.NewTaskServiceClient(conn), admin: pb.NewAdminServiceClient(conn), schedules: pb.NewScheduleServiceClient(conn)}
 	p.Lang = language(r)
 	p.T = translations[p.Lang]
 	p.Path = r.URL.RequestURI()
 	info, err := p.admin.GetServerInfo(r.Context(), &pb.GetServerInfoRequest{})
+	if err != nil && unsure != nil && wantsStream(r) { // a page would ask for a token, and a stream can wait
+		return p, status.Error(codes.Unavailable, "the session can't be read")
+	}
 	if err != nil {
 		return p, err
 	}
@@ -84,7 +90,7 @@ func (c *Console) open(r *http.Request) (*page, error) {
 // page serves a view at a path.
 func (c *Console) page(path string, v view) {
 	c.routes.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
-		if v.live && r.Header.Get("Accept") == "text/event-stream" {
+		if v.live && wantsStream(r) {
 			c.stream(w, r, v)
 			return
 		}
@@ -119,7 +125,7 @@ func (p *page) write(w http.ResponseWriter, code int, template string) {
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(code)
-	_, _ = io.Copy(w, &body) // fails if the browser has disconnected
+	_, _ = io.WriteString(w, cleanPage(body.String())) // fails if the browser has disconnected
 }
 
 // navigation returns the pages that the caller may open.

@@ -3,13 +3,11 @@ package console
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
-	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -18,36 +16,25 @@ import (
 	"reparto/internal/host/textfile"
 )
 
-// maxAttempts is how often an address may try to sign in within a minute.
-const maxAttempts = 5
-
-// attempts counts the attempts to sign in.
-type attempts struct {
-	mu        sync.Mutex
-	byAddress map[string]int // since minute
-	minute    time.Time
+// connect returns a connection with the token of a request's session, if it has one. Each call checks
+// the token again, so a token that is revoked ends its sessions. After an error, the connection has
+// no token, although the session may exist.
+func (c *Console) connect(r *http.Request) (grpc.ClientConnInterface, error) {
+	token, err := c.sessions.Token(r.Context(), sessionID(r), !wantsStream(r))
+	return c.o.Connect(r, token), err
 }
 
-// token returns the token of the session that a request belongs to; empty if there is none. Each
-// call checks the token again, so a token that is revoked ends its sessions.
-func (c *Console) token(r *http.Request) string {
-	return c.sessions.Token(r.Context(), sessionID(r), r.Header.Get("Accept") != "text/event-stream")
+// formConn looks up the session for each call. A form may take a minute to arrive and then make
+// many calls, and its user may sign out meanwhile.
+type formConn struct {
+	grpc.ClientConnInterface
+	c *Console
+	r *http.Request
 }
 
-// mayTry counts an attempt to sign in, and reports whether the address may make it.
-func (s *attempts) mayTry(r *http.Request) bool {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		host = r.RemoteAddr
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now := time.Now(); now.Sub(s.minute) > time.Minute {
-		clear(s.byAddress)
-		s.minute = now
-	}
-	s.byAddress[host]++
-	return s.byAddress[host] <= maxAttempts
+func (f formConn) Invoke(ctx context.Context, method string, args, reply any, o ...grpc.CallOption) error {
+	conn, _ := f.c.connect(f.r) // the call reports a missing token
+	return conn.Invoke(ctx, method, args, reply, o...)
 }
 
 // signInData is the data of the template "signin".
@@ -81,6 +68,8 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 		problem := "WrongToken"
 		if status.Code(err) == codes.Unavailable {
 			problem = "TryLater"
+		} else {
+			c.attempts.fail(r)
 		}
 		c.askForToken(w, r, http.StatusForbidden, problem)
 		return
@@ -93,6 +82,7 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		c.o.Log.Warn("console: the sign-in is valid at this balancer alone", "remote", r.RemoteAddr, "error", err)
 	}
+	c.endSession(r) // or open pages would keep its rights, also after a sign-out
 	setCookie(w, r, id, int(session.MaxAge.Seconds()))
 	http.Redirect(w, r, "/console/signedin?back="+url.QueryEscape(back(r, "/console/")), http.StatusSeeOther)
 }
@@ -107,9 +97,13 @@ func (c *Console) signedIn(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
+	c.endSession(r)
+	setCookie(w, r, "", -1)
+	http.Redirect(w, r, "/console/signin", http.StatusSeeOther)
+}
+
+func (c *Console) endSession(r *http.Request) {
 	if err := c.sessions.End(context.WithoutCancel(r.Context()), sessionID(r)); err != nil {
 		c.o.Log.Warn("console: the sign-out has not reached the other balancers", "remote", r.RemoteAddr, "error", err)
 	}
-	setCookie(w, r, "", -1)
-	http.Redirect(w, r, "/console/signin", http.StatusSeeOther)
 }

@@ -15,8 +15,8 @@ type sharedUpdates struct {
 
 // pageKey has everything on which the cells of a page depend, if its viewers may observe.
 type pageKey struct {
-	path, language, principal string
-	may                       rights
+	path, language string
+	principal      string // with all its rights, which a reload may change
 }
 
 // get returns the cells of p that another viewer has loaded within maxAge, or else calls load.
@@ -25,7 +25,7 @@ func (s *sharedUpdates) get(p *page, maxAge time.Duration, load func() (*cells, 
 	if !p.May.Observe { // the caller sees only its own tasks
 		return load()
 	}
-	key := pageKey{p.Path, p.Lang, p.Caller.GetName(), p.May}
+	key := pageKey{p.Path, p.Lang, p.Caller.String()}
 	s.mu.Lock()
 	if time.Since(s.since) > maxAge {
 		s.since, s.byPage = time.Now(), map[pageKey]func() (*cells, error){}

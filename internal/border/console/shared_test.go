@@ -21,6 +21,7 @@ func TestSharedUpdates_Viewers_ShareOnlyWhatTheySeeAlike(t *testing.T) {
 		{"the second viewer", &page{May: observer}, nil, false},
 		{"another language", &page{May: observer, Lang: "es"}, nil, true},
 		{"another principal", &page{May: observer, Caller: &pb.Principal{Name: "ops"}}, nil, true},
+		{"its other rights", &page{May: observer, Caller: &pb.Principal{Name: "ops", Payloads: true}}, nil, true},
 		{"an end user", &page{}, nil, true},
 		{"another end user", &page{}, nil, true},
 		{"a viewer that disconnects", &page{May: observer, Path: "other"}, context.Canceled, true},

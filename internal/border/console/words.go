@@ -23,6 +23,7 @@ var commonWords = map[string]text{
 	"Pages":         {"Pages", "Páginas"},
 	"FindTask":      {"Find a task by its id", "Buscar una tarea por su id"},
 	"PauseUpdates":  {"Pause updates", "Pausar actualización"},
+	"Reconnecting":  {"This page is not up to date. Reconnecting…", "Esta página no está al día. Reconectando…"},
 	"ResumeUpdates": {"Resume updates", "Reanudar actualización"},
 	"SignedInAs":    {"Signed in as", "Sesión iniciada como"},
 	"SignOut":       {"Sign out", "Cerrar sesión"},

@@ -76,6 +76,7 @@ type Border struct {
 	o       Options
 	routes  *http.ServeMux
 	handler http.Handler // routes, with CORS
+	drained http.Handler // refuses all, with CORS: a browser could not read the refusal otherwise
 	errors  *connect.ErrorWriter
 	origins http.CrossOriginProtection
 	bodies  bodies
@@ -109,6 +110,10 @@ func New(s *api.Services, o Options) *Border {
 	b.addRPCs()
 	b.addRoutes()
 	b.handler = b.AllowOrigins(b.withMethods(), http.MethodGet, http.MethodPost)
+	b.drained = b.AllowOrigins(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Retry-After", "1")
+		b.refuse(w, r, draining)
+	}), http.MethodGet, http.MethodPost)
 	for _, origin := range o.Origins {
 		_ = b.origins.AddTrustedOrigin(origin) // CheckOrigins has accepted it
 	}
@@ -147,8 +152,7 @@ func (b *Border) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer b.leave()
 		b.handler.ServeHTTP(resp, r)
 	} else {
-		resp.Header().Set("Retry-After", "1")
-		b.refuse(resp, r, draining)
+		b.drained.ServeHTTP(resp, r)
 	}
 	route := r.Pattern
 	if route == "" || route == "/" {

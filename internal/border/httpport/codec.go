@@ -10,6 +10,7 @@ import (
 	"reparto/internal/api"
 	"reparto/internal/core/parse"
 	"reparto/internal/host/textfile"
+	"reparto/internal/host/visible"
 	"reparto/internal/wire/entries"
 )
 
@@ -52,11 +53,15 @@ type text struct{ name string }
 
 func (t text) Name() string { return t.name }
 
-func (text) Marshal(m any) ([]byte, error) { return protojson.Marshal(inside(m)) }
+func (t text) Marshal(m any) ([]byte, error) { return t.MarshalAppend(nil, m) }
 
 // MarshalAppend lets Connect reuse its buffers.
 func (text) MarshalAppend(to []byte, m any) ([]byte, error) {
-	return protojson.MarshalOptions{}.MarshalAppend(to, inside(m))
+	all, err := protojson.MarshalOptions{}.MarshalAppend(to, inside(m))
+	if err != nil {
+		return nil, err
+	}
+	return append(all[:len(to)], visible.JSON(all[len(to):])...), nil
 }
 
 func (text) Unmarshal(data []byte, m any) error {

@@ -15,6 +15,7 @@ import (
 
 	"reparto/gen/reason"
 	"reparto/internal/api"
+	"reparto/internal/host/visible"
 )
 
 // toConnect converts an error of the api with its details. Retry-After repeats the delay
@@ -77,6 +78,10 @@ func (b *Border) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	case code == 0:
 		code = http.StatusInternalServerError
 	}
+	if mayReconnect(r, code) {
+		askToReconnect(w, r, to)
+		return
+	}
 	writeJSON(w, code, to)
 }
 
@@ -100,7 +105,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(text, '\n')) // fails if the client has disconnected
+	_, _ = w.Write(append(visible.JSON(text), '\n')) // fails if the client has disconnected
 }
 
 // badHeader returns the error for a request with an invalid header.

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
-	"unicode"
 
 	"google.golang.org/grpc/codes"
 
@@ -14,6 +14,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/core/parse"
+	"reparto/internal/host/visible"
 )
 
 // lastEvent is the ID of the event after which no other comes. A browser connects again
@@ -68,12 +69,32 @@ const stillHere = ": still here\n\n"
 // begin sets the headers before the first write.
 func (s *events) begin() {
 	if !s.begun {
-		h := s.w.Header()
-		h.Set("Content-Type", "text/event-stream")
-		h.Set("Cache-Control", "no-store")
-		h.Set("X-Accel-Buffering", "no") // Nginx would hold events back
+		setEventHeaders(s.w.Header())
 		s.begun = true
 	}
+}
+
+const eventStream = "text/event-stream"
+
+func setEventHeaders(h http.Header) {
+	h.Set("Content-Type", eventStream)
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no") // Nginx would hold events back
+}
+
+// mayReconnect reports whether an EventSource should try again after an error with this status.
+func mayReconnect(r *http.Request, status int) bool {
+	passing := status == http.StatusTooManyRequests || status >= http.StatusInternalServerError && status != http.StatusNotImplemented
+	ofEvents := strings.HasSuffix(r.URL.Path, "/events") || strings.HasSuffix(r.URL.Path, "/output")
+	return passing && ofEvents && r.Method == http.MethodGet && r.Header.Get("Accept") == eventStream
+}
+
+// askToReconnect answers with a stream that only ends: an EventSource closes for good on any status
+// but 200. The event repeats the client's position, which one without an ID might reset.
+func askToReconnect(w http.ResponseWriter, r *http.Request, why problem) {
+	setEventHeaders(w.Header())
+	text, _ := json.Marshal(why)                                                // never fails with strings
+	_, _ = io.WriteString(w, event(r.Header.Get("Last-Event-ID"), "end", text)) // fails if the client has disconnected
 }
 
 // errUnread ends the stream of a client that has gone or does not read.
@@ -86,7 +107,7 @@ func (s *events) task(t *pb.Task) error {
 	case t == nil && !s.begun: // it is not known yet whether the task exists
 		return nil
 	case t != nil && t.GetState() == 0:
-		return api.NewRefusal(codes.NotFound, reason.TaskNotFound, "no such task was enqueued, or its retention has passed")
+		return api.NewRefusal(codes.NotFound, reason.TaskNotFound, "no such task was enqueued, it is still in an outbox, or its retention has passed")
 	}
 	if s.begin(); t == nil {
 		return s.write(stillHere)
@@ -121,24 +142,7 @@ func event(id, name string, line []byte) string {
 	if id != "" {
 		id = "id: " + id + "\n"
 	}
-	return id + "event: " + name + "\ndata: " + escapeControls(string(line)) + "\n\n"
-}
-
-// escapeControls escapes the control characters that JSON allows in a string, DEL and U+0080 to
-// U+009F. A terminal that shows the events would obey some of them.
-func escapeControls(line string) string {
-	if !strings.ContainsFunc(line, unicode.IsControl) {
-		return line
-	}
-	var escaped strings.Builder
-	for _, r := range line {
-		if unicode.IsControl(r) {
-			fmt.Fprintf(&escaped, `\u%04x`, r)
-		} else {
-			escaped.WriteRune(r)
-		}
-	}
-	return escaped.String()
+	return id + "event: " + name + "\ndata: " + string(visible.JSON(line)) + "\n\n"
 }
 
 // write fails if the client has not read earlier events in time.

@@ -195,3 +195,35 @@ func memoryInUse() int {
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc + m.StackInuse)
 }
+
+func TestEvents_PassingFault_LetsAnEventSourceTryAgain(t *testing.T) {
+	const accept, origin = "Accept: text/event-stream", "https://app.example.com"
+	p := open(t, api.Options{}, Options{Origins: []string{origin}})
+	if got := p.do("GET", "/v1/tasks/a/events", "", accept); got.code != http.StatusNotFound {
+		t.Errorf("a missing task: %d", got.code)
+	}
+	if err := p.border.Drain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"/v1/tasks/a/events", "/v1/tasks/a/output"} {
+		got := p.do("GET", path, "", accept, "Origin: "+origin, "Last-Event-ID: 1:3")
+		if got.code != http.StatusOK || got.header.Get("Access-Control-Allow-Origin") != origin || !strings.HasPrefix(got.body, "id: 1:3\nevent: end\n") {
+			t.Errorf("%s: %+v", path, got)
+		}
+		if got := p.do("GET", path, ""); got.code != http.StatusServiceUnavailable {
+			t.Errorf("%s by curl: %d", path, got.code)
+		}
+	}
+}
+
+func TestJSON_HiddenCharacters_AreEscaped(t *testing.T) {
+	const text = `"ö\u001b\u007f\u009b\u202e"`
+	p, asJSON := open(t, api.Options{}, Options{}), "Content-Type: application/json"
+	p.do("POST", "/reparto.v1.TaskService/Enqueue", `{"tasks":[{"function":"f","task_id":"a","key":"\u202e","metadata":{"x":`+text+`}}]}`, asJSON)
+	for _, got := range []string{p.do("GET", "/v1/tasks/a", "").body, p.do("POST", "/reparto.v1.TaskService/GetTask", `{"task_id":"a"}`, asJSON).body} {
+		if !strings.Contains(got, text) {
+			t.Errorf("%q", got)
+		}
+	}
+	p.events("a").want(`"\u202e"`)
+}

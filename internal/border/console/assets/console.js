@@ -7,20 +7,21 @@ for (const e of document.querySelectorAll("time")) {
 }
 
 // Updates: the server sends the text of cells and the points of lines that have changed.
-const button = document.getElementById("live");
+const button = document.getElementById("live"), stale = document.getElementById("stale");
 const paused = () => sessionStorage.getItem("paused") === "yes";
 const byKey = name => new Map([...document.querySelectorAll(`[data-${name}]`)].map(e => [e.dataset[name], e]));
 const cells = byKey("cell"), lines = byKey("points");
 const loaded = Date.now();
-let events, outdated = false;
+let events, retry, outdated = false;
 
-// reload loads the page again if rows have come or gone, but not while it is in use.
+// reload loads the page again if rows have come or gone, but not while it is in use or would fail.
 function reload() {
   const used = document.activeElement && document.activeElement.matches("input, select, textarea") || document.querySelector("details[open]:not(.content)");
-  if (outdated && !paused() && !document.hidden && !used && Date.now() - loaded > 3000) location.reload();
+  if (outdated && stale.hidden && !paused() && !document.hidden && !used && Date.now() - loaded > 3000) location.reload();
 }
 
 function update(event) {
+  stale.hidden = true;
   const change = JSON.parse(event.data);
   for (const [key, text] of Object.entries(change.cells || {})) {
     if (cells.has(key)) cells.get(key).textContent = text;
@@ -35,11 +36,17 @@ function update(event) {
 // connect opens the stream, except in hidden tabs: browsers allow few connections to a server.
 function connect() {
   if (events) events.close();
+  clearTimeout(retry);
   button.textContent = paused() ? button.dataset.resume : button.dataset.pause;
   if (paused() || document.hidden) return;
   events = new EventSource(location.href);
   events.onmessage = update;
-  events.addEventListener("end", () => { events.close(); outdated = true; }); // the page then says why
+  events.onerror = () => {
+    stale.hidden = false;
+    // EventSource itself gives up on a status such as a proxy's 502.
+    if (events.readyState === EventSource.CLOSED) retry = setTimeout(connect, 3000);
+  };
+  events.addEventListener("end", () => { events.close(); outdated = stale.hidden = true; }); // the page then says why
 }
 
 if (button) {

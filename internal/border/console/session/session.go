@@ -21,8 +21,6 @@ const (
 	MaxAge      = 12 * time.Hour
 	idleTime    = time.Hour
 	maxSessions = 10_000
-	// recheck is how long an open page goes on without a look at the store.
-	recheck = 5 * time.Second
 )
 
 // ErrTooMany means that no more sessions can begin.
@@ -39,7 +37,7 @@ type Sessions struct {
 type session struct {
 	token         string // empty: it has ended here, but is still in the store
 	created, used time.Time
-	checked       time.Time // when the store last had it; zero: it never had
+	stored        bool // the store has had it
 }
 
 func (s session) over(now time.Time) bool {
@@ -66,7 +64,7 @@ func (s *Sessions) Begin(ctx context.Context, token string) (id string, err erro
 	}
 	if s.shared != nil {
 		if err = s.shared.add(ctx, id, begun); err == nil {
-			begun.checked = now
+			begun.stored = true
 			s.put(id, begun)
 		}
 	}
@@ -74,22 +72,26 @@ func (s *Sessions) Begin(ctx context.Context, token string) (id string, err erro
 }
 
 // Token returns the token of a session; empty if there is none. active says that the user has done
-// something, as opposed to a page that updates itself.
-func (s *Sessions) Token(ctx context.Context, id string, active bool) string {
+// something, as opposed to a page that updates itself. An error means that only the store could
+// know the session, and it does not answer.
+func (s *Sessions) Token(ctx context.Context, id string, active bool) (string, error) {
 	now := time.Now()
 	s.mu.Lock()
 	found, known := s.byID[id]
 	s.mu.Unlock()
 	switch {
-	case s.shared == nil, known && found.checked.IsZero():
+	case s.shared == nil, known && !found.stored:
 	case known && found.token == "":
 		_ = s.End(ctx, id) // the first try has reported its error
-		return ""
-	case !known || active || now.Sub(found.checked) > recheck:
+		return "", nil
+	default:
 		stored, err := s.shared.use(ctx, id, known, active)
 		if errors.Is(err, errEnded) {
 			s.forget(id)
-			return ""
+			return "", nil
+		}
+		if err != nil && !known {
+			return "", err
 		}
 		if err == nil {
 			if found.used.After(stored.used) {
@@ -100,13 +102,13 @@ func (s *Sessions) Token(ctx context.Context, id string, active bool) string {
 	}
 	if found.token == "" || found.over(now) {
 		s.forget(id)
-		return ""
+		return "", nil
 	}
 	if active {
 		found.used = now
 	}
 	s.update(id, found, known)
-	return found.token
+	return found.token, nil
 }
 
 // End ends a session. After an error of the store, it is still valid at other balancers.
@@ -114,7 +116,7 @@ func (s *Sessions) End(ctx context.Context, id string) error {
 	s.mu.Lock()
 	found, known := s.byID[id]
 	if known {
-		s.byID[id] = session{created: found.created, checked: found.created}
+		s.byID[id] = session{created: found.created, stored: true}
 	}
 	s.mu.Unlock()
 	if s.shared != nil {

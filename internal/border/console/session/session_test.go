@@ -64,7 +64,7 @@ func signedIn(t *testing.T, test func(t *testing.T, s *balancers)) {
 
 func (s *balancers) want(when string, at *Sessions, want string) {
 	s.t.Helper()
-	if got := at.Token(s.t.Context(), s.id, true); got != want {
+	if got := s.token(at, s.id, true); got != want {
 		s.t.Fatalf("%s: the token is %q, want %q", when, got, want)
 	}
 }
@@ -118,7 +118,7 @@ func TestSessions_UseAtOneBalancer_KeepsItAliveAtAllUntilMaxAge(t *testing.T) {
 func TestSessions_OnlyAPageUpdatesItself_EndsAfterAnHour(t *testing.T) {
 	signedIn(t, func(t *testing.T, s *balancers) {
 		time.Sleep(50 * time.Minute)
-		if s.b.Token(t.Context(), s.id, false) != token {
+		if s.token(s.b, s.id, false) != token {
 			t.Fatal("it has ended early")
 		}
 		time.Sleep(11 * time.Minute)
@@ -131,7 +131,7 @@ func TestSessions_StoreIsAway_WorkAtOneBalancer(t *testing.T) {
 	signedIn(t, func(t *testing.T, s *balancers) {
 		s.ofA.cut = true
 		s.want("known before", s.a, token)
-		if id, err := s.a.Begin(t.Context(), "other"); !errors.Is(err, errCut) || s.a.Token(t.Context(), id, true) != "other" {
+		if id, err := s.a.Begin(t.Context(), "other"); !errors.Is(err, errCut) || s.token(s.a, id, true) != "other" {
 			t.Errorf("a new session: %v", err)
 		}
 		if err := s.a.End(t.Context(), s.id); !errors.Is(err, errCut) {
@@ -141,5 +141,27 @@ func TestSessions_StoreIsAway_WorkAtOneBalancer(t *testing.T) {
 		s.ofA.cut = false
 		s.want("with the store back", s.a, "")
 		s.want("with the store back", s.b, "")
+	})
+}
+
+// token returns the token of a session, or the error as text.
+func (s *balancers) token(at *Sessions, id string, active bool) string {
+	got, err := at.Token(s.t.Context(), id, active)
+	if err != nil {
+		return err.Error()
+	}
+	return got
+}
+
+func TestSessions_SignOutAtAnotherBalancer_EndsTheNextUpdate(t *testing.T) {
+	signedIn(t, func(t *testing.T, s *balancers) {
+		if err := s.b.End(t.Context(), s.id); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.token(s.a, s.id, false); got != "" {
+			t.Errorf("the token is %q", got)
+		}
+		s.ofA.cut = true
+		s.want("unknown, without the store", s.a, errCut.Error())
 	})
 }

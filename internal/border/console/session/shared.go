@@ -134,7 +134,7 @@ func (s *shared) use(ctx context.Context, id string, known, active bool) (sessio
 		return session{}, errEnded
 	}
 	now := time.Now()
-	found := session{token: string(token), used: time.Unix(int64(binary.BigEndian.Uint64(stored.Body)), 0), checked: now}
+	found := session{token: string(token), used: time.Unix(int64(binary.BigEndian.Uint64(stored.Body)), 0), stored: true}
 	found.created, _ = createdAt(id)
 	if active && !found.over(now) && now.Sub(found.used) > useStep {
 		_ = s.swap(ctx, stored.Name, stored.Body, append(stamp(now), sealed...)) // else the next request does

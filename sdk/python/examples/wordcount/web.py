@@ -49,7 +49,8 @@ async def events(id: str) -> StreamingResponse:
         known = (await client.get(id)).function == functions.split.name
     except NoVerdict as error:
         if error.reason not in ("TASK_NOT_FOUND", "TASK_ID"):
-            raise
+            # The browser tries again after an empty stream, but not after a status other than 200.
+            return StreamingResponse(iter(()), media_type="text/event-stream")
         known = False
     if not known:
         raise HTTPException(404, "there is no such upload")

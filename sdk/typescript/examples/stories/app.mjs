@@ -16,6 +16,9 @@ export function createApp(client) {
       // After a broken stream the browser connects again, and continues.
       if (response.headersSent) return response.destroy();
       const status = error instanceof TypeError ? 400 : (STATUSES[error.code] ?? 503);
+      // An EventSource closes for good on any status but 200.
+      if (status === 503 && request.headers.accept === "text/event-stream")
+        return response.writeHead(200, { "content-type": "text/event-stream" }).end();
       response.writeHead(status, { "content-type": "text/plain; charset=utf-8" }).end(error.message);
     });
   });

@@ -266,6 +266,8 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.Failure.error_type":      "the failure is complete without it",
 	"reparto.v1.TaskResult.output_items": "only for assignments with takes_output",
 	"reparto.v1.WorkRequest.output":      "only for assignments with takes_output",
+
+	"reparto.v1.EnqueueTask.age": "the outbox must keep working with older balancers, which count from the arrival",
 }
 
 const ability = "it offers an ability, which the balancer need not use"

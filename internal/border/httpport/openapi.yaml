@@ -105,7 +105,7 @@ paths:
         - {name: Last-Event-ID, in: header, schema: {type: string}, description: Continues after this event.}
       responses:
         "200":
-          description: Events of the type task have a TaskState. An event of the type end says why the stream ends early.
+          description: Events of the type task have a TaskState. An event of the type end says why the stream ends early. With Accept text/event-stream, it also replaces the status of a passing fault.
           content: {text/event-stream: {schema: {type: string}}}
         "204": {description: The client has seen the outcome.}
         default: {$ref: "#/components/responses/Error"}

@@ -53,7 +53,7 @@ reparto.v1.TaskService/Enqueue, its store fails), 3 no connection.`,
 
 // mayRun reports whether a process has this name, or the system does not list its processes.
 func mayRun(name string) bool {
-	const kept = 15 // bytes of a name
+	const kept = 15                                // bytes of a name
 	files, _ := filepath.Glob("/proc/[0-9]*/comm") // the pattern is valid
 	return len(files) == 0 || slices.ContainsFunc(files, func(file string) bool {
 		comm, err := os.ReadFile(file)

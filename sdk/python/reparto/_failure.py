@@ -54,8 +54,6 @@ def failure_of(
         wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
         return Failure(reason="CANCELLED", retry=True, retry_after_ms=wait, message=message)
     unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
-    if unexpected and not quiet:
-        log_error(error, FAILED, ctx.task_id, ctx.function)
     if not unexpected or handler and all(map(handler.policy.matches, unexpected)):
         failure = _intended(
             [each if isinstance(each, (Fail, Retry)) else Retry() for each in errors]
@@ -66,6 +64,9 @@ def failure_of(
         # A program that ends abruptly interrupts all its asyncio tasks, through no fault of theirs.
         interrupted = isinstance(error, asyncio.CancelledError) or from_signal(error)
         failure = Failure(reason="PANIC", retry=interrupted)
+    if unexpected and not quiet:
+        outlook = "" if ends_task(failure, ctx) else f" in attempt {ctx.attempt}; retry requested"
+        log_error(error, FAILED + outlook, ctx.task_id, ctx.function)
     failure.message = describe(error)
     if causes := unexpected or [each.__cause__ for each in errors if each.__cause__ is not None]:
         failure.error_type = clip(_name(causes[0]), 128)

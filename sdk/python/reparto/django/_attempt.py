@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import inspect
 import json
+import logging
 import uuid
 from collections.abc import Awaitable, Callable
 from datetime import datetime
@@ -13,9 +14,9 @@ from datetime import timezone as zones
 from typing import Any
 
 from asgiref.sync import async_to_sync
+from django.db import InterfaceError, OperationalError
 from django.tasks import Task, TaskContext
 from django.tasks import TaskResultStatus as Status
-from django.tasks.base import TaskError
 from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
@@ -30,7 +31,15 @@ from .._threads import post
 from . import _functions, _result
 from ._call import PATH, Call
 from ._configured import Configured
-from ._result import TaskResult
+from ._result import TaskError, TaskResult
+
+#: Marks an exception that Django's own receiver of task_finished has logged.
+_LOGGED = "_reparto_logged"
+
+
+def is_no_repeat(record: logging.LogRecord) -> bool:
+    """A filter for the worker's log."""
+    return not (record.exc_info and getattr(record.exc_info[1], _LOGGED, False))
 
 
 class Attempts:
@@ -57,6 +66,7 @@ class Attempts:
                 )
                 _result.update(result, status=Status.FAILED, finished_at=timezone.now())
                 task_finished.send_robust(sender, task_result=result)  # they read sys.exc_info
+                vars(error)[_LOGGED] = logging.getLogger("django.tasks").isEnabledFor(logging.ERROR)
             raise
         _result.update(result, status=Status.SUCCESSFUL, finished_at=timezone.now())
         _result.update(result, _return_value=value)
@@ -70,6 +80,8 @@ class Attempts:
             raise Retry("can't import the task", reason="UNKNOWN_FUNCTION") from error
 
     def _retries(self, error: BaseException) -> bool:
+        if isinstance(error, OperationalError | InterfaceError):
+            return True
         options = self._backend.config.options_of(self._task(current.get()))
         return RetryPolicy(options["retry_on"]).matches(error)
 

@@ -44,6 +44,9 @@ def _entry(backend: Configured) -> None:
 
 def _client_and_worker(backend: Configured) -> None:
     config = backend.config
+    scheme, is_url, _ = config.address.partition("://")
+    if is_url and scheme.lower() not in ("http", "https", "dns", "unix"):  # such as a broker's URL
+        raise ValueError(f"invalid address {scheme}://...: give the balancer's, as HOST:9090")
     SyncClient(config.address, **config.access).close()
     _worker.without_handlers(config, {})
     if config.configure_worker and not callable(import_string(config.configure_worker)):

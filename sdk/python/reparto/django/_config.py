@@ -6,7 +6,6 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
-from django.db import InterfaceError, OperationalError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, Task
 
 from .. import _keywords
@@ -18,7 +17,7 @@ from ._task import check_definition
 
 #: The balancer's own defaults suit remote calls. These attempts span about five hours.
 _FOR_JOBS = {
-    "retry_on": (OperationalError, InterfaceError),
+    "retry_on": None,
     "max_attempts": 15,
     "backoff": Backoff(initial="5s", maximum="1h", jitter=0.2),
     "failed_retention": "7d",

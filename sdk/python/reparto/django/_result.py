@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import json
+import pkgutil
 import time
 from collections.abc import Iterator
 from datetime import datetime
-from typing import Any
+from typing import Any, cast
 
 from django import tasks
 from django.conf import settings
 from django.tasks import TaskResultStatus as Status
-from django.tasks.base import TaskError
 from django.utils import timezone
 
 from .._errors import RepartoError
@@ -23,6 +24,17 @@ from ._call import Call
 
 #: An attempt that ends for one of these reasons has not failed.
 _NO_ERROR = "", "SNOOZED", "CANCELLED"
+
+
+class TaskError(tasks.base.TaskError):
+    @property
+    def exception_class(self) -> type[BaseException]:
+        """Unlike Django's, it finds a class within a class, such as `Order.DoesNotExist`."""
+        with contextlib.suppress(ImportError, AttributeError, ValueError):
+            found = pkgutil.resolve_name(self.exception_class_path)
+            if isinstance(found, type) and issubclass(found, BaseException):
+                return found
+        return cast(type[BaseException], super().exception_class)  # for its errors
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +81,9 @@ class TaskResult(tasks.TaskResult):
     def _arrived(self, end: float | None = None) -> Any:
         """Return the backend, once the balancer has the task."""
         if self._uncommitted:
-            raise RuntimeError(f"the task {self.id} is not committed: end its transaction first")
+            raise RuntimeError(
+                f"task {self.id} is not committed: its transaction is open or rolled back"
+            )
         backend = self.task.get_backend()
         if backend._outbox:
             backend._outbox.wait_until_relayed(self.id, end)

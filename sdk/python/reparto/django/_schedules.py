@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import logging
 import re
 from typing import Any
@@ -26,6 +27,7 @@ Definition = tuple[Step[bytes], ScheduleOptions]
 
 # Each start of a worker would reset the first, and fail on the second.
 _OPTIONS = [n for n in ScheduleOptions.__annotations__ if n not in ("runs_left", "if_version")]
+_CRON = {"minute": (0, 59), "hour": (0, 23), "day": (1, 31), "month": (1, 12), "weekday": (0, 7)}
 _FINAL = Code.INVALID_ARGUMENT, Code.PERMISSION_DENIED, Code.UNIMPLEMENTED
 
 
@@ -50,12 +52,27 @@ def _definition(config: Config, entry: Any) -> Definition:
     args, kwargs = entry.pop("args", ()), entry.pop("kwargs", {})
     if not isinstance(args, list | tuple) or not isinstance(kwargs, dict):
         raise TypeError('give "args" as a list, and "kwargs" as a dict')
+    context = [None] if task.takes_context else []
+    inspect.signature(task.func, follow_wrapped=False).bind(*context, *args, **kwargs)
     step = step_of(config, task, Call.of(task, args, kwargs))
     entry.setdefault("keep_paused", True)
-    if entry.get("cron"):
+    if entry.get("cron") and "TZ=" not in str(entry["cron"]):
         entry.setdefault("time_zone", settings.TIME_ZONE)
-    put_request("", step, entry)
+    for expression in put_request("", step, entry).schedule.cron:
+        _check_cron(expression)
     return step, entry
+
+
+def _check_cron(expression: str) -> None:
+    """Find the usual slips. The balancer checks the whole grammar when a worker starts."""
+    if expression.lstrip().startswith(("@", "TZ=", "CRON_TZ=")):
+        return
+    if len(fields := expression.split()) != len(_CRON):
+        raise ValueError(f"invalid cron {expression!r}: give {', '.join(_CRON)}")
+    for field, (name, (least, most)) in zip(fields, _CRON.items(), strict=True):
+        values = re.findall(r"\d+", re.sub(r"[/#]\d+", "", field))
+        if not all(least <= int(value) <= most for value in values):
+            raise ValueError(f"invalid cron {expression!r}: the {name} is {least} to {most}")
 
 
 class Publisher:

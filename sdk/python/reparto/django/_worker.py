@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import json
+import logging
 import os
 import sys
 from collections.abc import Callable, Sequence
@@ -24,7 +25,7 @@ from .._settings import random_id
 from .._source import Source
 from .._worker import Worker, check_function
 from . import _functions
-from ._attempt import Attempts
+from ._attempt import Attempts, is_no_repeat
 from ._config import Config
 from ._configured import Configured
 
@@ -45,6 +46,7 @@ def for_command(alias: str, queues: Sequence[str], flags: dict[str, Any]) -> Wor
     os.environ[_ARGUMENTS] = json.dumps([alias, queues, flags])
     worker = without_handlers(backend.config, flags)
     worker._settings = dataclasses.replace(worker._settings, source=Source(__name__, "in_child"))
+    logging.getLogger("reparto").addFilter(is_no_repeat)
     worker.middleware(_like_a_request)
     tasks = _functions.discover(alias)
     attempts = Attempts(backend, tasks, flags["id"])

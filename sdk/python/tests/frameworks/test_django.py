@@ -43,6 +43,8 @@ def test_worker_runs_tasks_and_keeps_no_connection(shop, database, sync, flag, u
     with psycopg.connect(database, autocommit=True) as db:
         count = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()"
         eventually(lambda: db.execute(count).fetchone() == (1,))
+    assert "flaky failed in attempt 2; retry requested" in shop.log()
+    assert shop.log().count("KeyError: 'id'") == 1
     if "processes" in flag:
         assert sync.run("shop.tasks.crash_once") == b"null"
     worker.terminate()
@@ -105,7 +107,7 @@ def test_schedules_follow_the_settings(shop, sync):
     kept = sync.schedules.get("django:kept")
     assert (kept.paused, kept.time_zone, kept.key) == (True, "Europe/Madrid", "acme")
     assert sync.wait(sync.schedules.trigger(kept.id).task_id) == b"[[1],{}]"
-    shop.append("settings.py", "OPTIONS['schedules']['kept']['cron'] = '61 * * * *'")
+    shop.append("settings.py", "OPTIONS['schedules']['kept']['cron'] = '0 0 * * someday'")
     assert "can't put the schedule django:kept" in shop.run(*WORKER, status=1)
 
 
@@ -135,6 +137,10 @@ MISTAKES = [
     ({"outbox": "default"}, "E004.*not PostgreSQL"),
     ({"schedules": {"a": {"task": "shop.tasks.ehco", "every": 60}}}, "E005.*ehco"),
     ({"schedules": {"a": {"task": "shop.tasks.echo"}}}, "E005.*cron"),
+    ({"schedules": {"a": {"task": "shop.tasks.echo", "cron": "1 2 * *"}}}, "E005.*weekday"),
+    ({"schedules": {"a": {"task": "shop.tasks.echo", "cron": "*/90 24 * * *"}}}, "E005.*hour is"),
+    ({"schedules": {"a": {"task": "shop.tasks.flaky", "every": 60}}}, "E005.*'failures'"),
+    ({"address": "redis://broker.invalid/0"}, "E003.*invalid address"),
     ({}, "W001.*INSTALLED_APPS"),
 ]
 

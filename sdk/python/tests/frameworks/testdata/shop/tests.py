@@ -86,6 +86,10 @@ class Additions(SimpleTestCase):
         with self.assertRaisesMessage(reparto.TaskFailed, "UNKNOWN_FUNCTION"):
             run("django.default", metadata={"django-task": "os.getpid"}, max_attempts=1)
 
+    def test_class_within_a_class(self):
+        [error] = finished(tasks.discontinued.enqueue()).errors
+        assert error.exception_class is tasks.SoldOut.Forever
+
     def test_retries(self):
         assert tasks.flaky.enqueue(2).wait() == 2
         result = tasks.flaky.using(queue_name="mail").enqueue(3)

@@ -12,7 +12,8 @@ import reparto.django
 
 
 class SoldOut(Exception):
-    pass
+    class Forever(Exception):
+        pass
 
 
 @receiver([signals.task_enqueued, signals.task_started, signals.task_finished])
@@ -30,6 +31,11 @@ def echo(*args, **kwargs):
 @task
 def fail(own):
     raise SoldOut("no stock") if own else KeyError("id")
+
+
+@task
+def discontinued():
+    raise SoldOut.Forever
 
 
 @task
@@ -74,7 +80,7 @@ async def aquery(sql):
     return await sync_to_async(query.call)(sql)
 
 
-@task(takes_context=True)
+@reparto.django.task(takes_context=True, retry_on=SoldOut)
 def lose_connection(context):
     if context.attempt == 1:
         query.call("SELECT pg_terminate_backend(pg_backend_pid())")

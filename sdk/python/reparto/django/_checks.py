@@ -12,6 +12,7 @@ from django.tasks.exceptions import InvalidTaskBackend
 from django.utils.module_loading import import_string
 
 from .. import _keywords
+from .._address import _SCHEMES
 from .._sync import SyncClient
 from . import _schedules, _worker
 from ._configured import Configured
@@ -45,7 +46,7 @@ def _entry(backend: Configured) -> None:
 def _client_and_worker(backend: Configured) -> None:
     config = backend.config
     scheme, is_url, _ = config.address.partition("://")
-    if is_url and scheme.lower() not in ("http", "https", "dns", "unix"):  # such as a broker's URL
+    if is_url and scheme.lower() not in (*_SCHEMES, "dns", "unix"):  # such as a broker's URL
         raise ValueError(f"invalid address {scheme}://...: give the balancer's, as HOST:9090")
     SyncClient(config.address, **config.access).close()
     _worker.without_handlers(config, {})

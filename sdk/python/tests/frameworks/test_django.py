@@ -146,6 +146,7 @@ MISTAKES = [
 
 
 def test_check_reports_wrong_settings(shop):
+    shop.append("settings.py", "OPTIONS['address'] = 'grpcs://tasks.invalid'")
     assert "no issues" in shop.run("manage.py", "check")
     shop.append("settings.py", "INSTALLED_APPS.remove('reparto.django')\nimport django.tasks")
     for n, (options, _) in enumerate(MISTAKES):

@@ -197,7 +197,11 @@ func (w *watch) follow(ctx context.Context) error {
 // changed sends the new state of a task, unless the client has it or may not see it.
 func (w *watch) changed(r *task.Record) error {
 	if !w.who.SeesAll() && r.Owner != w.who.Owner() {
-		return nil
+		if w.named[r.ID].finished() {
+			return nil
+		}
+		w.note(r.ID, stage{}) // the client has lost its right, and would wait forever
+		return w.put(&pb.Task{TaskId: r.ID})
 	}
 	if w.named != nil {
 		if w.named[r.ID] == stageOf(r) {

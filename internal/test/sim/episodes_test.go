@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"reparto/client"
@@ -155,4 +156,25 @@ func TestStalls_ReadsFail_AreListedUntilTheyWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWatch_RightIsLost_EndsAsForAnUnknownTask(t *testing.T) {
+	p, dir := &plan{Balancers: 1, Features: []feature{owners}, Workers: []workerPlan{{0, 1, 0}}}, t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		inWorld(t.Context(), p, dir, func(w *world) {
+			x := &episode{world: w, t: t, caller: &caller{w: w, Client: w.dial("ann", "ann", 0)}}
+			x.enqueue("a", plain, script{Takes: 10 * time.Second})
+			ctx, cancel := context.WithTimeout(w.ctx, 20*time.Second)
+			defer cancel()
+			var states []client.State
+			for change, err := range w.dial("guest", "guest", 0).Watch(ctx, client.Watched{IDs: []string{"a"}}) {
+				x.must(nil, err)
+				states = append(states, change.Task.State)
+				w.writeAuth(false)
+			}
+			if !slices.Equal(states, []client.State{client.Running, ""}) {
+				t.Errorf("got the states %q", states)
+			}
+		})
+	})
 }

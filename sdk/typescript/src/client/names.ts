@@ -100,7 +100,7 @@ const RETRY_ADVICE = {
   runAt: "the task is queued at once",
 };
 
-const STEP = Object.fromEntries(
+export const STEP = Object.fromEntries(
   Object.entries(DURABLE).filter(([name]) => !["signal", "wait", "idempotent"].includes(name)),
 );
 

@@ -1,7 +1,8 @@
 // The names that a schedule and its task may have.
 
+import { STEP } from "../client/names.js";
 import { onlyNames, type Names } from "../names.js";
-import type { Schedule, ScheduledTask, ScheduleStatus, Timing } from "./schedule.js";
+import type { Schedule, ScheduleStatus, Timing } from "./schedule.js";
 
 const SCHEDULE: Names<Schedule> = {
   id: true,
@@ -56,22 +57,14 @@ export const checkSchedule = /* @__PURE__ */ onlyNames<Timing>(
   STATUS,
 );
 
-export const checkTask = /* @__PURE__ */ onlyNames<ScheduledTask<unknown>>(
+function taskNames(): object {
+  const { id, runAt, delay, expiresAt, after, ...options } = STEP; // as ScheduledTask omits them
+  return { function: true, input: true, ...options };
+}
+
+export const checkTask = /* @__PURE__ */ onlyNames<object>(
   "the task of a schedule",
-  {
-    function: true,
-    input: true,
-    metadata: true,
-    key: true,
-    priority: true,
-    maxAttempts: true,
-    attemptTimeout: true,
-    timeToLive: true,
-    retention: true,
-    failedRetention: true,
-    backoff: true,
-    onFinish: true,
-  },
+  /* @__PURE__ */ taskNames(),
   {
     payload: "did you mean input?",
     data: "did you mean input?",

@@ -10,6 +10,9 @@ package task
 //	               │                   ├─> FAILED  <── attempts used up
 //	               └─> CANCELLED <─────┘
 //	               └─> EXPIRED   <─────┘   (deadline passed)
+//
+// A task is also SCHEDULED while it waits for its RunAt or for other tasks. Add no state for a new
+// kind of wait: released SDKs take an unknown one as final.
 type State uint8
 
 // The states of a task. The zero State is no state: the task does not exist.

@@ -6,6 +6,9 @@
 //	go r.Run(ctx)
 //	r.Enqueue(ctx, batch) // in place of the dispatcher's
 //
+// The api reaches it through cluster.Backend, which embeds the Router, as the Router embeds the
+// dispatcher. At the home, the tasks arrive in enqueueForPeer.
+//
 // The dispatcher has only what must happen under its lock: it refuses a task whose home it does not
 // hold (dispatch.ErrNotHome).
 package home

@@ -1,14 +1,16 @@
 // Package mail carries messages between the balancers of a shared store. A message is addressed to a
 // journal, and stays in the store until the holder of that journal has handled it.
 //
-// A new message is a Topic, with a question and an answer from proto/reparto/link/v1:
+// A new message is a Topic, whose question and answer are protobuf messages. Package api uses those
+// of the public contract; the engine must declare its own in proto/reparto/link/v1:
 //
 //	var countTopic = mail.NewTopic[*linkpb.Count, *linkpb.Counted]("count")
 //
 //	countTopic.Serve(box, handler) // before box.Run
 //	answer, err := countTopic.Ask(ctx, box, journal, question)
 //
-// A balancer that does not know the topic causes ErrTooOld.
+// A balancer that does not know the topic causes ErrTooOld. ReleasedTopic, Handle and Box.Send are
+// only for messages that were released in another form.
 package mail
 
 import (

@@ -5,7 +5,8 @@
 //	s := w.Subscribe(id, record, watch.Foreground, func(e watch.Event) { … })
 //	defer s.Stop()
 //
-// An Event says when to read the task again; the subscriber reads what it needs of it.
+// An Event says when to read the task again; the subscriber reads what it needs of it. The
+// holder's side is in cluster/reports.go.
 package watch
 
 import (

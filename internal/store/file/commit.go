@@ -23,6 +23,9 @@ func (w *writer) write() error {
 	}
 	log := &w.in.segments.writer
 	log.Discard() // the bodies of a Write whose caller has left
+	if err := w.reviewStripes(); err != nil {
+		return err
+	}
 	w.b.begin(w.in.db)
 	if err := w.adjustGroups(); err != nil {
 		return err

@@ -33,6 +33,7 @@ type instance struct {
 	linked    atomic.Bool // all dependencies are in the index of dependents
 	grouped   atomic.Bool // the indexer has nothing to add to the groups
 	groups    groups
+	stripes   stripes
 	indexed   atomic.Bool // all tasks are in the indexes; see indexer
 	segments  segments
 	gap       gap
@@ -159,6 +160,7 @@ func (in *instance) options() *pebble.Options {
 	// release.
 	o.Experimental.ReadSamplingMultiplier = -1
 	o.Experimental.SpanPolicyFunc = in.column
+	o.CompactionConcurrencyRange = in.compactions
 	return o
 }
 

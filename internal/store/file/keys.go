@@ -148,10 +148,20 @@ func forgetEntry(key, value []byte) (task.Record, error) {
 }
 
 // endOfPrefix returns the first key after all that begin with the same byte as this one, or nil if
-// there is none.
+// there is none. Each state and order in W is a prefix of its own: a table with the newest keys of two
+// would overlap all keys of one, and each compaction would write these again.
 func endOfPrefix(key []byte) []byte {
 	if len(key) == 0 || key[0] == 0xff {
 		return nil
+	}
+	if key[0] == 'W' {
+		var head [stateHead]byte
+		if copy(head[:], key); head[stateHead-1] < byte(task.ByEnqueued) {
+			return after(string(head[:]))
+		}
+		if head[1] < byte(task.Running) {
+			return after(string(head[:2]))
+		}
 	}
 	return []byte{key[0] + 1}
 }

@@ -118,16 +118,25 @@ func (in *instance) findColumns() error {
 	return err
 }
 
-// column is Pebble's SpanPolicyFunc. It ends a new table where the next column begins, or the
-// next prefix. Most keys ascend within their prefix, so such a table overlaps few older ones. One with
+// column is Pebble's SpanPolicyFunc. It ends a new table where the next column, stripe or
+// prefix begins. Most keys ascend within their prefix, so such a table overlaps few older ones. One with
 // several prefixes would overlap them all, and each compaction would write those again.
 func (in *instance) column(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
 	end = endOfPrefix(start)
-	if starts := in.columns.Load(); starts != nil {
+	if starts := cmp.Or(in.columns.Load(), in.stripes.starts.Load()); starts != nil {
 		i := sort.Search(len(*starts), func(i int) bool { return bytes.Compare((*starts)[i], start) > 0 })
 		if i < len(*starts) && (end == nil || bytes.Compare((*starts)[i], end) < 0) {
 			end = (*starts)[i]
 		}
 	}
 	return pebble.SpanPolicy{}, end, nil
+}
+
+// compactions is Pebble's CompactionConcurrencyRange. A second one runs while tables pile up behind a
+// long one, unless the disk is nearly full.
+func (in *instance) compactions() (lower, upper int) {
+	if in.columns.Load() != nil {
+		return 1, 1
+	}
+	return 1, 2
 }

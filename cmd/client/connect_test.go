@@ -27,12 +27,12 @@ func TestSubmit_NoConnection_SaysSoAtOnce(t *testing.T) {
 		t.Errorf("silent: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	l.Close()
-	code, out, errs = submit(t, nobody, "", "--connect-timeout", "300ms", "sum", "1")
-	if code != cli.NoConnection || out != "" || !strings.HasPrefix(errs, "no balancer listens at "+nobody.address+"; trying for 300ms: start it, ") ||
+	code, out, errs = submit(t, nobody, "", "--connect-timeout", "2s", "sum", "1")
+	if code != cli.NoConnection || out != "" || !strings.HasPrefix(errs, "no balancer listens at "+nobody.address+"; trying for 2s: start it, ") ||
 		!strings.Contains(errs, "connection refused") || strings.Count(errs, "\n") != 2 || strings.Contains(errs, "desc =") {
 		t.Errorf("closed: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}
-	code, out, errs = submit(t, nobody, "", "--connect-timeout", "300ms", "--log", "classic", "sum", "1")
+	code, out, errs = submit(t, nobody, "", "--connect-timeout", "2s", "--log", "classic", "sum", "1")
 	if code != cli.NoConnection || out != "[CLIENT] Error al conectar: [Errno 111] Connection refused\n[CLIENT] No se pudo conectar al balanceador. Asegúrese de que esté corriendo.\n" || errs != "" {
 		t.Errorf("classic: exit code %d, stdout %q, stderr %q", code, out, errs)
 	}

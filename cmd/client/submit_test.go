@@ -19,7 +19,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(16)
+	testkit.Overlap(8)
 	goleak.VerifyTestMain(m)
 }
 

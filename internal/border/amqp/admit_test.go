@@ -45,7 +45,6 @@ func named(runs *atomic.Int32, names ...string) worker.Handlers {
 }
 
 func TestRun_Fanout_RunsEachFunctionOnce(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	functions := map[string]string{m.queue: "mail", m.queue + ".2": "audit", m.queue + ".3": "bill"}
 	m.declare(m.queue+".2", nil)
@@ -88,7 +87,6 @@ func TestRun_Fanout_RunsEachFunctionOnce(t *testing.T) {
 }
 
 func TestRun_DeliveredAgain_JoinsItsTaskUnderEitherID(t *testing.T) {
-	t.Parallel()
 	for name, id := range map[string]string{"own": "m", "second": secondID("m", "f")} {
 		t.Run(name, func(t *testing.T) {
 			m := openBroker(t, servers.SharedRabbitMQ(t))
@@ -108,7 +106,6 @@ func TestRun_DeliveredAgain_JoinsItsTaskUnderEitherID(t *testing.T) {
 }
 
 func TestRun_RejectFailed_DeadLettersAndRunsAgainWhenPublishedAgain(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -143,7 +140,6 @@ func TestRun_RejectFailed_DeadLettersAndRunsAgainWhenPublishedAgain(t *testing.T
 }
 
 func TestRun_HeadersThatAreNoMetadata_AreLeftOut(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	seen := make(chan map[string]string, 1)

@@ -26,10 +26,7 @@ import (
 	"reparto/worker"
 )
 
-func TestMain(m *testing.M) {
-	testkit.Overlap(8)
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // balancer is a balancer that can restart. It keeps its durable tasks.
 type balancer struct {
@@ -191,7 +188,6 @@ func echo(runs *atomic.Int32) worker.Handlers {
 }
 
 func TestRun_ReplyTo_GetsOutcome(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -215,7 +211,6 @@ func TestRun_ReplyTo_GetsOutcome(t *testing.T) {
 
 // Neither message may be taken for a repetition of the other.
 func TestRun_EqualMessagesWithoutID_RunBoth(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -229,7 +224,6 @@ func TestRun_EqualMessagesWithoutID_RunBoth(t *testing.T) {
 }
 
 func TestRun_RefusedForGood_IsDeadLetteredWithReply(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	b.o.MaxPayload = 1000
@@ -261,7 +255,6 @@ func TestRun_RefusedForGood_IsDeadLetteredWithReply(t *testing.T) {
 }
 
 func TestRun_QueueFull_MessagesWait(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{MaxDurableTasks: 2})
 	log, _ := m.door(b, "echo")
@@ -283,7 +276,6 @@ func TestRun_QueueFull_MessagesWait(t *testing.T) {
 }
 
 func TestRun_BalancerRestarts_RepliesOnce(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	m.door(b, "echo")
@@ -351,7 +343,6 @@ func TestRun_RabbitMQHangs_ReturnsOrTriesAgain(t *testing.T) {
 
 // The client may have gone. That must not keep its message in the queue.
 func TestRun_ReplyQueueMissing_DropsReply(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32
@@ -363,7 +354,6 @@ func TestRun_ReplyQueueMissing_DropsReply(t *testing.T) {
 }
 
 func TestRun_QueueDeleted_ReadsItOnceItExistsAgain(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32

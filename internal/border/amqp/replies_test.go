@@ -98,7 +98,6 @@ func TestRun_ConnectionForRepliesClosed_OnlyItIsOpenedAgain(t *testing.T) {
 }
 
 func TestRun_DirectReplyTo_IsDeliveredWithoutAWarning(t *testing.T) {
-	t.Parallel()
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	var runs atomic.Int32

@@ -26,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(24)
+	testkit.Overlap(8)
 	goleak.VerifyTestMain(m)
 }
 

@@ -290,7 +290,7 @@ func TestWorker_TaskTimeout_Disconnects(t *testing.T) {
 	c.send("TASK|t1|1,2\n")
 	w.want("ASSIGN_TASK|t1|1,2\n")
 	w.wantEnd()
-	h.worker("worker_2").obey(textSum)
+	h.grpcWorker(sum) // a text worker would have only 100 ms too
 	c.want("RESULT|t1|3\n")
 	h.counts(func(n Counters) bool { return n.TimedOut == 1 })
 }

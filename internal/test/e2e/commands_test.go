@@ -86,7 +86,7 @@ func TestClientSubmit_ManyLines_KeepsOrder(t *testing.T) {
 	for i := range 3 {
 		startWorker(t, b, fmt.Sprintf("w%d", i))
 	}
-	const n = 100_000
+	n := testkit.Scale(20_000, 100_000)
 	var in, want bytes.Buffer
 	for i := 1; i <= n; i++ {
 		fmt.Fprintln(&in, i)

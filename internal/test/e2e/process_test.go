@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	if code, played := playRole(os.Args[1:]); played {
 		os.Exit(code)
 	}
-	testkit.Overlap(24)
+	testkit.Overlap(12)
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": servers.S3AccessKey, "AWS_SECRET_ACCESS_KEY": servers.S3Secret} {
 		if err := os.Setenv(name, value); err != nil {
 			panic(err)

@@ -233,7 +233,9 @@ func TestTLS_Refused_EndsWithReasonAndCode(t *testing.T) {
 			"adapter":        {"--legacy-clients", "127.0.0.1:0", "--legacy-workers", ""},
 		} {
 			words := strings.Fields(name)
-			p := start(t, words[0], join(words[1:], []string{"--balancer", c.target}, strings.Fields(c.flags), more)...)
+			// On a busy machine, reading all of the system's CAs can outlast the handshake.
+			program := []string{"SSL_CERT_FILE=" + stranger.file("ca.pem"), "SSL_CERT_DIR=" + stranger.dir, pathOf(t, words[0])}
+			p := start(t, "/usr/bin/env", join(program, words[1:], []string{"--balancer", c.target}, strings.Fields(c.flags), more)...)
 			if code := p.Exit(); code != 3 || !strings.Contains(p.Output(), c.want) {
 				t.Errorf("%s %s: exit code %d, want 3 and %q", name, c.flags, code, c.want)
 			}

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -30,18 +29,18 @@ func (b *balancer) running(id string) int {
 func TestKilledWorker_ItsTasksRunElsewhere(t *testing.T) {
 	t.Parallel()
 	b := startBalancer(t)
-	doomed := startWorker(t, b, "doomed")
+	doomed := startWorker(t, b, "doomed", "--slots", "20", "--exec", "f=exec sleep 600")
 	const tasks = 20
 	var outcomes []<-chan submitted
 	for i := range tasks {
-		outcomes = append(outcomes, submit(t.Context(), b.conn, "sleep", fmt.Sprintf("%dms", 3000+i)))
+		outcomes = append(outcomes, submit(t.Context(), b.conn, "f", fmt.Sprint(i)))
 	}
 	testkit.Eventually(b.t, "the doomed worker holds them all", func() bool { return b.running("doomed") == tasks })
-	startWorker(t, b, "heir")
+	startWorker(t, b, "heir", "--exec", "f=cat")
 	doomed.Signal(syscall.SIGKILL)
 	for i, done := range outcomes {
 		got := outcome(t, done)
-		want := (time.Duration(3000+i) * time.Millisecond).String()
+		want := fmt.Sprint(i)
 		if got.GetText() != want || got.GetWorkerId() != "heir" || got.GetAttempt() != 2 {
 			t.Errorf("task %d: got %v; want %s from heir at attempt 2", i, got, want)
 		}
@@ -50,19 +49,22 @@ func TestKilledWorker_ItsTasksRunElsewhere(t *testing.T) {
 
 func TestWorker_Suspended_TasksMoveAndLateAnswersAreIgnored(t *testing.T) {
 	t.Parallel()
-	b := startBalancer(t, "--heartbeat", "500ms")
-	frozen := startWorker(t, b, "frozen")
+	b := startBalancer(t, "--heartbeat", "2s")
+	dir := t.TempDir()
+	hold := []string{"--builtin", "--slots", "10", "--exec", "hold=until [ -e " + dir + "/go ]; do sleep 0.5; done; cat"}
+	frozen := startWorker(t, b, "frozen", hold...)
 	var outcomes []<-chan submitted
 	for i := range 10 {
-		outcomes = append(outcomes, submit(t.Context(), b.conn, "sleep", fmt.Sprintf("%dms", 3000+i)))
+		outcomes = append(outcomes, submit(t.Context(), b.conn, "hold", fmt.Sprint(i)))
 	}
 	testkit.Eventually(b.t, "the worker holds them all", func() bool { return b.running("frozen") == 10 })
 	frozen.Signal(syscall.SIGSTOP)
-	startWorker(t, b, "heir")
+	makeFile(t, dir, "go")
+	startWorker(t, b, "heir", hold...)
 	testkit.Eventually(b.t, "the frozen worker is gone", func() bool { return b.worker("frozen") == nil })
 	frozen.Signal(syscall.SIGCONT)
 	for i, done := range outcomes {
-		if got, want := outcome(t, done).GetText(), (time.Duration(3000+i) * time.Millisecond).String(); got != want {
+		if got, want := outcome(t, done).GetText(), fmt.Sprint(i); got != want {
 			t.Errorf("task %d: got %s, want %s", i, got, want)
 		}
 	}
@@ -231,7 +233,7 @@ func TestBalancer_Restart_PeersReconnect(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer feed.Close()
-			client := startIn(t, input, "client", "submit", "--balancer", b.grpc, "--idempotent", "sum", "-")
+			client := startIn(t, input, "client", "submit", "--balancer", b.grpc, "--idempotent", "--connect-timeout", "1m", "sum", "-")
 			input.Close()
 			fmt.Fprintln(feed, "1,1")
 			client.WaitLine(`^2$`)

@@ -24,7 +24,7 @@ import (
 var binaries = testkit.Binaries{Programs: []string{"balancer", "worker"}}
 
 func TestMain(m *testing.M) {
-	testkit.Overlap(24)
+	testkit.Overlap(16)
 	code := m.Run()
 	binaries.Remove()
 	if err := goleak.Find(); code == 0 && err != nil {

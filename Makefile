@@ -10,15 +10,29 @@ help: ## show this
 
 PREFIX ?= /usr/local
 bin = $(DESTDIR)$(PREFIX)/bin
+share = $(DESTDIR)$(PREFIX)/share
+services = adapter amqp balancer outbox worker
 # Go records the commit by itself, but not with -buildvcs=false.
 commit = $(shell [ -e .git ] && git describe --always --dirty --abbrev=40 --exclude '*')
 
-install: ## install the programs (PREFIX=/usr/local DESTDIR=)
+install: ## install the programs, manual pages and completions (PREFIX=/usr/local DESTDIR=)
 	@set -e; built=$$(mktemp -d); trap 'rm -r "$$built"' EXIT; \
-	go build -ldflags '-X reparto/internal/cli.commit=$(commit)' -o "$$built/" ./cmd/adapter ./cmd/amqp ./cmd/balancer ./cmd/client ./cmd/outbox ./cmd/worker; \
+	go build -ldflags '-X reparto/internal/cli.commit=$(commit)' -o "$$built/" ./cmd/client $(services:%=./cmd/%); \
 	install -d '$(bin)'; \
 	install "$$built/client" '$(bin)/reparto'; \
-	for p in adapter amqp balancer outbox worker; do install "$$built/$$p" '$(bin)'/reparto-$$p; done
+	for p in $(services); do install "$$built/$$p" '$(bin)'/reparto-$$p; done
+	@set -e; umask 022; \
+	skip() { echo "manual pages and completions are not installed: $$1" >&2; exit 0; }; \
+	'$(bin)/reparto' --version >/dev/null 2>&1 || skip 'the programs, which write them, do not run on this machine'; \
+	for d in man/man1 bash-completion/completions zsh/site-functions fish/vendor_completions.d; do \
+		mkdir -p '$(share)'/$$d && [ -w '$(share)'/$$d ] || skip '$(share)'/"$$d is not writable"; \
+	done; \
+	for p in reparto $(services:%=reparto-%); do \
+		'$(bin)'/$$p man '$(share)/man/man1'; \
+		'$(bin)'/$$p completion bash >'$(share)'/bash-completion/completions/$$p; \
+		'$(bin)'/$$p completion zsh >'$(share)'/zsh/site-functions/_$$p; \
+		'$(bin)'/$$p completion fish >'$(share)'/fish/vendor_completions.d/$$p.fish; \
+	done
 
 check: ## everything that CI runs
 	.ci/run

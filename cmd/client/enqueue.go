@@ -54,6 +54,7 @@ func newEnqueue() *cobra.Command {
 	f := &enqueueFlags{}
 	c := &cobra.Command{
 		Use: "enqueue [flags] FUNCTION PAYLOAD...", Short: "Store tasks that must not be lost, and print their ids", Long: enqueueLong, Example: enqueueExamples,
+		PreRun: warnOfLateFlag,
 		RunE: func(c *cobra.Command, args []string) error {
 			function, payloads, err := f.payloadFlags.split(f.withPayload(args, &f.payloadFlags))
 			if err != nil {

@@ -25,7 +25,20 @@ func newCommand() *cobra.Command {
   client wait $(client enqueue sum 1,2,3,4,5)
   client submit --help`,
 	}
-	c.AddCommand(newSubmit(), newRun(), newEnqueue(), newWait(), newOutput(), newWatch(), newGet(), newList(), newCancel(), newRetry(), newDelete(), newExplain(), newSchedule(),
-		newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain(), newLegacy(), newCompare(), newDoctor(), newToken(), newStore(), newBlobs())
+	group := func(purpose string, commands ...*cobra.Command) {
+		c.AddGroup(&cobra.Group{ID: purpose, Title: "Commands to " + purpose + ":"})
+		for _, sub := range commands {
+			sub.GroupID = purpose
+		}
+		c.AddCommand(commands...)
+	}
+	group("run tasks", newSubmit(), newRun(), newEnqueue(), newWait(), newSchedule())
+	group("inspect tasks", newGet(), newList(), newExplain(), newOutput(), newWatch())
+	group("change tasks", newCancel(), newRetry(), newDelete())
+	group("operate balancers", newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain())
+	group("manage tokens and storage", newToken(), newStore(), newBlobs())
+	group("move from the text protocol", newLegacy(), newCompare())
+	group("get help", newDoctor())
+	c.SetHelpCommandGroupID("get help")
 	return c
 }

@@ -34,6 +34,8 @@ type printer struct {
 	raw      bool          // print a result as it is, and nothing if there is none
 	bar      *bar
 	ownIDs   bool // the user chose the tasks' ids
+	// oneScreen is true if results and errors both go to a terminal.
+	oneScreen bool
 
 	count   int // tasks
 	failed  int
@@ -62,9 +64,13 @@ func (p *printer) result(e *entry) error {
 		return p.stdout.failed()
 	}
 	if e.err != nil {
+		details := ownID(p.ownIDs, e.id) + explain(e.err) + cli.TokenHint(e.err)
+		if p.oneScreen && p.json == nil && !p.raw {
+			return p.failureInPlace(details)
+		}
 		p.bar.hide()
 		// An error on standard error can't be reported.
-		_, _ = fmt.Fprintf(p.stderr, "task %d: %s%s\n", p.count, ownID(p.ownIDs, e.id), explain(e.err)+cli.TokenHint(e.err))
+		_, _ = fmt.Fprintf(p.stderr, "task %d: %s\n", p.count, details)
 	}
 	if p.json != nil {
 		return p.json.Encode(p.object(e))
@@ -81,6 +87,15 @@ func (p *printer) result(e *entry) error {
 	if err == nil && !bytes.HasSuffix(e.out.Result, []byte("\n")) {
 		err = p.out.WriteByte('\n')
 	}
+	return err
+}
+
+// failureInPlace prints a failure among the results. The first task needs no number.
+func (p *printer) failureInPlace(details string) error {
+	if p.count > 1 {
+		details = fmt.Sprintf("task %d: %s", p.count, details)
+	}
+	_, err := p.out.WriteString("ERROR: " + details + "\n")
 	return err
 }
 

@@ -49,6 +49,7 @@ func newRun() *cobra.Command {
 	c := &cobra.Command{
 		Use: "run [flags] FUNCTION PAYLOAD", Short: "Run a task that survives a broken connection, and print its result", Long: runLong,
 		Example: "  client run --id order-8 --wait 5s sum 1,2\n  client run --follow summarize 'long text'", DisableFlagsInUseLine: true,
+		PreRun: warnOfLateFlag,
 		RunE: func(c *cobra.Command, args []string) error {
 			function, payloads, err := f.payloadFlags.split(f.withPayload(args, &f.payloadFlags))
 			if err == nil && f.wait < 0 {

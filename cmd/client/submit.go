@@ -27,9 +27,9 @@ number; put -- before payloads that look like flags:
   client submit echo -- --timeout
 
 For a task that fails, submit prints ERROR: and the message in place of the
-result, and "task N: ..." on standard error; the other tasks go on. A result
-that ends with a line feed gets no second one. Results may have several lines:
-use --output json if lines must match tasks.
+result, and "task N: ..." on standard error; a terminal gets both as one line.
+The other tasks go on. A result that ends with a line feed gets no second one.
+Results may have several lines: use --output json if lines must match tasks.
 
 Payloads with several lines, or binary ones, come from files: give --file FILE
 or --payload @FILE instead of PAYLOAD. -o FILE writes the result of a single
@@ -76,6 +76,7 @@ func newSubmit() *cobra.Command {
 		Short:   "Run tasks, and print their results",
 		Long:    submitLong,
 		Example: submitExamples,
+		PreRun:  warnOfLateFlag,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.program = c.Root().Name()
 			if err := f.check(); err != nil {
@@ -171,6 +172,23 @@ func split(args []string) (function string, payloads []string, err error) {
 	return function, payloads, nil
 }
 
+// warnOfLateFlag warns if a payload begins with one of the command's short flags. Unlike a long
+// flag, it is not refused: scripts may send such payloads.
+func warnOfLateFlag(c *cobra.Command, args []string) {
+	if len(args) < 2 || args[1] == "--" {
+		return
+	}
+	for _, p := range args[1:] {
+		if len(p) < 2 || p[0] != '-' {
+			continue
+		}
+		if flag := c.Flags().ShorthandLookup(p[1:2]); flag != nil {
+			c.PrintErrf("warning: %.40q comes after FUNCTION, so it is a payload and not the flag --%s; flags go before FUNCTION, and -- before such payloads\n", p, flag.Name)
+			return
+		}
+	}
+}
+
 // check validates the flags, with errors in terms of the command line. The balancer
 // checks the limits of tasks.
 func (f *submitFlags) check() error {
@@ -242,6 +260,7 @@ func (f *submitFlags) submit(ctx context.Context, function string, payloads []st
 	fromStdin := f.fromStdin(payloads)
 	shared := &lockedWriter{w: stderr}
 	show := newPrinter(out, shared, f, function)
+	show.oneScreen = isTerminal(stdout) && isTerminal(stderr)
 	show.bar = newBar(stdout, stderr, function, len(payloads), fromStdin)
 	if !f.log.Classic() {
 		h := &hints{c, admin.New(c), shared, f.program}

@@ -22,7 +22,6 @@ import (
 
 	"reparto/internal/cli"
 	"reparto/internal/cli/functions"
-	"reparto/internal/engine/dispatch"
 	"reparto/internal/server"
 	"reparto/worker"
 )
@@ -36,7 +35,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 const long = `Demo starts a balancer with its text ports, two gRPC workers and a text worker
 in one process, runs sample tasks by gRPC and by text, prints how they ended and
 what to try next, and stays up until Ctrl-C. It takes the usual ports, or free
-ones where those are in use.
+ones where those are in use; the flags choose others.
 
 With --cluster it starts PostgreSQL, which must be installed, and two balancers on
 it, kills one of them, and shows that the other one finishes all tasks.
@@ -53,19 +52,24 @@ func newCommand() *cobra.Command {
 	once := cmd.Flags().Bool("once", false, "exit when the sample tasks are done: 0 if every result was right, else 1")
 	several := cmd.Flags().Bool("cluster", false, "show two balancers on one PostgreSQL, of which one is killed")
 	cli.PreferVariable(cmd.Flags(), "cluster", "REPARTO_WHOLE_CLUSTER")
+	var at addresses
+	at.addFlags(cmd.Flags())
 	cmd.AddCommand(newNode())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *several && at.anyChosen() {
+			return cli.Usagef("--cluster takes free ports: leave out the addresses")
+		}
 		if *several {
 			return cluster(cmd.Context(), cmd.OutOrStdout())
 		}
-		return demo(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), *once)
+		return demo(cmd.Context(), &at, cmd.OutOrStdout(), cmd.ErrOrStderr(), *once)
 	}
 	return cmd
 }
 
-func demo(ctx context.Context, stdout, stderr io.Writer, once bool) error {
+func demo(ctx context.Context, at *addresses, stdout, stderr io.Writer, once bool) error {
 	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	s, err := listen(log, once)
+	s, err := at.listen(log, stderr, once)
 	if err != nil {
 		return err
 	}
@@ -107,22 +111,6 @@ func demo(ctx context.Context, stdout, stderr io.Writer, once bool) error {
 	stop()
 	balancer.Wait()
 	return errors.Join(err, ran)
-}
-
-// listen uses the usual ports, or free ones if those are in use or anyPort is true.
-func listen(log *slog.Logger, anyPort bool) (*server.Server, error) {
-	o := server.Options{Log: log, DrainTimeout: 5 * time.Second, Dispatch: dispatch.Options{Log: log}}
-	o.Address, o.Legacy.ClientAddress, o.Legacy.WorkerAddress = cli.DefaultBalancer, "localhost:8888", "localhost:8889"
-	o.HTTP.Address = cli.DefaultHTTP
-	if !anyPort {
-		s, err := server.Listen(o)
-		if _, network := errors.AsType[*net.OpError](err); !network {
-			return s, err
-		}
-	}
-	o.Address, o.Legacy.ClientAddress, o.Legacy.WorkerAddress = "localhost:0", "localhost:0", "localhost:0"
-	o.HTTP.Address = "localhost:0"
-	return server.Listen(o)
 }
 
 // startWorkers starts two gRPC workers and a text worker, and returns once the gRPC
@@ -175,7 +163,7 @@ func startWorkers(ctx context.Context, s *server.Server, log *slog.Logger) (func
 }
 
 func tryNext(out io.Writer, s *server.Server) {
-	_, port, _ := net.SplitHostPort(s.Legacy().ClientAddr().String())
+	host, port, _ := net.SplitHostPort(s.Legacy().ClientAddr().String())
 	flag := ""
 	if a := s.Addr().String(); a != "127.0.0.1:9090" && a != "[::1]:9090" {
 		flag = " --balancer " + a
@@ -185,7 +173,7 @@ Try next, in another terminal:
   go run ./cmd/client submit%s sum 1,2,3,4,5
   seq 1 100000 | go run ./cmd/client submit%s sum - | tail -1
   curl --data 1,2,3,4,5 %v/v1/functions/sum
-  printf 'TASK|t1|1,2,3,4,5\n' | nc -N localhost %s
+  printf 'TASK|t1|1,2,3,4,5\n' | nc -N %s %s
   grpcurl -plaintext -d '{"function":"sum","text":"1,2,3,4,5"}' \
     %v reparto.v1.TaskService/Submit
   grpcurl -plaintext -d '{"name":"Ana"}' \
@@ -196,5 +184,5 @@ Add a worker that runs a command, and submit a task to it:
   go run ./cmd/client submit%s rev hola
 
 Ctrl-C ends the demo.
-`, flag, flag, s.HTTPAddr(), port, s.Addr(), s.Addr(), flag, flag)
+`, flag, flag, s.HTTPAddr(), host, port, s.Addr(), s.Addr(), flag, flag)
 }

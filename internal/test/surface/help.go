@@ -26,7 +26,7 @@ type flag struct {
 
 var (
 	flagLine       = regexp.MustCompile(`^  (?:-(\w), |    )--([\w-]+)(?: (\S+))?(?:\s+(.*))?$`)
-	subcommands    = regexp.MustCompile(`\nAvailable Commands:\n((?:  .*\n)+)`)
+	subcommands    = regexp.MustCompile(`\n(?:Available Commands|Commands to .*):\n((?:  .*\n)+)`)
 	variableName   = regexp.MustCompile(`\$(REPARTO_\w+)`)
 	flagVariables  = regexp.MustCompile(`\[(\$REPARTO_[^\]]+)\](?: \(default (.*)\))?$`)
 	namesSomeValue = regexp.MustCompile(`^[A-Z]+$`)
@@ -48,7 +48,7 @@ func readCommands(ctx context.Context, binaries string) (all []command, err erro
 			return nil, err
 		}
 		all = append(all, command{queue[0], flagsIn(help)})
-		if m := subcommands.FindStringSubmatch(help); m != nil {
+		for _, m := range subcommands.FindAllStringSubmatch(help, -1) {
 			for line := range strings.Lines(m[1]) {
 				if name := strings.Fields(line)[0]; name != "help" {
 					queue = append(queue, queue[0]+" "+name)

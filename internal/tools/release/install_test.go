@@ -31,6 +31,12 @@ func TestMakeInstall_PrefixAndDestdir_InstallsProgramsUnderTheirNames(t *testing
 		if err != nil || !strings.HasPrefix(string(out), f.Name()+" ") {
 			t.Errorf("%s --version: %q, %v", f.Name(), out, err)
 		}
+		for _, form := range []string{"man/man1/%.1", "bash-completion/completions/%", "zsh/site-functions/_%", "fish/vendor_completions.d/%.fish"} {
+			file := filepath.Join(root, "opt/x/share", strings.Replace(form, "%", f.Name(), 1))
+			if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), f.Name()) {
+				t.Errorf("%s does not name its program: %v", file, err)
+			}
+		}
 	}
 	if want := []string{"reparto", "reparto-adapter", "reparto-amqp", "reparto-balancer", "reparto-outbox", "reparto-worker"}; !slices.Equal(names, want) {
 		t.Errorf("installed are %q, want %q", names, want)

@@ -14,7 +14,7 @@ import (
 )
 
 // TestManual_Commands_PrintWhatThePageShows follows the README, the tutorial and some guides, up to
-// a section "Details".
+// a section "Details" or "Your function". .ci/install runs the programs for the SDKs.
 //
 // Each line of a block of "sh" is a command that must succeed. In a block of "console", a
 // command begins with "$ " and is followed by its output, in which … stands for any text.
@@ -52,9 +52,12 @@ func stepsOf(t *testing.T, page string) (steps []pageStep) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path, _, _ := strings.Cut(string(text), "\n## Details\n")
+	path := regexp.MustCompile(`\n## (Details\n|Your function )`).Split(string(text), 2)[0]
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)\n```").FindAllStringSubmatch(path, -1) {
 		kind, body := block[1], strings.ReplaceAll(block[2], "\\\n", "")
+		if kind == "python" && page == "README.md" {
+			continue
+		}
 		if kind != "sh" && (kind != "console" || !strings.HasPrefix(body, "$ ")) {
 			t.Fatalf("this block is neither sh, nor console with a command at its start:\n%s", block[0])
 		}

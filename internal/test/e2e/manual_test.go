@@ -127,9 +127,9 @@ func (term *terminal) start(t *testing.T, command string) *testkit.Process {
 	return testkit.Start(t, cmd)
 }
 
-// startDemo starts the demo, which takes other ports if the usual ones are in use.
+// startDemo starts the demo on free ports.
 func (term *terminal) startDemo() {
-	p := term.start(term.t, "exec demo")
+	p := term.start(term.t, "exec demo --grpc 127.0.0.1:0 --http 127.0.0.1:0 --legacy-clients 127.0.0.1:0 --legacy-workers 127.0.0.1:0")
 	p.WaitLine(`Ctrl-C`)
 	grpc, text := p.WaitLine(`(\S+) for gRPC`)[1], p.WaitLine(`(\S+):(\d+) for text clients`)
 	term.env = append(term.env, "REPARTO_BALANCER="+grpc)

@@ -24,6 +24,10 @@ func TestReplacing_NewerTaskIsLessSureToRun_OlderOneStays(t *testing.T) {
 				enqueued(t)
 				t.Deadline, t.Durable.TTL = start.Add(time.Minute), time.Minute
 			},
+			"has spent most of its time in an outbox": func(t *task.Task) {
+				enqueued(t)
+				t.Deadline = start.Add(time.Minute)
+			},
 		} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				r := newRig(t, Options{}, l)

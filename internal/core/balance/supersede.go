@@ -67,8 +67,14 @@ func (e *entry) mayReplace(old *entry, starts bool) bool {
 		return false
 	}
 	// Concurrent calls may be accepted in another order than that of their deadlines.
-	return old.standing() == attended || e.task.Durable.TTL >= old.task.Durable.TTL ||
+	return old.standing() == attended || e.lifetime() >= old.task.Durable.TTL ||
 		!e.task.Deadline.Before(old.task.Deadline.Add(-deadlineSlack))
+}
+
+// lifetime returns the time to live of a durable task, less what it had spent before it was
+// accepted, as in an outbox.
+func (e *entry) lifetime() time.Duration {
+	return min(e.task.Durable.TTL, e.task.Deadline.Add(deadlineSlack).Sub(e.accepted))
 }
 
 // supersede cancels the waiting tasks that a new task replaces. It has been stored, or is not durable.

@@ -197,11 +197,11 @@ func (s *sender) settle(results []*pb.Enqueued) (again bool, err error) {
 	var apart []*enqueuing
 	for i, r := range results {
 		k := s.batch[i]
+		k.firstID = r.GetError().GetMetadata()["first_task_id"]
 		switch e := r.GetError(); {
 		case r.GetSendApart() && s.req.Shared:
 			apart = append(apart, k)
-		case e == nil || e.GetReason() == string(reason.KeyInUse):
-			k.firstID = e.GetMetadata()["first_task_id"]
+		case e == nil || e.GetReason() == string(reason.KeyInUse) && k.firstID != "":
 			k.existed, k.state, k.runAt = r.GetExisted() || e != nil, stateOf(r.GetState()), convert.Time(r.GetRunAt())
 			k.ordered = r.GetOrdered()
 			stored = append(stored, k)

@@ -84,11 +84,11 @@ func buildEdges(ctx context.Context, conn *pgx.Conn) error {
 	}
 }
 
-// neededOutcome is the condition that the outcome o has succeeded, and that a task which may still run names
-// it. Such a row outlasts its retention.
-const neededOutcome = `(o.state = 4 AND EXISTS (SELECT FROM reparto.edge e WHERE e.dependency = o.id AND (
+// neededOutcome is the condition that the outcome o is named by an unfinished task, or has succeeded and is
+// named by one that can be retried. Such a row outlasts its retention.
+const neededOutcome = `EXISTS (SELECT FROM reparto.edge e WHERE e.dependency = o.id AND (
 	EXISTS (SELECT FROM reparto.task t WHERE t.id = e.task)
-	OR EXISTS (SELECT FROM reparto.outcome d WHERE d.id = e.task AND d.state <> 4 AND d.forget_at > now()))))`
+	OR o.state = 4 AND EXISTS (SELECT FROM reparto.outcome d WHERE d.id = e.task AND d.state <> 4 AND d.forget_at > now())))`
 
 // rescueNeeded moves the needed outcomes out of the partitions of the days before today plus $1.
 const rescueNeeded = `UPDATE reparto.outcome o SET drop_on = 'infinity' WHERE drop_on < (now() AT TIME ZONE 'UTC')::date + $1::int AND ` + neededOutcome

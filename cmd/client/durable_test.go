@@ -178,6 +178,7 @@ func TestPause_HelpTellsOfThePrefetch(t *testing.T) {
 
 // The list of a hundred large workers exceeds gRPC's default limit for received messages.
 func TestWorkers_MoreThanAMessage_AreListed(t *testing.T) {
+	t.Parallel()
 	b := &balancer{address: grpconly.Start(t, "127.0.0.1:0", dispatch.Options{Heartbeat: time.Hour}).Address} // the workers are silent
 	conn, err := grpc.NewClient(b.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testkit.Overlap(8)
+	testkit.CollectRarely()
 	goleak.VerifyTestMain(m)
 }
 

@@ -99,6 +99,7 @@ func TestWork_OversizeResult_FailsItsTaskAlone(t *testing.T) {
 		"again and again": {2, 12, []int{2, 5, 8}, 8},
 	} {
 		t.Run(what, func(t *testing.T) {
+			t.Parallel()
 			h := serve(t, dispatch.Options{MaxPayload: 1000}, api.Options{MaxMessage: 4000})
 			client := h.client()
 			for i := range c.tasks {

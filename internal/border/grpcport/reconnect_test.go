@@ -223,6 +223,7 @@ func TestDrain_OpenWatchesAndPolls_EndWithTheReason(t *testing.T) {
 // TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed: the balancer ends the stream
 // of that one, and all others get the outcome.
 func TestWatchTasks_OneOf2000DoesNotRead_OthersAreUndisturbed(t *testing.T) {
+	t.Parallel()
 	h := serve(t, dispatch.Options{Store: memory.New(), SendLimit: 2 * time.Second}, api.Options{})
 	h.enqueue(&pb.EnqueueTask{Function: "last", TaskId: "last"})
 	clients := make([]*watcher, 1999)

@@ -114,27 +114,36 @@ func TestReader_OverlongLine_EndsOnlyItsConnection(t *testing.T) {
 
 func TestReader_SlowMessage_EndsOnlyItsConnection(t *testing.T) {
 	t.Parallel()
-	h := open(t, Options{MessageTimeout: 150 * time.Millisecond, Quiet: maxWait}) // no peer is silent for so long
-	h.grpcWorker(sum)
-	other, silent, dribbles := h.client(), h.client(), h.client()
-	silent.send("TASK|t1")
-	var wg sync.WaitGroup
-	wg.Go(func() { // well-formed after a while, but neither silent nor complete
-		for range 1000 {
-			if _, err := dribbles.Write([]byte("TASK|t1|1")); err != nil {
-				return
-			}
-			time.Sleep(2 * time.Millisecond)
-		}
-	})
-	silent.wantEnd()
-	dribbles.wantEnd()
-	_ = dribbles.Close()
-	wg.Wait()
-	other.wantSilence(200 * time.Millisecond) // an idle client is not a slow one
-	other.send("TASK|t1|1\n")
-	other.want("RESULT|t1|1\n")
-	h.counts(func(n Counters) bool { return n.Slow == 2 && n.Tasks == 1 })
+	for name, c := range map[string]struct {
+		text  string
+		times int
+		quiet time.Duration
+	}{
+		"silent":   {"TASK|t1", 1, time.Second},
+		"dribbles": {"TASK|t1|1", 1000, maxWait}, // well-formed after a while, but neither silent nor complete
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := open(t, Options{MessageTimeout: 150 * time.Millisecond, Quiet: c.quiet})
+			h.grpcWorker(sum)
+			other, slow := h.client(), h.client()
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				for range c.times {
+					if _, err := slow.Write([]byte(c.text)); err != nil {
+						return
+					}
+					time.Sleep(2 * time.Millisecond)
+				}
+			})
+			slow.wantEnd()
+			_ = slow.Close()
+			wg.Wait()
+			other.wantSilence(200 * time.Millisecond) // an idle client is not a slow one
+			other.send("TASK|t1|1\n")
+			other.want("RESULT|t1|1\n")
+			h.counts(func(n Counters) bool { return n.Slow == 1 && n.Tasks == 1 })
+		})
+	}
 }
 
 // scripted is a connection that returns the entries of script, one for each read. ""

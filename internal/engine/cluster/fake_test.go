@@ -15,9 +15,13 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.CollectRarely()
+	goleak.VerifyTestMain(m)
+}
 
 // sharedStore is the store of one balancer. It can be cut off from the others.
 type sharedStore struct {

@@ -10,6 +10,7 @@ import (
 
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
 )
 
 const day = 24 * time.Hour
@@ -115,6 +116,7 @@ func TestClockStep_LimitsAndRetriesKeepTheirTime(t *testing.T) {
 // No waiting task expires, and no outcome is deleted, because the system clock was set.
 // Both happen at the right time, and the stored times are those of the wall clock.
 func TestClockStep_RetentionKeepsItsTime(t *testing.T) {
+	retention := testkit.Scale(3*time.Hour, day)
 	for name, by := range steps {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -125,7 +127,7 @@ func TestClockStep_RetentionKeepsItsTime(t *testing.T) {
 				waiting := clock.timed("waiting", 7*day, day)
 				waiting.Function = "nobody"
 				mustEnqueue(t, d, waiting)
-				mustEnqueue(t, d, clock.timed("old", 7*day, day))
+				mustEnqueue(t, d, clock.timed("old", 7*day, retention))
 				answer(ses, p.task(), "y")
 				advanceWithHeartbeats(time.Second, ses)
 				clock.step(by)
@@ -151,7 +153,7 @@ func TestClockStep_RetentionKeepsItsTime(t *testing.T) {
 				advanceWithHeartbeats(15*time.Minute, ses)
 				kept("new", false)
 				kept("old", true)
-				advanceWithHeartbeats(22*time.Hour, ses)
+				advanceWithHeartbeats(retention-2*time.Hour, ses)
 				kept("old", true)
 				advanceWithHeartbeats(time.Hour+max(0, -by), ses) // the clock showed the end of the retention twice: the later time counts
 				kept("old", false)

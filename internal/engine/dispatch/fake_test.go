@@ -12,10 +12,14 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/engine/watch"
+	"reparto/internal/test/testkit"
 	"reparto/internal/wire/loop"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.CollectRarely()
+	goleak.VerifyTestMain(m)
+}
 
 // open starts a dispatcher that is closed at the end of the test, or of its bubble.
 func open(t testing.TB, o Options) *Dispatcher {

@@ -18,10 +18,14 @@ import (
 	"reparto/internal/engine/cluster"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
+	"reparto/internal/test/testkit"
 	"reparto/internal/wire/loop"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testkit.CollectRarely()
+	goleak.VerifyTestMain(m)
+}
 
 // network joins the links of a test. It loses, repeats and delays messages as fault says.
 type network struct {

@@ -254,6 +254,7 @@ func TestOpen_PowerLostAfterCollection_KeepsMovedTasks(t *testing.T) {
 // TestSegments_PowerLostAtAnySync_LosesNothing cuts the power during writes and collection,
 // with none or a part of the unsynced data on disk. Each Write is stored whole or not at all.
 func TestSegments_PowerLostAtAnySync_LosesNothing(t *testing.T) {
+	t.Parallel()
 	type crash struct {
 		fs           *vfs.MemFS
 		acknowledged int

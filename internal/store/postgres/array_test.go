@@ -6,6 +6,7 @@ import (
 )
 
 func TestArray_EachType_ArrivesUnchanged(t *testing.T) {
+	t.Parallel()
 	var texts, bytes, small, large, times, empty array
 	texts.AddString("")
 	texts.AddString("ñ")

@@ -10,6 +10,7 @@ import (
 )
 
 func TestShelves_OlderBalancerHasHeldTheJournal_AreCountedAgain(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	storetest.WantShelves(t, s, nil)
@@ -27,6 +28,7 @@ func TestShelves_OlderBalancerHasHeldTheJournal_AreCountedAgain(t *testing.T) {
 }
 
 func TestShelves_JournalOfThisVersion_IsNotCountedAgain(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	storetest.WantShelves(t, s, nil)
@@ -40,6 +42,7 @@ func TestShelves_JournalOfThisVersion_IsNotCountedAgain(t *testing.T) {
 }
 
 func TestCountTasks_WarmAndCold_CountsBothAndDeletesEmptyShelves(t *testing.T) {
+	t.Parallel()
 	s := open(t, database(t), "a")
 	ends := storetest.Cold("ends", storetest.DelayedShelf, 2)
 	storetest.Write(t, s, storetest.Cold("a", storetest.QueueShelf, 1), ends, storetest.New(storetest.Small("warm", task.Queued)))
@@ -53,6 +56,7 @@ func TestCountTasks_WarmAndCold_CountsBothAndDeletesEmptyShelves(t *testing.T) {
 }
 
 func TestShelves_IndexesAreIncomplete_SaysSo(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	execute(t, url, "UPDATE reparto.meta SET indexed = false")

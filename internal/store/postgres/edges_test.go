@@ -11,6 +11,7 @@ import (
 )
 
 func TestDependents_TablesOfVersionThree_AreIndexedAndKeepWhatIsNeeded(t *testing.T) {
+	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	if _, _, err := migrate(t.Context(), session(t, url), DefaultCluster, steps[:3]); err != nil {
 		t.Fatal(err)

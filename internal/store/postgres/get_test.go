@@ -11,6 +11,7 @@ import (
 )
 
 func TestGet_CallsShareAQuery_EachHasItsOwnResult(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	storetest.Write(t, s, storetest.New(storetest.Small("good", task.Queued)), storetest.New(storetest.Small("damaged", task.Queued)))

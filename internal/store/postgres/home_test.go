@@ -20,6 +20,7 @@ func endingFor(id string, journal uint32) task.Change {
 }
 
 func TestWrite_UnnumberedCallback_GoesToItsJournalOnce(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, home := open(t, url, "a"), open(t, url, "home")
 	c := endingFor("t", home.own)
@@ -46,6 +47,7 @@ func TestWrite_UnnumberedCallback_GoesToItsJournalOnce(t *testing.T) {
 }
 
 func TestWrite_CallbackForADeletedJournal_StaysWithTheWriter(t *testing.T) {
+	t.Parallel()
 	a := open(t, database(t), "a")
 	storetest.Write(t, a, storetest.New(storetest.Small("t", task.Queued)))
 	storetest.Write(t, a, endingFor("t", 99))
@@ -55,6 +57,7 @@ func TestWrite_CallbackForADeletedJournal_StaysWithTheWriter(t *testing.T) {
 }
 
 func TestBeat_EmptyJournalIsAHome_KeepsIt(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, a, task.Change{Swap: &task.Swap{Kind: task.Home, Name: "f", To: task.HomeBody(a.own)}})
@@ -71,6 +74,7 @@ func TestBeat_EmptyJournalIsAHome_KeepsIt(t *testing.T) {
 }
 
 func TestReceive_MailKeepsComing_StillReportsSettings(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	if err := a.Send(t.Context(), []task.Message{{Journal: b.own, Kind: 1}}); err != nil {

@@ -25,6 +25,7 @@ func writeNew(t testing.TB, s *Store, records []*task.Record) {
 
 // The old store uses the statements of the release 2fe0fd13, before and after the migration.
 func TestMigrate_LargeTablesAndAnOlderBalancer_AllTasksAreListedInOrder(t *testing.T) {
+	t.Parallel()
 	url, old := versionOne(t)
 	all := append(storetest.Mixed(800), storetest.Full("failed", task.Failed))
 	writeNew(t, old, all[:700])
@@ -97,6 +98,7 @@ func TestList_LongHistory_ReadsOnlyTheRowsOfItsPage(t *testing.T) {
 
 // The outcome of a failed task may be in the partition of another day than that of a success.
 func TestWrite_RepeatedCallHasFailedElsewhere_TaskDoesNotRunAgain(t *testing.T) {
+	t.Parallel()
 	const day = 24 * time.Hour
 	s, err := Open(t.Context(), database(t), Options{Node: "a", FailedRetention: 7 * day})
 	if err != nil {

@@ -82,6 +82,7 @@ func gate(t testing.TB, url, event, table string) (open func()) {
 
 // TestBeat_JournalsOfOthers_ShowsWhoHoldsThem: the suite tests what an adoption does.
 func TestBeat_JournalsOfOthers_ShowsWhoHoldsThem(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	seen := journalOf(t, a, b)
@@ -107,6 +108,7 @@ func TestBeat_JournalsOfOthers_ShowsWhoHoldsThem(t *testing.T) {
 // one that has adopted its journal is alive but not connected, such as after a restart of the
 // server.
 func TestOpen_AdopterHasLostItsSession_KeepsTheJournal(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b, observer := open(t, url, "a"), open(t, url, "b"), open(t, url, "observer")
 	adopt(t, b, journalOf(t, a, b))
@@ -121,6 +123,7 @@ func TestOpen_AdopterHasLostItsSession_KeepsTheJournal(t *testing.T) {
 }
 
 func TestOpen_ProcessWithAdoptedJournalWasKilled_TakesAllBack(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b, observer := open(t, url, "a"), open(t, url, "b"), open(t, url, "observer")
 	adopt(t, b, journalOf(t, a, b))
@@ -178,6 +181,7 @@ func TestAdopt_HolderWritesWithoutPause_NothingComesLate(t *testing.T) {
 // TestAdopt_DuringAWrite_WaitsForItsEnd: a Write that has passed the fence takes effect
 // before the adoption.
 func TestAdopt_DuringAWrite_WaitsForItsEnd(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, a) // so that a has its connection
@@ -205,6 +209,7 @@ func TestAdopt_DuringAWrite_WaitsForItsEnd(t *testing.T) {
 // TestAdopt_HolderVanishedDuringAWrite_EndsTheWrite: a machine may fail in the middle of a
 // statement, and its transaction would keep the lock until the server notices.
 func TestAdopt_HolderVanishedDuringAWrite_EndsTheWrite(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, a)
@@ -226,6 +231,7 @@ func TestAdopt_HolderVanishedDuringAWrite_EndsTheWrite(t *testing.T) {
 // An adopted journal is deleted once its last task has finished. The balancer continues to
 // write, and can run the task again.
 func TestBeat_AdoptedJournalIsEmpty_DropsIt(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, a, storetest.New(storetest.Full("t", task.Queued)))
@@ -264,6 +270,7 @@ func TestBeat_AdoptedJournalIsEmpty_DropsIt(t *testing.T) {
 }
 
 func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	relay, through := relayed(t, servers.SharedPostgres(t), url)
 	a, b, observer := open(t, url, "a"), open(t, through, "b"), open(t, url, "c")
@@ -289,6 +296,7 @@ func TestBeat_AnswerToDeletionOfJournalIsLost_IsNotFenced(t *testing.T) {
 }
 
 func TestBeat_DeletionOfJournalRunsLate_IsNotFenced(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	relay, through := relayed(t, servers.SharedPostgres(t), url)
 	a, b, observer := open(t, url, "a"), open(t, through, "b"), open(t, url, "c")
@@ -386,6 +394,7 @@ func crash(t testing.TB, s *Store) {
 }
 
 func TestRelease_HeldJournal_IsFreeForOthers(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a := open(t, url, "a")
 	storetest.Write(t, a, storetest.New(storetest.Full("t", task.Queued)))

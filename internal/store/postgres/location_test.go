@@ -6,12 +6,14 @@ import (
 )
 
 func TestOpen_ParametersOfLibpq_AreAccepted(t *testing.T) {
+	t.Parallel()
 	url := strings.Replace(database(t), "postgres://", "PostgreSQL://", 1)
 	open(t, url+"&keepalives=1&keepalives_idle=30&keepalives_interval=10&keepalives_count=5&tcp_user_timeout=9000"+
 		"&gssencmode=disable&sslcompression=0&fallback_application_name=a&load_balance_hosts=random&ssl_min_protocol_version=TLSv1.2", "a")
 }
 
 func TestOpen_FaultyURL_SaysWhyWithoutItsSecrets(t *testing.T) {
+	t.Parallel()
 	works := database(t)
 	for url, want := range map[string]string{
 		works + "&gssencmode=require":                         "parameter gssencmode: GSSAPI encryption is not supported",

@@ -42,6 +42,7 @@ func wantMessages(t testing.TB, s *Store, bodies ...string) (ids []uint64) {
 }
 
 func TestReceive_MessageForAHeldJournal_ReturnsItUntilDone(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	for _, s := range []*Store{a, b} {
@@ -83,6 +84,7 @@ func TestReceive_MessageForAHeldJournal_ReturnsItUntilDone(t *testing.T) {
 // TestReceive_ManyOrLargeMessages_ReturnsSomeOfEachJournal: results of up to thousands of
 // workers may wait for a journal that is being adopted.
 func TestReceive_ManyOrLargeMessages_ReturnsSomeOfEachJournal(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	adopt(t, a, journalOf(t, b, a))
@@ -136,6 +138,7 @@ func TestReceive_SettingChanged_WakesTheOthers(t *testing.T) {
 }
 
 func TestReceive_ConnectionLost_ReportsThatEventsMayBeMissed(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	received(t, a)
@@ -190,6 +193,7 @@ func notifications(t *testing.T, conn *pgx.Conn, name string) (n int) {
 }
 
 func TestSend_Message_WakesOnlyItsReceiver(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b, c := open(t, url, "a"), open(t, url, "b"), open(t, url, "c")
 	names := []string{commonChannel, fmt.Sprint(commonChannel, "_", b.own), fmt.Sprint(commonChannel, "_", c.own)}

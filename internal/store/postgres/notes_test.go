@@ -11,6 +11,7 @@ import (
 )
 
 func TestWrite_NotesOfAnotherBalancersTask_AreIgnored(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	holder, other := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, holder, storetest.WithNotes(storetest.New(storetest.Noted("t", task.Running)), "n1", "one"))
@@ -19,6 +20,7 @@ func TestWrite_NotesOfAnotherBalancersTask_AreIgnored(t *testing.T) {
 }
 
 func TestSweep_OlderBalancerFinishedATask_DeletesOnlyItsNotes(t *testing.T) {
+	t.Parallel()
 	s := open(t, database(t), "a")
 	for id, state := range map[string]task.State{"left": task.Running, "running": task.Running, "finished": task.Failed} {
 		storetest.Write(t, s, storetest.WithNotes(storetest.New(storetest.Noted(id, state)), "n1", "one"))
@@ -80,6 +82,7 @@ func TestNotes_TenTimesTheOutput_EndingRetryingAndAPageCostTheSame(t *testing.T)
 }
 
 func TestNotes_TooLargeToFold_LastAsLongAsTheirTask(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	for id, n := range map[string]int{"deleted": 20, "deleted-by-older": 20, "reused": 20, "lapsed": orphanStep + 1} {

@@ -16,6 +16,7 @@ import (
 // TestStore_ServerBecomesAReader_LeavesItWithAllConnections: the old writer keeps its
 // connections, and the name leads to it for a while longer.
 func TestStore_ServerBecomesAReader_LeavesItWithAllConnections(t *testing.T) {
+	t.Parallel()
 	old := servers.NewPostgres(t)
 	name, url := relayed(t, old, old.URL("postgres"))
 	s := open(t, url, "a")

@@ -18,6 +18,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testkit.Overlap(4)
+	testkit.CollectRarely()
 	goleak.VerifyTestMain(m)
 }
 
@@ -97,6 +98,7 @@ func relayed(t testing.TB, p *servers.Postgres, url string) (*servers.Relay, str
 }
 
 func TestStore_KeepsThePromise(t *testing.T) {
+	t.Parallel()
 	for _, c := range storetest.Cases {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()

@@ -18,6 +18,7 @@ func partitions(t testing.TB, s *Store) (n int) {
 }
 
 func TestPartition_DaysPass_DropsTheirOutcomes(t *testing.T) {
+	t.Parallel()
 	s := open(t, database(t), "a")
 	kept := map[string]time.Duration{"today": 0, "tomorrow": 24 * time.Hour, "in 6 days": 6 * 24 * time.Hour, "in a year": 365 * 24 * time.Hour, "since a year": -365 * 24 * time.Hour}
 	for id, in := range kept {
@@ -66,6 +67,7 @@ func TestPartition_DaysPass_DropsTheirOutcomes(t *testing.T) {
 // TestPartition_MissingForSomeTime_IsCreatedLater: outcomes without a partition are
 // stored elsewhere, and don't prevent its creation.
 func TestPartition_MissingForSomeTime_IsCreatedLater(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	execute(t, url, "DROP TABLE reparto.outcome_"+time.Now().UTC().AddDate(0, 0, 5).Format("20060102"))
@@ -83,6 +85,7 @@ func TestPartition_MissingForSomeTime_IsCreatedLater(t *testing.T) {
 
 // TestPartition_TableInUse_FailsSoon: writes wait for the locks that it needs.
 func TestPartition_TableInUse_FailsSoon(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	unlock := lockTable(t, url)

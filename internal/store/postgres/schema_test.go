@@ -67,6 +67,7 @@ func TestOpen_URLWithoutHost_UsesTheVariablesOfPsql(t *testing.T) {
 // TestMigrate_OlderTables_KeepTheirTasks: a later version adds a step. Balancers of this
 // version can use its tables while readsFrom allows it.
 func TestMigrate_OlderTables_KeepTheirTasks(t *testing.T) {
+	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	from, to, err := Migrate(t.Context(), url, "")
 	if err != nil || from != 0 || to != len(steps) {
@@ -122,6 +123,7 @@ func TestOpen_ManyAtOnce_CreateTheTablesOnce(t *testing.T) {
 
 // TestOpen_PgBouncer accepts a pooler that keeps a connection for each session only.
 func TestOpen_PgBouncer_NeedsSessionMode(t *testing.T) {
+	t.Parallel()
 	server := servers.SharedPostgres(t)
 	for _, mode := range []string{"session", "transaction"} {
 		t.Run(mode, func(t *testing.T) {

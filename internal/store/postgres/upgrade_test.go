@@ -62,6 +62,7 @@ const withoutIdentity = `SELECT string_agg(relname, ' ') FROM pg_class c WHERE r
 AND NOT (relreplident = 'd' AND EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND indisvalid))`
 
 func TestTables_EachOne_HasAReplicaIdentity(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	execute(t, url, publish)
 	if err := open(t, url, "a").partition(t.Context(), 3); err != nil {
@@ -73,6 +74,7 @@ func TestTables_EachOne_HasAReplicaIdentity(t *testing.T) {
 }
 
 func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing.T) {
+	t.Parallel()
 	url, old := versionOne(t)
 	execute(t, url, fillOutcomes,
 		"INSERT INTO reparto.outcome SELECT * FROM reparto.outcome WHERE id IN ('o1', 'o2')",
@@ -96,6 +98,7 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 }
 
 func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
+	t.Parallel()
 	url, old := versionOne(t)
 	execute(t, url, fillOutcomes)
 	backup, conn := session(t, url), session(t, url)
@@ -136,6 +139,7 @@ func TestMigrate_DuringABackup_LetsBalancersWriteAndResumes(t *testing.T) {
 
 // TestMigrate_TableInUse_DoesNotQueueForItsLock: writes would wait behind that request.
 func TestMigrate_TableInUse_DoesNotQueueForItsLock(t *testing.T) {
+	t.Parallel()
 	url, _ := versionOne(t)
 	if _, err := session(t, url).Exec(t.Context(), "BEGIN; SELECT FROM reparto.outcome"); err != nil {
 		t.Fatal(err)
@@ -146,6 +150,7 @@ func TestMigrate_TableInUse_DoesNotQueueForItsLock(t *testing.T) {
 }
 
 func TestWrite_OneChangeCanNeverSucceed_OthersAreStored(t *testing.T) {
+	t.Parallel()
 	trigger := func(code string) string {
 		return fmt.Sprintf(`CREATE FUNCTION forbid() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no' USING ERRCODE = '%s'; END $$;
 CREATE TRIGGER forbid BEFORE INSERT ON reparto.task FOR EACH ROW WHEN (new.id = 'failed') EXECUTE FUNCTION forbid()`, code)
@@ -174,6 +179,7 @@ CREATE TRIGGER forbid BEFORE INSERT ON reparto.task FOR EACH ROW WHEN (new.id = 
 
 // TestWrite_NoOutcomeCanBeStored_RefusesNone: a refusal would lose the result.
 func TestWrite_NoOutcomeCanBeStored_RefusesNone(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	storetest.Write(t, s, storetest.New(storetest.Full("t", task.Queued)))

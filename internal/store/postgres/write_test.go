@@ -37,6 +37,7 @@ func verdict(t testing.TB, s *Store, c task.Change) task.VerdictCode {
 // TestWrite_IDOfATaskThatJustEnds_IsAConflict: the insertion waits for the end of the other
 // task, and then finds no row.
 func TestWrite_IDOfATaskThatJustEnds_IsAConflict(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, a, storetest.New(storetest.Full("t", task.Running)))
@@ -61,6 +62,7 @@ func TestWrite_IDOfATaskThatJustEnds_IsAConflict(t *testing.T) {
 }
 
 func TestWrite_TwoBalancersRetryATask_OneHasIt(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	storetest.Write(t, a, storetest.New(storetest.Full("t", task.Failed)))
@@ -83,6 +85,7 @@ func TestWrite_TwoBalancersRetryATask_OneHasIt(t *testing.T) {
 // TestWrite_AfterALostAnswer_FindsTheTask: the caller can't know that a change took effect,
 // and continues from the state before it.
 func TestWrite_AfterALostAnswer_FindsTheTask(t *testing.T) {
+	t.Parallel()
 	relay, url := relayed(t, servers.SharedPostgres(t), database(t))
 	s := open(t, url, "a")
 	for _, c := range []struct {
@@ -112,6 +115,7 @@ func TestWrite_AfterALostAnswer_FindsTheTask(t *testing.T) {
 // TestWrite_EarlierOneStillUnderWay_TakesEffectFirstOrNever: a Write whose context has ended
 // may still be on its way to the server.
 func TestWrite_EarlierOneStillUnderWay_TakesEffectFirstOrNever(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	s := open(t, url, "a")
 	storetest.Write(t, s)
@@ -140,6 +144,7 @@ func TestWrite_EarlierOneStillUnderWay_TakesEffectFirstOrNever(t *testing.T) {
 // TestWrite_ServerFaults_FailUntilMended runs the suite's case of a failing store with the
 // faults of a server. Each is caused twice.
 func TestWrite_ServerFaults_FailUntilMended(t *testing.T) {
+	t.Parallel()
 	t.Run("stopped, then killed", func(t *testing.T) {
 		t.Parallel()
 		p := servers.NewPostgres(t)
@@ -233,6 +238,7 @@ func failUntilMended(t *testing.T, url string, fault func() (mend func())) {
 }
 
 func TestStore_Closed_SaysSo(t *testing.T) {
+	t.Parallel()
 	s := open(t, database(t), "a")
 	closeStore(t, s)
 	if _, err := s.Write(t.Context(), nil); !errors.Is(err, errClosed) {
@@ -247,6 +253,7 @@ func TestStore_Closed_SaysSo(t *testing.T) {
 // TestWrite_RepeatedCallHasFinishedElsewhere_TaskDoesNotRunAgain stores a task late: its client
 // got no answer, and repeated the call at another balancer, which has finished the task.
 func TestWrite_RepeatedCallHasFinishedElsewhere_TaskDoesNotRunAgain(t *testing.T) {
+	t.Parallel()
 	url := database(t)
 	a, b := open(t, url, "a"), open(t, url, "b")
 	for _, retention := range []time.Duration{0, time.Minute, 24 * time.Hour, 7 * 24 * time.Hour, 1000 * time.Hour} {

@@ -31,7 +31,13 @@ func TestReasons_InTheCode_AreThoseOfTheContract(t *testing.T) {
 		if notSent.MatchString(file) {
 			continue
 		}
-		code := read(file)
+		var lines []string // that can match: the expressions are slow
+		for line := range strings.Lines(read(file)) {
+			if strings.Contains(line, `"`) || strings.Contains(line, "reason.") {
+				lines = append(lines, line)
+			}
+		}
+		code := strings.Join(lines, "")
 		if literal := reasonLiteral.FindString(code); literal != "" {
 			t.Errorf("%s has %s: use a constant of gen/reason, and add a new reason to reason.proto", file, literal)
 		}

@@ -89,6 +89,7 @@ func TestBacklog_BalancerIsKilled_ColdTasksSurviveAlsoInABackup(t *testing.T) {
 }
 
 func TestBacklog_IsAdopted_AnyBalancerFindsItsColdTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	a, b := startNode(t, url, "a", fewWarm...), startNode(t, url, "b", fewWarm...)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"reparto/client/admin"
+	"reparto/internal/test/testkit"
 )
 
 // TestCheckpoint_UnderLoad_RestoresWhatWasAcknowledged makes a checkpoint while clients
@@ -16,6 +17,7 @@ import (
 // restored store must keep all promises that clients knew of when the checkpoint was
 // made.
 func TestCheckpoint_UnderLoad_RestoresWhatWasAcknowledged(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	seed := cmp.Or(*crashSeed, rand.Uint64())
 	t.Logf("again: go test ./internal/test/e2e -run %s -crash.seed %d", t.Name(), seed)

@@ -183,7 +183,7 @@ func (l *enqueuing) stored(b *balancer) bool {
 // The balancer dies while it stores tasks. Clients that got no answer enqueue them again at
 // another balancer: each runs once, whether it was stored or not.
 func TestCluster_KilledDuringEnqueue_RepeatedTasksRunOnce(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for name, fault := range map[string]servers.Fault{
 		"before the commit": servers.Hang,
@@ -265,7 +265,7 @@ func TestCluster_AnswersOfTheDatabaseAreLost_TasksRunOnce(t *testing.T) {
 // loses its tasks to another one, and ends when it can go on. Its workers had begun a task,
 // which therefore runs twice, and has one outcome.
 func TestCluster_SilentBeyondTheLease_TasksGoOnElsewhere(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ begin, end func(*remote) }{
 		"cut off":   {func(a *remote) { a.database.Set(servers.Hang) }, func(a *remote) { a.database.Set(servers.None) }},

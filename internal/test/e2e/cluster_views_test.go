@@ -35,6 +35,7 @@ func (b *balancer) says(command string, code int, patterns ...string) {
 }
 
 func TestCluster_Views_SpeakForOneBalancerOrAll(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	a, b := pair(t)
 	startWorker(t, b, "only-b")
@@ -70,7 +71,7 @@ func TestCluster_Views_SpeakForOneBalancerOrAll(t *testing.T) {
 }
 
 func TestCluster_BalancerHangs_ViewsAndDrainNameIt(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	a, b := startNode(t, database, "a", "--lease", "1m"), startNode(t, database, "b", "--lease", "1m")
@@ -140,7 +141,7 @@ func TestCluster_Console_HasOneSessionAndOnePictureAtAllBalancers(t *testing.T) 
 }
 
 func TestCluster_BalancerLosesTheDatabase_SaysThatItDoesNotKnow(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	a := startRemote(t, servers.SharedPostgres(t).Database(t), "a", "--lease", "3s")
 	a.client("enqueue", "--id", "t", "sum", "1,2")

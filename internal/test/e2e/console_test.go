@@ -55,7 +55,7 @@ func (b *balancer) consoleShows(path string, texts ...string) (page string) {
 var failing = []string{"--exec", "fail=echo some-data; echo '<b>line 7' >&2; exit 1", "--exec-log", "--exec-emit"}
 
 func TestConsole_TroubleAtOneBalancer_IsShownAtTheOther(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	database := servers.SharedPostgres(t).Database(t)
 	a, b := startRemote(t, database, "a", "--http", "127.0.0.1:0"), startNode(t, database, "b", "--http", "127.0.0.1:0")

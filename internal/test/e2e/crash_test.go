@@ -20,6 +20,7 @@ var (
 // balancer's record with the promises to clients and with the workers' journals, and
 // again after another kill.
 func TestCrashes_AtRandom_NothingAcknowledgedIsLost(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	seed := cmp.Or(*crashSeed, rand.Uint64())
 	rounds := cmp.Or(*crashRounds, testkit.Scale(3, 36))

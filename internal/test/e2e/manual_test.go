@@ -20,7 +20,8 @@ import (
 // command begins with "$ " and is followed by its output, in which … stands for any text.
 func TestManual_Commands_PrintWhatThePageShows(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md", "docs/guides/limits.md"} {
+	pages := []string{"README.md", "docs/start/tutorial.md", "docs/guides/moving.md", "docs/guides/graphs.md", "docs/guides/limits.md"}
+	for _, page := range testkit.Scale(pages[:2], pages) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			steps := stepsOf(t, page)
 			term := newTerminal(t)

@@ -62,7 +62,7 @@ func (b *balancer) awaitTicks(n time.Duration) {
 }
 
 func TestSchedules_TwoBalancersAndOneIsKilled_EnqueueEachTickOnce(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	patient := []string{"--lease", "1m", "--store-limit", "1m"}

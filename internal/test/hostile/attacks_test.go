@@ -42,12 +42,13 @@ func (w *town) letGo(all []net.Conn) {
 // On the gRPC port, a silent connection is closed after the time limit for handshakes.
 // On the text ports, old programs may be silent for any time.
 func TestBalancer_SilentConnections_AreClosed(t *testing.T) {
-	t.Run("gRPC", func(t *testing.T) { attack(t, func(w *town) { w.wantClosed(w.crowd(w.s.Addr(), 500, "")) }) })
+	n := testkit.Scale(200, 1000)
+	t.Run("gRPC", func(t *testing.T) { attack(t, func(w *town) { w.wantClosed(w.crowd(w.s.Addr(), n/2, "")) }) })
 	t.Run("text clients", func(t *testing.T) {
-		attack(t, func(w *town) { w.letGo(w.crowd(w.s.Legacy().ClientAddr(), 1000, "")) })
+		attack(t, func(w *town) { w.letGo(w.crowd(w.s.Legacy().ClientAddr(), n, "")) })
 	})
 	t.Run("text workers", func(t *testing.T) {
-		attack(t, func(w *town) { w.letGo(w.crowd(w.s.Legacy().WorkerAddr(), 1000, "")) })
+		attack(t, func(w *town) { w.letGo(w.crowd(w.s.Legacy().WorkerAddr(), n, "")) })
 	})
 }
 
@@ -101,15 +102,16 @@ func TestBalancer_RapidReset_StillServes(t *testing.T) {
 
 // TestBalancer_StreamsLeftOpen_StillServes opens more streams than the limit allows.
 func TestBalancer_StreamsLeftOpen_StillServes(t *testing.T) {
+	streams := testkit.Scale[uint32](2_000, 10_000)
 	attack(t, func(w *town) {
 		p := w.peer()
-		for i := range uint32(10_000) {
+		for i := range streams {
 			if err := p.submit(2*i + 1); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if p.wasRead() || p.resets.Load() > 0 {
-			t.Errorf("%d of 10,000 streams were refused, of 16,384 that are allowed", p.resets.Load())
+			t.Errorf("%d of %d streams were refused, of 16,384 that are allowed", p.resets.Load(), streams)
 		}
 		p.leave()
 	})

@@ -122,10 +122,11 @@ func (w *town) work(r *pb.Register) {
 	_, _ = s.Recv() // an ack, or the reason for a refusal
 }
 
-// TestBalancer_WorkersDisconnect_AreForgotten registers a thousand workers that disconnect at once.
+// TestBalancer_WorkersDisconnect_AreForgotten registers many workers that disconnect at once.
 func TestBalancer_WorkersDisconnect_AreForgotten(t *testing.T) {
+	n := testkit.Scale(200, 1000)
 	attack(t, func(w *town) {
-		for i := range 1000 {
+		for i := range n {
 			w.work(&pb.Register{WorkerId: fmt.Sprint("w", i%10), Slots: 1, Functions: []string{fmt.Sprint("f", i)}})
 		}
 		testkit.Eventually(w.t, "they are forgotten", func() bool {

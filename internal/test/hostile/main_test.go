@@ -59,7 +59,7 @@ func attackOn(t *testing.T, set func(*server.Options), do func(*town)) {
 			select {
 			case <-over:
 				return
-			default:
+			case <-time.After(time.Millisecond): // leaves the processors to the attack
 			}
 		}
 	})

@@ -14,7 +14,7 @@ import (
 // The balancer of a client is frozen for good, so calls succeed only if they move to the other. Each
 // kind of call has a client of its own, and can't rely on what another has found out.
 func TestProxy_BalancerHangs_NewCallsSucceedAtTheOther(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		addresses := []string{testkit.FreePort(t), testkit.FreePort(t)}
 		balancers := []*testkit.Process{startBalancerProcess(t, addresses[0]), startBalancerProcess(t, addresses[1])}

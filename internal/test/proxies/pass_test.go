@@ -113,7 +113,7 @@ func silence(t *testing.T, p *proxy) {
 }
 
 func TestProxy_IdleWorker_IsKeptByHeartbeats(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		b := startBalancer(t, dispatch.Options{Heartbeat: time.Second})
 		p := startProxy(t, program, b, b, unhurried(program)...)
@@ -133,7 +133,7 @@ func TestProxy_IdleWorker_IsKeptByHeartbeats(t *testing.T) {
 // TestProxy_LongTask_IsKeptByHeartbeats: a task takes longer than the proxy's limit for idle
 // streams. With heartbeats the stream survives; without them it is cut.
 func TestProxy_LongTask_IsKeptByHeartbeats(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		for _, heartbeat := range []time.Duration{time.Second, time.Hour} {
 			b := startBalancer(t, dispatch.Options{Heartbeat: heartbeat})

@@ -12,7 +12,7 @@ import (
 // to both balancers, and each task is known everywhere. If one balancer dies, its tasks
 // finish at the other.
 func TestProxy_SharedStore_AnyBalancerServesAnyTask(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		url := servers.SharedPostgres(t).Database(t)
 		one, two := testkit.FreePort(t), testkit.FreePort(t)

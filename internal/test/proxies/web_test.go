@@ -18,7 +18,7 @@ var eventsIdle = flag.Duration("events-idle", 0, "keep the stream of events idle
 // TestProxy_EventsIdleBeyondTheLimit_StreamLives: a browser watches a task that does not
 // change for longer than the proxies allow a connection to be idle.
 func TestProxy_EventsIdleBeyondTheLimit_StreamLives(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	each(t, func(t *testing.T, program string) {
 		idle, heartbeat, limits := 6*time.Second, time.Second, unhurried(program)
 		if program == "nginx" {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"reparto/internal/host/heap"
 )
 
 // Scale returns long if REPARTO_TEST_LONG is 1, and usual otherwise. It chooses the number of
@@ -35,5 +37,14 @@ func longForm() bool { return os.Getenv("REPARTO_TEST_LONG") == "1" }
 func Overlap(n int) {
 	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
 		panic(err)
+	}
+}
+
+// CollectRarely makes the tests collect garbage as rarely as the programs do. Benchmarks keep
+// Go's default. Call it last before m.Run.
+func CollectRarely() {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
+		heap.TuneGC()
 	}
 }

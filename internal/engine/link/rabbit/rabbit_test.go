@@ -217,6 +217,7 @@ func TestTransport_Refused_SaysWhyAndConnectsLater(t *testing.T) {
 }
 
 func TestTransport_PasswordChanged_WorksUntilConnectionEnds(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	r := servers.SharedRabbitMQ(t)
 	r.AddUser(t, "changed", "old", ".*", ".*", ".*")

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"reparto/internal/test/testkit/freeport"
 	"reparto/internal/test/testkit/kept"
@@ -264,18 +267,27 @@ func (p *Postgres) Database(t T) (url string) { t.Helper(); return p.Copy(t, "te
 func (p *Postgres) Copy(t T, template string) (url string) {
 	t.Helper()
 	name := fmt.Sprint("test", p.databases.Add(1))
-	server := []string{"-h", p.Dir, "-p", p.Port, "-U", "reparto"}
-	create := append(slices.Clone(server), "-T", template, name)
+	create := fmt.Sprintf("CREATE DATABASE %s TEMPLATE %q", name, template)
 	if p.version >= 15 { // by default it copies through the log, at three times the cost
-		create = append(create, "--strategy=file_copy")
+		create += " STRATEGY file_copy"
 	}
-	if err := p.run("createdb", create...); err != nil {
+	if err := p.administer(create); err != nil {
 		t.Fatalf("%v", err)
 	}
 	t.Cleanup(func() { // fails if the test has stopped the server; then the data is deleted later
-		_ = p.run("dropdb", append(server, "--force", name)...)
+		_ = p.administer("DROP DATABASE " + name + " WITH (FORCE)")
 	})
 	return p.URL(name)
+}
+
+// administer runs a statement in the database "postgres", without the cost of starting a program.
+func (p *Postgres) administer(statement string) error {
+	ctx := context.Background()
+	conn, err := pgconn.Connect(ctx, fmt.Sprintf("host='%s' port=%s user=reparto dbname=postgres", p.Dir, p.Port))
+	if err != nil {
+		return err
+	}
+	return errors.Join(conn.Exec(ctx, statement).Close(), conn.Close(ctx))
 }
 
 // URL returns the URL of a database, which need not exist.

@@ -1,0 +1,13 @@
+package file
+
+import (
+	"testing"
+
+	"reparto/internal/test/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap(4)
+	testkit.CollectRarely()
+	m.Run()
+}

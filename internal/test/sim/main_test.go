@@ -1,0 +1,12 @@
+package sim
+
+import (
+	"testing"
+
+	"reparto/internal/test/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.CollectRarely()
+	m.Run()
+}

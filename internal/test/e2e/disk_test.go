@@ -99,12 +99,11 @@ func nearlyFull(t *testing.T, size int) {
 		}
 		return false
 	}
-	for store(size) {
-	}
 	testkit.Eventually(b.t, "health and info say that no new task is taken", func() bool {
-		// There may be room for smaller tasks yet.
-		store(size / 16)
-		store(9)
+		for n := size; n >= 4; n /= 4 { // after a refusal, there may be room for smaller tasks
+			for store(n) {
+			}
+		}
 		return !b.takesTasks() && strings.Contains(b.info().GetStoreError(), "no new task is stored")
 	})
 	t.Logf("%d tasks were stored", stored)

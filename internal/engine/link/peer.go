@@ -175,10 +175,10 @@ func (p *peer) measure(now time.Time) {
 	}
 }
 
-// idle reports whether the peer has no task of this balancer.
+// idle reports whether the peer has no task or result of this balancer.
 func (p *peer) idle() bool {
 	for _, r := range p.sessions {
-		if !r.idle() {
+		if !r.settled() {
 			return false
 		}
 	}
@@ -197,9 +197,13 @@ func (p *peer) update() {
 		}
 	}
 	for id, r := range p.sessions {
-		if r.idle() && !slices.ContainsFunc(p.offers, func(o *linkpb.Offer) bool { return o.Id == id }) {
+		switch {
+		case slices.ContainsFunc(p.offers, func(o *linkpb.Offer) bool { return o.Id == id }):
+		case r.settled():
 			delete(p.sessions, id)
 			r.ses.Detach(dispatch.ErrLeft)
+		case r.idle():
+			r.ses.SetSlots(0)
 		}
 	}
 }
@@ -257,7 +261,7 @@ func (p *peer) attach(offer *linkpb.Offer, claims []dispatch.Claim) bool {
 		}
 		return false
 	}
-	r := &remote{p: p, offer: offer.Id, ses: ses}
+	r := &remote{p: p, offer: offer.Id, ses: ses, kept: map[uint64]struct{}{}}
 	for i := range claims {
 		if !claims[i].Finished {
 			r.running++

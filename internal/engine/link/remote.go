@@ -23,6 +23,8 @@ type remote struct {
 	acked    []uint64
 	received int
 	wire     []*linkpb.Task // reused, since a message is encoded when it is sent
+	// kept has the tokens of the results whose acknowledgement has not been sent.
+	kept map[uint64]struct{}
 
 	// Collected from one Results:
 	output   []dispatch.Output
@@ -37,6 +39,9 @@ type remote struct {
 
 // idle reports whether the peer has none of the session's tasks.
 func (r *remote) idle() bool { return r.running == 0 && r.assigned <= r.p.seen }
+
+// settled reports whether the session may end: the peer would keep an unacknowledged result for ever.
+func (r *remote) settled() bool { return r.idle() && (len(r.kept) == 0 || r.ended()) }
 
 // ended reports whether the session has ended.
 func (r *remote) ended() bool {
@@ -83,6 +88,9 @@ func (r *remote) send(f *dispatch.Frame) {
 		}
 		if sent {
 			p.sent++
+			for _, token := range r.acked {
+				delete(r.kept, token)
+			}
 			r.acked, r.received = r.acked[:0], 0
 			if n := len(f.Assign); n > 0 {
 				r.assigned = p.sent
@@ -181,6 +189,7 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 		}
 		if find(x.Offer) {
 			r.received += len(x.Output)
+			r.kept[x.Token] = struct{}{}
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
 				Metadata: x.Metadata, OutputItems: x.OutputItems,

@@ -229,7 +229,7 @@ func (l *Link) heardRunning(from string, m *linkpb.Running) {
 		if p.attach(offer, claims[offer.Id]) || r != nil && !r.ended() {
 			if p.sessions[offer.Id] == nil { // this balancer is stopping: the tasks stay in the old session
 				p.sessions[offer.Id] = r
-				r.running, r.assigned = len(claims[offer.Id]), 0
+				r.running, r.counted, r.assigned = len(claims[offer.Id]), 0, 0
 			}
 			delete(old, offer.Id)
 		}

@@ -14,10 +14,10 @@ type remote struct {
 	p     *peer
 	offer uint32
 	ses   dispatch.Session
-	// running is how many tasks the peer has, as it said last, and assigned is the number
-	// of the last Assign with tasks.
-	running  int
-	assigned uint64
+	// running is how many tasks the peer had after the Assign with the number counted, and
+	// assigned is the number of the last Assign with tasks.
+	running           int
+	counted, assigned uint64
 	// acked are tokens of results that the peer may delete. The next message carries them;
 	// received is the size of these results and of others, in bytes.
 	acked    []uint64
@@ -38,7 +38,7 @@ type remote struct {
 }
 
 // idle reports whether the peer has none of the session's tasks.
-func (r *remote) idle() bool { return r.running == 0 && r.assigned <= r.p.seen }
+func (r *remote) idle() bool { return r.running == 0 && r.assigned <= r.counted }
 
 // settled reports whether the session may end: the peer would keep an unacknowledged result for ever.
 func (r *remote) settled() bool { return r.idle() && (len(r.kept) == 0 || r.ended()) }
@@ -234,6 +234,7 @@ func (r *remote) apply() {
 	}
 	if r.slots != nil {
 		r.running, r.reserved, r.refused = int(r.slots.Running), int(r.slots.Reserved), len(r.returned) > 0
+		r.counted = r.p.seen
 	}
 	switch {
 	case len(r.returned) > 0:

@@ -113,7 +113,7 @@ build_typescript() (
   cd sdk/typescript
   node_modules .
   state() { find . -maxdepth 1 -type f -exec cksum {} + && find src dist -type f -exec cksum {} +; }
-  [ ! -d dist ] || ! state | cmp -s - node_modules/.built || return 0
+  [ ! -d dist ] || ! cmp -s - node_modules/.built <<<"$(state)" || return 0
   rm -rf dist
   npm run --silent prepare
   state >node_modules/.built

@@ -21,6 +21,7 @@ import (
 type Graphs interface {
 	Dependencies(ctx context.Context, r *task.Record) ([]task.Input, error)
 	PlanRetry(ctx context.Context, r *task.Record) (steps [][]*task.Record, err error)
+	FailedDependencies(ctx context.Context, r *task.Record) ([]*task.Record, error)
 	Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error)
 	FunctionLimits(name string) (l task.FunctionLimits, inFile bool)
 	Cancelled(ctx context.Context, roots []task.Record, most int) ([]waits.Dependent, error)

@@ -100,11 +100,14 @@ func (r *retrier) retryDependents(ctx context.Context, found []waits.Dependent) 
 		if tasks = append(tasks, *d.Record); strict {
 			step = 1
 		}
-		if r.dry {
-			r.note(d.Record)
-		}
 	}
 	if r.dry {
+		trial := dryRetry{r, map[string]error{}}
+		for i := range tasks {
+			if _, err := trial.listed(ctx, &tasks[i]); err != nil {
+				return err
+			}
+		}
 		return nil
 	}
 	slices.SortStableFunc(tasks, func(a, b task.Record) int { return cmp.Or(a.Enqueued.Compare(b.Enqueued), cmp.Compare(a.Seq, b.Seq)) })

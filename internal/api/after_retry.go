@@ -119,7 +119,7 @@ func (r *retrier) did(id string) bool {
 // out a task whose dependencies can't be retried.
 func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 	err := r.dependencies(ctx, t)
-	if refused, is := errors.AsType[*refusal](Refuse(err)); is && refused.retryAfter == 0 {
+	if leavesOut(err) {
 		return false, nil
 	}
 	if err == nil {
@@ -131,4 +131,10 @@ func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 		return r.did(t.ID), nil
 	}
 	return err == nil, err
+}
+
+// leavesOut reports whether an error of a task's dependencies concerns that task alone, and for good.
+func leavesOut(err error) bool {
+	refused, is := errors.AsType[*refusal](Refuse(err))
+	return is && refused.retryAfter == 0
 }

@@ -137,3 +137,15 @@ func TestRetryTask_ReusedIDClosesACycle_IsRefused(t *testing.T) {
 		wants(t, h.retryNode(id), refused{code: codes.FailedPrecondition, reason: "DEPENDENCY_FAILED"})
 	}
 }
+
+func TestRetryTasks_DependencyCannotBeRetried_DryRunLeavesTheTaskOut(t *testing.T) {
+	deleted := failedBook(t)
+	deleted.deleteAll("page", 2)
+	lined := cancelledGraph(t, task.FunctionLimits{KeyOrder: task.StrictOrder}, step("a", "lined"), step("b", "f", "a"), step("c", "f", "b"))
+	for h, want := range map[*house]int64{deleted: 0, lined: 0, failedBook(t): 3} {
+		resp, err := h.tasks.RetryTasks(h.ctx, &pb.RetryTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true})
+		if err != nil || resp.Matched != want {
+			t.Errorf("got %v, %v; want %d tasks", resp, err, want)
+		}
+	}
+}

@@ -70,6 +70,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if err := graph.mayInclude(ctx, "-"); err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
+	trial := dryRetry{graph, map[string]error{}}
 	retryable := func(r *task.Record) bool {
 		if !all && mayCause(who, &r.Task) != nil {
 			return false
@@ -81,10 +82,11 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		if lined { // they would run in the order of the listing, or after newer ones
 			ordered++
 		}
-		if !lined && graph.dry {
-			graph.note(r)
+		retries := !lined && unread == nil
+		if retries && graph.dry {
+			retries, unread = trial.listed(ctx, r)
 		}
-		return !lined && unread == nil
+		return retries
 	}
 	b, err := s.changeAll(ctx, req, task.RetryableStates, retryable, graph.listed)
 	if err != nil {

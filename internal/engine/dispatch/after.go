@@ -164,6 +164,11 @@ func (d *Dispatcher) PlanRetry(ctx context.Context, r *task.Record) ([][]*task.R
 	return waits.PlanRetry(ctx, repairable{holder{d}}, r)
 }
 
+// FailedDependencies returns those tasks of PlanRetry that r names itself.
+func (d *Dispatcher) FailedDependencies(ctx context.Context, r *task.Record) ([]*task.Record, error) {
+	return waits.FailedDependencies(ctx, repairable{holder{d}}, r)
+}
+
 // holdTime is how long HoldTasks holds a task, in case its cancellation never comes.
 const holdTime = 2 * time.Minute
 

@@ -32,7 +32,7 @@ func PlanRetry(ctx context.Context, from Reader, root *task.Record) (steps [][]*
 	nodes := map[string]*node{root.ID: {Record: root}}
 	for found := []*node{nodes[root.ID]}; len(found) > 0; found = found[1:] {
 		n := found[0]
-		failed, err := failedDependencies(ctx, from, n.Record)
+		failed, err := FailedDependencies(ctx, from, n.Record)
 		if err != nil {
 			return nil, err
 		}
@@ -73,8 +73,8 @@ func PlanRetry(ctx context.Context, from Reader, root *task.Record) (steps [][]*
 	return steps, nil
 }
 
-// failedDependencies returns the open dependencies of a task that have ended without a result.
-func failedDependencies(ctx context.Context, from Reader, r *task.Record) (failed []*task.Record, err error) {
+// FailedDependencies returns the open dependencies of a task that have ended without a result.
+func FailedDependencies(ctx context.Context, from Reader, r *task.Record) (failed []*task.Record, err error) {
 	if r.Open() == 0 {
 		return nil, nil
 	}

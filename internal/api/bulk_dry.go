@@ -1,0 +1,42 @@
+package api
+
+import (
+	"context"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/waits"
+)
+
+// dryRetry finds what a bulk retry would do. It reads the dependencies of each task once. Its methods
+// must not be called concurrently.
+type dryRetry struct {
+	retrier   *retrier
+	obstacles map[string]error // by task ID; nil: its dependencies can be retried
+}
+
+// listed is like retrier.listed, and changes no task.
+func (d dryRetry) listed(ctx context.Context, t *task.Record) (bool, error) {
+	err := d.obstacle(ctx, t)
+	if err == nil {
+		d.retrier.note(t)
+	} else if leavesOut(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// obstacle returns why the failed dependencies of a task, or theirs, can't be retried.
+func (d dryRetry) obstacle(ctx context.Context, t *task.Record) error {
+	if err, known := d.obstacles[t.ID]; known || t.Open() == 0 {
+		return err
+	}
+	d.obstacles[t.ID] = waits.ErrCycle // if the search comes back to it
+	failed, err := d.retrier.backend.FailedDependencies(ctx, t)
+	for i := 0; i < len(failed) && err == nil; i++ {
+		if _, err = d.retrier.mayRetry(ctx, failed[i]); err == nil {
+			err = d.obstacle(ctx, failed[i])
+		}
+	}
+	d.obstacles[t.ID] = err
+	return err
+}

@@ -93,7 +93,8 @@ func (s *site) linked(name string, o Options) *linked {
 func (s *site) pair(o Options) (a, b *linked) {
 	s.t.Helper()
 	start := func(name string, store *memory.Store) *linked {
-		store.Name, o.Cluster.Store = name, sharedMemory{store}
+		store.Rename(name)
+		o.Cluster.Store = sharedMemory{store}
 		return s.balancer(name, o)
 	}
 	store := memory.New()

@@ -42,6 +42,13 @@ func (c *content) open() *Store {
 	return s
 }
 
+// Rename sets Name, also while other Stores of the same content are in use.
+func (s *Store) Rename(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Name = name
+}
+
 // holds reports whether a task belongs to this Store, or to no journal that is known
 // here. The caller holds s.mu.
 func (s *Store) holds(r *task.Record) bool {

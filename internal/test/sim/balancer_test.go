@@ -67,7 +67,8 @@ func (b *balancer) connectStore(l *life, o *server.Options) (crash func()) {
 	if b.w.plan.Balancers > 1 {
 		s := &sharedStore{Store: b.w.store.Share(), life: l, faults: &b.store, latency: b.w.plan.StoreLatency}
 		report := func(format string, args ...any) { b.w.findings.report(callsAreBounded, nil, format, args...) }
-		s.Name, o.Cluster.Store = b.name, boundedStore{s, report}
+		s.Rename(b.name)
+		o.Cluster.Store = boundedStore{s, report}
 		return func() { b.server.Store(nil); s.disconnect() }
 	}
 	disk := b.disk.Load()

@@ -92,7 +92,8 @@ func (s *scene) balancerOn(store *memory.Store, number int) *member {
 	o.Listener, o.Cluster.Node, o.Log = m.host.Listen(m.address), balancerName(number), m.log.Logger(slog.LevelInfo)
 	if store != nil {
 		shared := &sharedStore{Store: store, life: m.life, faults: &m.store, latency: 2 * time.Millisecond}
-		store.Name, m.store.dice, o.Cluster.Store = o.Cluster.Node, diceOf(1, m.address), boundedStore{shared, s.Errorf}
+		store.Rename(o.Cluster.Node)
+		m.store.dice, o.Cluster.Store = diceOf(1, m.address), boundedStore{shared, s.Errorf}
 		m.atDeath(shared.disconnect)
 	}
 	if s.linked {

@@ -324,6 +324,32 @@ const (
 	DependencyMissing Reason = "DEPENDENCY_MISSING"
 	// A failure: payload and inputs together are larger than `max_payload_bytes`.
 	NotesTooLarge Reason = "NOTES_TOO_LARGE"
+	// FAILED_PRECONDITION, as the next two: AnswerTask of a task that is not manual.
+	TaskNotManual Reason = "TASK_NOT_MANUAL"
+	// The task has another outcome already.
+	TaskFinished Reason = "TASK_FINISHED"
+	// The task still waits for other tasks, or for its time.
+	TaskWaiting Reason = "TASK_WAITING"
+	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
+	NotDurable Reason = "NOT_DURABLE"
+	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
+	InvalidStep Reason = "INVALID_STEP"
+	// FAILED_PRECONDITION: a handler has used a name twice, or for another kind of call than before.
+	StepNameReused Reason = "STEP_NAME_REUSED"
+	// From an SDK: a value can't be encoded, or a saved value or a child's result does not fit its type.
+	StepValueInvalid Reason = "STEP_VALUE_INVALID"
+	// FAILED_PRECONDITION: the task has 10,000 names. Start a detached child to continue.
+	TooManySteps Reason = "TOO_MANY_STEPS"
+	// FAILED_PRECONDITION: the child would be more than 16 levels below the first task. Detach it.
+	TooManyLevels Reason = "TOO_MANY_LEVELS"
+	// FAILED_PRECONDITION: the child would wait for one of its ancestors, which may wait for the child.
+	ChildBehindAncestor Reason = "CHILD_BEHIND_ANCESTOR"
+	// ABORTED: a save came from an assignment that is no longer current.
+	StaleAssignment Reason = "STALE_ASSIGNMENT"
+	// The end of an attempt, not a failure: the handler waits for children, or sleeps.
+	Suspended Reason = "SUSPENDED"
+	// The task was cancelled because its parent has ended.
+	ParentFinished Reason = "PARENT_FINISHED"
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Header Reason = "HEADER"
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -521,6 +547,19 @@ func (r Reason) Known() bool {
 		DependencyFailed,
 		DependencyMissing,
 		NotesTooLarge,
+		TaskNotManual,
+		TaskFinished,
+		TaskWaiting,
+		NotDurable,
+		InvalidStep,
+		StepNameReused,
+		StepValueInvalid,
+		TooManySteps,
+		TooManyLevels,
+		ChildBehindAncestor,
+		StaleAssignment,
+		Suspended,
+		ParentFinished,
 		Header,
 		Body,
 		BodyTimeout,

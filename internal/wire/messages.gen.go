@@ -177,6 +177,9 @@ func (w *writer) hintOfWorkRequest(m *pb.WorkRequest) int {
 	if m.Drain != nil {
 		n += flatHint
 	}
+	for _, e := range m.Saves {
+		n += taskHint + w.hintOfSave(e)
+	}
 	for _, e := range m.Output {
 		n += taskHint + w.hintOfOutput(e)
 	}
@@ -195,6 +198,12 @@ func (w *writer) writeWorkRequest(m *pb.WorkRequest) {
 	}
 	if m.Drain != nil {
 		w.flat(5, m.Drain)
+	}
+	for _, e := range m.Saves {
+		hint := w.hintOfSave(e)
+		at := w.open(6, hint)
+		w.writeSave(e)
+		w.close(at, hint)
 	}
 	for _, e := range m.Output {
 		hint := w.hintOfOutput(e)
@@ -220,6 +229,10 @@ func (d *decoder) readWorkRequest(m *pb.WorkRequest) {
 			d.flat(orNew(&m.Heartbeat), v)
 		case 5<<3 | bytes:
 			d.flat(orNew(&m.Drain), v)
+		case 6<<3 | bytes:
+			var e *pb.Save
+			d.readSave(orNew(&e), v)
+			m.Saves = append(m.Saves, e)
 		case 7<<3 | bytes:
 			var e *pb.Output
 			d.readOutput(orNew(&e), v)
@@ -247,6 +260,9 @@ func (w *writer) hintOfWorkResponse(m *pb.WorkResponse) int {
 		n += flatHint
 	}
 	n += numberHint * len(m.AckedTokens)
+	for _, e := range m.Saved {
+		n += taskHint + w.hintOfSaved(e)
+	}
 	n += 2 * baseHint * len(m.OutputAcks)
 	return n
 }
@@ -269,6 +285,12 @@ func (w *writer) writeWorkResponse(m *pb.WorkResponse) {
 	}
 	if len(m.AckedTokens) > 0 {
 		putFixed64s(w, 6, m.AckedTokens)
+	}
+	for _, e := range m.Saved {
+		hint := w.hintOfSaved(e)
+		at := w.open(7, hint)
+		w.writeSaved(e)
+		w.close(at, hint)
 	}
 	for _, e := range m.OutputAcks {
 		w.flat(8, e)
@@ -297,6 +319,10 @@ func (d *decoder) readWorkResponse(m *pb.WorkResponse) {
 			d.flat(orNew(&m.Drain), v)
 		case 6<<3 | bytes:
 			m.AckedTokens = appendFixed64s(d, m.AckedTokens, v)
+		case 7<<3 | bytes:
+			var e *pb.Saved
+			d.readSaved(orNew(&e), v)
+			m.Saved = append(m.Saved, e)
 		case 8<<3 | bytes:
 			var e *pb.OutputAck
 			d.flat(orNew(&e), v)
@@ -818,6 +844,9 @@ func (w *writer) hintOfTaskResult(m *pb.TaskResult) int {
 		n += flatHint
 	}
 	n += len(m.ResultRef)
+	for _, e := range m.Suspend {
+		n += taskHint + w.hintOfSuspend(e)
+	}
 	n += hintOfMap(m.ResultMetadata)
 	return n
 }
@@ -840,6 +869,12 @@ func (w *writer) writeTaskResult(m *pb.TaskResult) {
 	}
 	if len(m.ResultRef) > 0 {
 		w.string(6, m.ResultRef)
+	}
+	for _, e := range m.Suspend {
+		hint := w.hintOfSuspend(e)
+		at := w.open(7, hint)
+		w.writeSuspend(e)
+		w.close(at, hint)
 	}
 	if m.OutputItems != 0 {
 		w.varint(8, m.OutputItems)
@@ -866,10 +901,85 @@ func (d *decoder) readTaskResult(m *pb.TaskResult, b []byte) {
 			d.flat(orNew(&m.Failure), v)
 		case 6<<3 | bytes:
 			m.ResultRef = d.string(v)
+		case 7<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Suspend
+			d.readSuspend(orNew(&e), v)
+			m.Suspend = append(m.Suspend, e)
 		case 8<<3 | varint:
 			m.OutputItems = n
 		case 35<<3 | bytes:
 			d.entry(&m.ResultMetadata, v)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfSave(m *pb.Save) int {
+	n := 10
+	n += 2 * baseHint * len(m.Steps)
+	for _, e := range m.Children {
+		n += taskHint + w.hintOfChild(e)
+	}
+	if m.Wait != nil {
+		n += 4 + w.hintOfSuspend(m.Wait)
+	}
+	return n
+}
+
+func (w *writer) writeSave(m *pb.Save) {
+	if m.Token != 0 {
+		w.fixed64(1, m.Token)
+	}
+	if m.Number != 0 {
+		w.varint(2, uint64(m.Number))
+	}
+	for _, e := range m.Steps {
+		w.flat(3, e)
+	}
+	for _, e := range m.Children {
+		hint := w.hintOfChild(e)
+		at := w.open(4, hint)
+		w.writeChild(e)
+		w.close(at, hint)
+	}
+	if m.Wait != nil {
+		hint := w.hintOfSuspend(m.Wait)
+		at := w.open(5, hint)
+		w.writeSuspend(m.Wait)
+		w.close(at, hint)
+	}
+}
+
+func (d *decoder) readSave(m *pb.Save, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | fixed64:
+			m.Token = n
+		case 2<<3 | varint:
+			m.Number = uint32(n)
+		case 3<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Step
+			d.flat(orNew(&e), v)
+			m.Steps = append(m.Steps, e)
+		case 4<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Child
+			d.readChild(orNew(&e), v)
+			m.Children = append(m.Children, e)
+		case 5<<3 | bytes:
+			d.readSuspend(orNew(&m.Wait), v)
 		default:
 			d.useLibrary = true
 			return
@@ -914,7 +1024,7 @@ func (d *decoder) readOutput(m *pb.Output, b []byte) {
 }
 
 func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
-	n := 30
+	n := 31
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -925,6 +1035,7 @@ func (w *writer) hintOfAssignTask(m *pb.AssignTask) int {
 	for _, e := range m.Inputs {
 		n += taskHint + w.hintOfInput(e)
 	}
+	n += 2 * baseHint * len(m.Steps)
 	n += len(m.Key)
 	return n
 }
@@ -969,6 +1080,9 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 		w.writeInput(e)
 		w.close(at, hint)
 	}
+	for _, e := range m.Steps {
+		w.flat(12, e)
+	}
 	if m.TakesOutput {
 		w.varint(13, protowire.EncodeBool(m.TakesOutput))
 	}
@@ -980,6 +1094,9 @@ func (w *writer) writeAssignTask(m *pb.AssignTask) {
 	}
 	if m.LastAttempt {
 		w.varint(16, protowire.EncodeBool(m.LastAttempt))
+	}
+	if m.TakesSaves {
+		w.varint(17, protowire.EncodeBool(m.TakesSaves))
 	}
 }
 
@@ -1015,6 +1132,13 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			var e *pb.Input
 			d.readInput(orNew(&e), v)
 			m.Inputs = append(m.Inputs, e)
+		case 12<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Step
+			d.flat(orNew(&e), v)
+			m.Steps = append(m.Steps, e)
 		case 13<<3 | varint:
 			m.TakesOutput = n != 0
 		case 14<<3 | bytes:
@@ -1023,6 +1147,83 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 			m.Priority = int32(n)
 		case 16<<3 | varint:
 			m.LastAttempt = n != 0
+		case 17<<3 | varint:
+			m.TakesSaves = n != 0
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfSaved(m *pb.Saved) int {
+	n := 11
+	for _, e := range m.Children {
+		n += taskHint + w.hintOfEnqueued(e)
+	}
+	if m.Error != nil {
+		n += w.hintOfSharedError(m.Error)
+	}
+	for _, e := range m.Inputs {
+		n += taskHint + w.hintOfInput(e)
+	}
+	return n
+}
+
+func (w *writer) writeSaved(m *pb.Saved) {
+	if m.Token != 0 {
+		w.fixed64(1, m.Token)
+	}
+	if m.Number != 0 {
+		w.varint(2, uint64(m.Number))
+	}
+	for _, e := range m.Children {
+		hint := w.hintOfEnqueued(e)
+		at := w.open(3, hint)
+		w.writeEnqueued(e)
+		w.close(at, hint)
+	}
+	if m.Error != nil {
+		w.sharedError(4, m.Error)
+	}
+	if m.Ready {
+		w.varint(5, protowire.EncodeBool(m.Ready))
+	}
+	for _, e := range m.Inputs {
+		hint := w.hintOfInput(e)
+		at := w.open(6, hint)
+		w.writeInput(e)
+		w.close(at, hint)
+	}
+}
+
+func (d *decoder) readSaved(m *pb.Saved, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | fixed64:
+			m.Token = n
+		case 2<<3 | varint:
+			m.Number = uint32(n)
+		case 3<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Enqueued
+			d.readEnqueued(orNew(&e), v)
+			m.Children = append(m.Children, e)
+		case 4<<3 | bytes:
+			d.sharedError(&m.Error, v)
+		case 5<<3 | varint:
+			m.Ready = n != 0
+		case 6<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *pb.Input
+			d.readInput(orNew(&e), v)
+			m.Inputs = append(m.Inputs, e)
 		default:
 			d.useLibrary = true
 			return
@@ -1031,7 +1232,7 @@ func (d *decoder) readAssignTask(m *pb.AssignTask, b []byte) {
 }
 
 func (w *writer) hintOfEnqueueTask(m *pb.EnqueueTask) int {
-	n := 13
+	n := 14
 	n += len(m.Function)
 	n += len(m.Payload)
 	n += len(m.GetText())
@@ -1145,6 +1346,9 @@ func (w *writer) writeEnqueueTask(m *pb.EnqueueTask) {
 	if m.Age != nil {
 		w.flat(18, m.Age)
 	}
+	if m.Manual {
+		w.varint(42, protowire.EncodeBool(m.Manual))
+	}
 }
 
 func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
@@ -1194,6 +1398,8 @@ func (d *decoder) readEnqueueTask(m *pb.EnqueueTask, b []byte) {
 			d.readAfter(orNew(&m.After), v)
 		case 18<<3 | bytes:
 			d.flat(orNew(&m.Age), v)
+		case 42<<3 | varint:
+			m.Manual = n != 0
 		default:
 			d.useLibrary = true
 			return
@@ -1644,6 +1850,95 @@ func (d *decoder) readError(m *pb.Error, b []byte) {
 	}
 }
 
+func (w *writer) hintOfSuspend(m *pb.Suspend) int {
+	n := 7
+	for _, e := range m.Children {
+		n += 4 + len(e)
+	}
+	n += len(m.SleepName)
+	return n
+}
+
+func (w *writer) writeSuspend(m *pb.Suspend) {
+	for _, e := range m.Children {
+		w.string(1, e)
+	}
+	if m.Any {
+		w.varint(2, protowire.EncodeBool(m.Any))
+	}
+	if len(m.SleepName) > 0 {
+		w.string(3, m.SleepName)
+	}
+	if m.SleepMs != 0 {
+		w.varint(4, uint64(m.SleepMs))
+	}
+}
+
+func (d *decoder) readSuspend(m *pb.Suspend, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.Children = append(m.Children, d.string(v))
+		case 2<<3 | varint:
+			m.Any = n != 0
+		case 3<<3 | bytes:
+			m.SleepName = d.string(v)
+		case 4<<3 | varint:
+			m.SleepMs = int64(n)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfChild(m *pb.Child) int {
+	n := 3
+	n += len(m.Name)
+	if m.Task != nil {
+		n += 4 + w.hintOfEnqueueTask(m.Task)
+	}
+	return n
+}
+
+func (w *writer) writeChild(m *pb.Child) {
+	if len(m.Name) > 0 {
+		w.string(1, m.Name)
+	}
+	if m.Task != nil {
+		hint := w.hintOfEnqueueTask(m.Task)
+		at := w.open(2, hint)
+		w.writeEnqueueTask(m.Task)
+		w.close(at, hint)
+	}
+	if m.Detach {
+		w.varint(3, protowire.EncodeBool(m.Detach))
+	}
+}
+
+func (d *decoder) readChild(m *pb.Child, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			m.Name = d.string(v)
+		case 2<<3 | bytes:
+			d.readEnqueueTask(orNew(&m.Task), v)
+		case 3<<3 | varint:
+			m.Detach = n != 0
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
 func (w *writer) hintOfDownload(m *pb.Download) int {
 	n := 8
 	n += len(m.Url)
@@ -1688,7 +1983,7 @@ func (d *decoder) readDownload(m *pb.Download, b []byte) {
 }
 
 func (w *writer) hintOfInput(m *pb.Input) int {
-	n := 5
+	n := 7
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.ResultDownload != nil {
@@ -1697,6 +1992,7 @@ func (w *writer) hintOfInput(m *pb.Input) int {
 	if m.Failure != nil {
 		n += flatHint
 	}
+	n += len(m.Name)
 	return n
 }
 
@@ -1719,6 +2015,9 @@ func (w *writer) writeInput(m *pb.Input) {
 	if m.Failure != nil {
 		w.flat(5, m.Failure)
 	}
+	if len(m.Name) > 0 {
+		w.string(6, m.Name)
+	}
 }
 
 func (d *decoder) readInput(m *pb.Input, b []byte) {
@@ -1736,6 +2035,8 @@ func (d *decoder) readInput(m *pb.Input, b []byte) {
 			d.readDownload(orNew(&m.ResultDownload), v)
 		case 5<<3 | bytes:
 			d.flat(orNew(&m.Failure), v)
+		case 6<<3 | bytes:
+			m.Name = d.string(v)
 		default:
 			d.useLibrary = true
 			return

@@ -2984,6 +2984,8 @@ type GetServerInfoResponse struct {
 	//	dependents      TaskFilter.after, include_dependents
 	//	error-types     TaskFilter.error_type
 	//	keep-first      ON_LIMIT_KEEP_FIRST
+	//	manual          EnqueueTask.manual, TaskFilter.manual, AnswerTask
+	//	steps           TaskFilter.parent_id and no_parent; see also Ack.saves
 	//	extended-cron   L, #, ? and full names in Schedule.cron
 	//	failed-retention  EnqueueTask.failed_retention
 	//	function-defaults  `default_max_attempts`, `default_attempt_timeout` and

@@ -349,6 +349,32 @@ const (
 	Reason_DEPENDENCY_MISSING Reason = 323
 	// A failure: payload and inputs together are larger than `max_payload_bytes`.
 	Reason_NOTES_TOO_LARGE Reason = 324
+	// FAILED_PRECONDITION, as the next two: AnswerTask of a task that is not manual.
+	Reason_TASK_NOT_MANUAL Reason = 700
+	// The task has another outcome already.
+	Reason_TASK_FINISHED Reason = 701
+	// The task still waits for other tasks, or for its time.
+	Reason_TASK_WAITING Reason = 702
+	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
+	Reason_NOT_DURABLE Reason = 710
+	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
+	Reason_INVALID_STEP Reason = 711
+	// FAILED_PRECONDITION: a handler has used a name twice, or for another kind of call than before.
+	Reason_STEP_NAME_REUSED Reason = 712
+	// From an SDK: a value can't be encoded, or a saved value or a child's result does not fit its type.
+	Reason_STEP_VALUE_INVALID Reason = 713
+	// FAILED_PRECONDITION: the task has 10,000 names. Start a detached child to continue.
+	Reason_TOO_MANY_STEPS Reason = 714
+	// FAILED_PRECONDITION: the child would be more than 16 levels below the first task. Detach it.
+	Reason_TOO_MANY_LEVELS Reason = 715
+	// FAILED_PRECONDITION: the child would wait for one of its ancestors, which may wait for the child.
+	Reason_CHILD_BEHIND_ANCESTOR Reason = 716
+	// ABORTED: a save came from an assignment that is no longer current.
+	Reason_STALE_ASSIGNMENT Reason = 717
+	// The end of an attempt, not a failure: the handler waits for children, or sleeps.
+	Reason_SUSPENDED Reason = 718
+	// The task was cancelled because its parent has ended.
+	Reason_PARENT_FINISHED Reason = 719
 	// INVALID_ARGUMENT: a header is invalid or unknown.
 	Reason_HEADER Reason = 220
 	// INVALID_ARGUMENT: the body is not the JSON of the request, or has an unknown field.
@@ -547,6 +573,19 @@ var (
 		322: "DEPENDENCY_FAILED",
 		323: "DEPENDENCY_MISSING",
 		324: "NOTES_TOO_LARGE",
+		700: "TASK_NOT_MANUAL",
+		701: "TASK_FINISHED",
+		702: "TASK_WAITING",
+		710: "NOT_DURABLE",
+		711: "INVALID_STEP",
+		712: "STEP_NAME_REUSED",
+		713: "STEP_VALUE_INVALID",
+		714: "TOO_MANY_STEPS",
+		715: "TOO_MANY_LEVELS",
+		716: "CHILD_BEHIND_ANCESTOR",
+		717: "STALE_ASSIGNMENT",
+		718: "SUSPENDED",
+		719: "PARENT_FINISHED",
 		220: "HEADER",
 		221: "BODY",
 		222: "BODY_TIMEOUT",
@@ -735,6 +774,19 @@ var (
 		"DEPENDENCY_FAILED":            322,
 		"DEPENDENCY_MISSING":           323,
 		"NOTES_TOO_LARGE":              324,
+		"TASK_NOT_MANUAL":              700,
+		"TASK_FINISHED":                701,
+		"TASK_WAITING":                 702,
+		"NOT_DURABLE":                  710,
+		"INVALID_STEP":                 711,
+		"STEP_NAME_REUSED":             712,
+		"STEP_VALUE_INVALID":           713,
+		"TOO_MANY_STEPS":               714,
+		"TOO_MANY_LEVELS":              715,
+		"CHILD_BEHIND_ANCESTOR":        716,
+		"STALE_ASSIGNMENT":             717,
+		"SUSPENDED":                    718,
+		"PARENT_FINISHED":              719,
 		"HEADER":                       220,
 		"BODY":                         221,
 		"BODY_TIMEOUT":                 222,
@@ -776,7 +828,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\x88\x1b\n" +
+	"reparto.v1*\x9e\x1d\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -983,7 +1035,20 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x14DEPENDENCY_NOT_FOUND\x10\xc1\x02\x12\x16\n" +
 	"\x11DEPENDENCY_FAILED\x10\xc2\x02\x12\x17\n" +
 	"\x12DEPENDENCY_MISSING\x10\xc3\x02\x12\x14\n" +
-	"\x0fNOTES_TOO_LARGE\x10\xc4\x02\x12\v\n" +
+	"\x0fNOTES_TOO_LARGE\x10\xc4\x02\x12\x14\n" +
+	"\x0fTASK_NOT_MANUAL\x10\xbc\x05\x12\x12\n" +
+	"\rTASK_FINISHED\x10\xbd\x05\x12\x11\n" +
+	"\fTASK_WAITING\x10\xbe\x05\x12\x10\n" +
+	"\vNOT_DURABLE\x10\xc6\x05\x12\x11\n" +
+	"\fINVALID_STEP\x10\xc7\x05\x12\x15\n" +
+	"\x10STEP_NAME_REUSED\x10\xc8\x05\x12\x17\n" +
+	"\x12STEP_VALUE_INVALID\x10\xc9\x05\x12\x13\n" +
+	"\x0eTOO_MANY_STEPS\x10\xca\x05\x12\x14\n" +
+	"\x0fTOO_MANY_LEVELS\x10\xcb\x05\x12\x1a\n" +
+	"\x15CHILD_BEHIND_ANCESTOR\x10\xcc\x05\x12\x15\n" +
+	"\x10STALE_ASSIGNMENT\x10\xcd\x05\x12\x0e\n" +
+	"\tSUSPENDED\x10\xce\x05\x12\x14\n" +
+	"\x0fPARENT_FINISHED\x10\xcf\x05\x12\v\n" +
 	"\x06HEADER\x10\xdc\x01\x12\t\n" +
 	"\x04BODY\x10\xdd\x01\x12\x11\n" +
 	"\fBODY_TIMEOUT\x10\xde\x01\x12\x15\n" +

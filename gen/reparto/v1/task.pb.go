@@ -93,6 +93,59 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_reparto_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
+// StepKind is the call that has saved a TaskStep.
+type StepKind int32
+
+const (
+	StepKind_STEP_KIND_UNSPECIFIED StepKind = 0
+	StepKind_STEP_KIND_STEP        StepKind = 1
+	StepKind_STEP_KIND_CHECKPOINT  StepKind = 2
+	StepKind_STEP_KIND_SLEEP       StepKind = 3
+)
+
+// Enum value maps for StepKind.
+var (
+	StepKind_name = map[int32]string{
+		0: "STEP_KIND_UNSPECIFIED",
+		1: "STEP_KIND_STEP",
+		2: "STEP_KIND_CHECKPOINT",
+		3: "STEP_KIND_SLEEP",
+	}
+	StepKind_value = map[string]int32{
+		"STEP_KIND_UNSPECIFIED": 0,
+		"STEP_KIND_STEP":        1,
+		"STEP_KIND_CHECKPOINT":  2,
+		"STEP_KIND_SLEEP":       3,
+	}
+)
+
+func (x StepKind) Enum() *StepKind {
+	p := new(StepKind)
+	*p = x
+	return p
+}
+
+func (x StepKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StepKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_reparto_v1_task_proto_enumTypes[1].Descriptor()
+}
+
+func (StepKind) Type() protoreflect.EnumType {
+	return &file_reparto_v1_task_proto_enumTypes[1]
+}
+
+func (x StepKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StepKind.Descriptor instead.
+func (StepKind) EnumDescriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
 // NoRetry is why a failed attempt was the last.
 type NoRetry int32
 
@@ -137,11 +190,11 @@ func (x NoRetry) String() string {
 }
 
 func (NoRetry) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_task_proto_enumTypes[1].Descriptor()
+	return file_reparto_v1_task_proto_enumTypes[2].Descriptor()
 }
 
 func (NoRetry) Type() protoreflect.EnumType {
-	return &file_reparto_v1_task_proto_enumTypes[1]
+	return &file_reparto_v1_task_proto_enumTypes[2]
 }
 
 func (x NoRetry) Number() protoreflect.EnumNumber {
@@ -150,7 +203,7 @@ func (x NoRetry) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NoRetry.Descriptor instead.
 func (NoRetry) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
 }
 
 // TaskView selects which fields of a task are returned.
@@ -193,11 +246,11 @@ func (x TaskView) String() string {
 }
 
 func (TaskView) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_task_proto_enumTypes[2].Descriptor()
+	return file_reparto_v1_task_proto_enumTypes[3].Descriptor()
 }
 
 func (TaskView) Type() protoreflect.EnumType {
-	return &file_reparto_v1_task_proto_enumTypes[2]
+	return &file_reparto_v1_task_proto_enumTypes[3]
 }
 
 func (x TaskView) Number() protoreflect.EnumNumber {
@@ -206,7 +259,7 @@ func (x TaskView) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskView.Descriptor instead.
 func (TaskView) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{3}
 }
 
 // TaskOrder is the order of a listing. Tasks with equal times are in the order by id.
@@ -250,11 +303,11 @@ func (x TaskOrder) String() string {
 }
 
 func (TaskOrder) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_task_proto_enumTypes[3].Descriptor()
+	return file_reparto_v1_task_proto_enumTypes[4].Descriptor()
 }
 
 func (TaskOrder) Type() protoreflect.EnumType {
-	return &file_reparto_v1_task_proto_enumTypes[3]
+	return &file_reparto_v1_task_proto_enumTypes[4]
 }
 
 func (x TaskOrder) Number() protoreflect.EnumNumber {
@@ -263,7 +316,7 @@ func (x TaskOrder) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskOrder.Descriptor instead.
 func (TaskOrder) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 // OutputKind names one kind of OutputItem.content.
@@ -303,11 +356,11 @@ func (x OutputKind) String() string {
 }
 
 func (OutputKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_reparto_v1_task_proto_enumTypes[4].Descriptor()
+	return file_reparto_v1_task_proto_enumTypes[5].Descriptor()
 }
 
 func (OutputKind) Type() protoreflect.EnumType {
-	return &file_reparto_v1_task_proto_enumTypes[4]
+	return &file_reparto_v1_task_proto_enumTypes[5]
 }
 
 func (x OutputKind) Number() protoreflect.EnumNumber {
@@ -316,7 +369,7 @@ func (x OutputKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputKind.Descriptor instead.
 func (OutputKind) EnumDescriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 // SubmitRequest is one task.
@@ -1485,7 +1538,10 @@ type EnqueueTask struct {
 	// For relays, such as that of the outbox: how long ago the task was made. `time_to_live` then
 	// counts from that time, or from a later start. A task whose deadline has passed is stored as
 	// EXPIRED, not refused. Needs the feature `age`. A schedule's task can't have it.
-	Age           *durationpb.Duration `protobuf:"bytes,18,opt,name=age,proto3" json:"age,omitempty"`
+	Age *durationpb.Duration `protobuf:"bytes,18,opt,name=age,proto3" json:"age,omitempty"`
+	// The task goes to no worker: it is SCHEDULED until AnswerTask gives it its outcome, or it expires.
+	// It is part of the content. Needs the feature `manual`.
+	Manual        bool `protobuf:"varint,42,opt,name=manual,proto3" json:"manual,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1676,6 +1732,13 @@ func (x *EnqueueTask) GetAge() *durationpb.Duration {
 	return nil
 }
 
+func (x *EnqueueTask) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
 type isEnqueueTask_OptionalText interface {
 	isEnqueueTask_OptionalText()
 }
@@ -1778,18 +1841,21 @@ func (x *After) GetOmitResults() bool {
 	return false
 }
 
-// Input is the outcome of a dependency.
+// Input is the outcome of a dependency, or a child of the task.
 type Input struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// A final state. Without After.always, it is SUCCEEDED.
+	// A final state; of a dependency without After.always, SUCCEEDED. Not set for a child that has no
+	// outcome yet.
 	State TaskState `protobuf:"varint,2,opt,name=state,proto3,enum=reparto.v1.TaskState" json:"state,omitempty"`
 	// The output, unless `result_download` or `failure` is set.
 	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	// Where to get the output, if that is in the blob store. As AssignTask.payload_download.
 	ResultDownload *Download `protobuf:"bytes,4,opt,name=result_download,json=resultDownload,proto3" json:"result_download,omitempty"`
 	// Set unless the state is SUCCEEDED. Its message has at most 1024 bytes.
-	Failure       *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The name under which the task has started this child. Empty: a dependency.
+	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1857,6 +1923,13 @@ func (x *Input) GetFailure() *Failure {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *Input) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // Waiting describes the dependencies that a task still waits for.
@@ -2413,9 +2486,9 @@ type Task struct {
 	OnFinish *Callback `protobuf:"bytes,40,opt,name=on_finish,json=onFinish,proto3" json:"on_finish,omitempty"`
 	// The id of the callback for this outcome; empty without one of them.
 	CallbackTaskId string `protobuf:"bytes,41,opt,name=callback_task_id,json=callbackTaskId,proto3" json:"callback_task_id,omitempty"`
-	// Set while the task waits for dependencies.
+	// Set while the task waits for dependencies or children.
 	Waiting *Waiting `protobuf:"bytes,42,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// The latest progress of the last attempt. Only from GetTask; it is visible like the result.
+	// The latest progress of the last attempt. From GetTask and ListTasks; it is visible like the result.
 	Progress *TaskProgress `protobuf:"bytes,44,opt,name=progress,proto3" json:"progress,omitempty"`
 	// As in EnqueueTask. GetTask returns all of its ids, other calls the first 16.
 	After *After `protobuf:"bytes,45,opt,name=after,proto3" json:"after,omitempty"`
@@ -2424,9 +2497,27 @@ type Task struct {
 	// Set if the reason of `failure` is DEPENDENCY_FAILED.
 	Cause *Cause `protobuf:"bytes,47,opt,name=cause,proto3" json:"cause,omitempty"`
 	// Why no attempt followed the last one, if that failed and the task is FAILED or EXPIRED.
-	NoRetry       NoRetry `protobuf:"varint,48,opt,name=no_retry,json=noRetry,proto3,enum=reparto.v1.NoRetry" json:"no_retry,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NoRetry NoRetry `protobuf:"varint,48,opt,name=no_retry,json=noRetry,proto3,enum=reparto.v1.NoRetry" json:"no_retry,omitempty"`
+	// As in EnqueueTask.
+	Manual bool `protobuf:"varint,49,opt,name=manual,proto3" json:"manual,omitempty"`
+	// The task whose handler has started this one, and the name under which it did.
+	ParentId  string `protobuf:"bytes,43,opt,name=parent_id,json=parentId,proto3" json:"parent_id,omitempty"`
+	ChildName string `protobuf:"bytes,50,opt,name=child_name,json=childName,proto3" json:"child_name,omitempty"`
+	// As Child.detach.
+	Detached bool `protobuf:"varint,51,opt,name=detached,proto3" json:"detached,omitempty"`
+	// How many children the task has in each state. Only from GetTask.
+	Children []*StateCount `protobuf:"bytes,52,rep,name=children,proto3" json:"children,omitempty"`
+	// What its handler has saved, oldest first. Only with GetTaskRequest.steps.
+	Steps []*TaskStep `protobuf:"bytes,53,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Its handler has saved a step, slept or started a child.
+	HasSaves bool `protobuf:"varint,54,opt,name=has_saves,json=hasSaves,proto3" json:"has_saves,omitempty"`
+	// The number of the last attempt, and when it began. Also in listings.
+	Attempt   int32                  `protobuf:"varint,55,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,56,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// The first 128 bytes of the payload. Only with ListTasksRequest.previews.
+	PayloadPreview []byte `protobuf:"bytes,57,opt,name=payload_preview,json=payloadPreview,proto3" json:"payload_preview,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -2669,6 +2760,225 @@ func (x *Task) GetNoRetry() NoRetry {
 	return NoRetry_NO_RETRY_UNSPECIFIED
 }
 
+func (x *Task) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
+func (x *Task) GetParentId() string {
+	if x != nil {
+		return x.ParentId
+	}
+	return ""
+}
+
+func (x *Task) GetChildName() string {
+	if x != nil {
+		return x.ChildName
+	}
+	return ""
+}
+
+func (x *Task) GetDetached() bool {
+	if x != nil {
+		return x.Detached
+	}
+	return false
+}
+
+func (x *Task) GetChildren() []*StateCount {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
+func (x *Task) GetSteps() []*TaskStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Task) GetHasSaves() bool {
+	if x != nil {
+		return x.HasSaves
+	}
+	return false
+}
+
+func (x *Task) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *Task) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *Task) GetPayloadPreview() []byte {
+	if x != nil {
+		return x.PayloadPreview
+	}
+	return nil
+}
+
+// StateCount is a number of tasks in one state.
+type StateCount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         TaskState              `protobuf:"varint,1,opt,name=state,proto3,enum=reparto.v1.TaskState" json:"state,omitempty"`
+	Tasks         int32                  `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateCount) Reset() {
+	*x = StateCount{}
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateCount) ProtoMessage() {}
+
+func (x *StateCount) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateCount.ProtoReflect.Descriptor instead.
+func (*StateCount) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *StateCount) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *StateCount) GetTasks() int32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+// TaskStep is a step, a checkpoint or a sleep of a task.
+type TaskStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Kind  StepKind               `protobuf:"varint,2,opt,name=kind,proto3,enum=reparto.v1.StepKind" json:"kind,omitempty"`
+	// The attempt that saved it.
+	Attempt   int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// The end of a sleep may be in the future.
+	EndTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
+	// Only with TASK_VIEW_FULL, and for callers with the right `payloads`.
+	Value         []byte `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	ValueBytes    int64  `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskStep) Reset() {
+	*x = TaskStep{}
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskStep) ProtoMessage() {}
+
+func (x *TaskStep) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskStep.ProtoReflect.Descriptor instead.
+func (*TaskStep) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *TaskStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TaskStep) GetKind() StepKind {
+	if x != nil {
+		return x.Kind
+	}
+	return StepKind_STEP_KIND_UNSPECIFIED
+}
+
+func (x *TaskStep) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *TaskStep) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *TaskStep) GetEndTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndTime
+	}
+	return nil
+}
+
+func (x *TaskStep) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *TaskStep) GetValueBytes() int64 {
+	if x != nil {
+		return x.ValueBytes
+	}
+	return 0
+}
+
 // Attempt is one assignment of a task to a worker.
 type Attempt struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2678,14 +2988,16 @@ type Attempt struct {
 	// Absent while the attempt runs.
 	EndTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	// Why the attempt produced no result.
-	Failure       *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The principal that has answered a manual task; empty if callers are not identified.
+	AnsweredBy    string `protobuf:"bytes,6,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +3009,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[22]
+	mi := &file_reparto_v1_task_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +3022,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{22}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2748,6 +3060,13 @@ func (x *Attempt) GetFailure() *Failure {
 	return nil
 }
 
+func (x *Attempt) GetAnsweredBy() string {
+	if x != nil {
+		return x.AnsweredBy
+	}
+	return ""
+}
+
 type GetTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in SubmitRequest.
@@ -2755,14 +3074,16 @@ type GetTaskRequest struct {
 	View   TaskView `protobuf:"varint,2,opt,name=view,proto3,enum=reparto.v1.TaskView" json:"view,omitempty"`
 	// The client knows Task.result_blob. Otherwise the balancer fetches the result, if it has
 	// at most `max_payload_bytes`, and refuses the call with RESULT_IS_BLOB if it has more.
-	Blobs         bool `protobuf:"varint,3,opt,name=blobs,proto3" json:"blobs,omitempty"`
+	Blobs bool `protobuf:"varint,3,opt,name=blobs,proto3" json:"blobs,omitempty"`
+	// Include Task.steps, which adds up to 2 MiB without their values. An older balancer has none.
+	Steps         bool `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetTaskRequest) Reset() {
 	*x = GetTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +3095,7 @@ func (x *GetTaskRequest) String() string {
 func (*GetTaskRequest) ProtoMessage() {}
 
 func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[23]
+	mi := &file_reparto_v1_task_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +3108,7 @@ func (x *GetTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskRequest.ProtoReflect.Descriptor instead.
 func (*GetTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{23}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetTaskRequest) GetTaskId() string {
@@ -2811,6 +3132,13 @@ func (x *GetTaskRequest) GetBlobs() bool {
 	return false
 }
 
+func (x *GetTaskRequest) GetSteps() bool {
+	if x != nil {
+		return x.Steps
+	}
+	return false
+}
+
 type GetTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *Task                  `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -2820,7 +3148,7 @@ type GetTaskResponse struct {
 
 func (x *GetTaskResponse) Reset() {
 	*x = GetTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +3160,7 @@ func (x *GetTaskResponse) String() string {
 func (*GetTaskResponse) ProtoMessage() {}
 
 func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[24]
+	mi := &file_reparto_v1_task_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +3173,7 @@ func (x *GetTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTaskResponse.ProtoReflect.Descriptor instead.
 func (*GetTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{24}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetTaskResponse) GetTask() *Task {
@@ -2870,7 +3198,7 @@ type WaitTaskRequest struct {
 
 func (x *WaitTaskRequest) Reset() {
 	*x = WaitTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3210,7 @@ func (x *WaitTaskRequest) String() string {
 func (*WaitTaskRequest) ProtoMessage() {}
 
 func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[25]
+	mi := &file_reparto_v1_task_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3223,7 @@ func (x *WaitTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskRequest.ProtoReflect.Descriptor instead.
 func (*WaitTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{25}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WaitTaskRequest) GetTaskId() string {
@@ -2937,7 +3265,7 @@ type WaitTaskResponse struct {
 
 func (x *WaitTaskResponse) Reset() {
 	*x = WaitTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3277,7 @@ func (x *WaitTaskResponse) String() string {
 func (*WaitTaskResponse) ProtoMessage() {}
 
 func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[26]
+	mi := &file_reparto_v1_task_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3290,7 @@ func (x *WaitTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitTaskResponse.ProtoReflect.Descriptor instead.
 func (*WaitTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{26}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WaitTaskResponse) GetTask() *Task {
@@ -2993,14 +3321,16 @@ type ListTasksRequest struct {
 	Filter *TaskFilter `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Keep it for all pages. An order by time needs the feature `task-order`, and is refused
 	// with NOT_INDEXED while the store lacks its index.
-	Order         TaskOrder `protobuf:"varint,6,opt,name=order,proto3,enum=reparto.v1.TaskOrder" json:"order,omitempty"`
+	Order TaskOrder `protobuf:"varint,6,opt,name=order,proto3,enum=reparto.v1.TaskOrder" json:"order,omitempty"`
+	// Include Task.payload_preview, where the caller may see the payload. An older balancer omits it.
+	Previews      bool `protobuf:"varint,7,opt,name=previews,proto3" json:"previews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3342,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[27]
+	mi := &file_reparto_v1_task_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3355,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{27}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListTasksRequest) GetState() TaskState {
@@ -3070,6 +3400,13 @@ func (x *ListTasksRequest) GetOrder() TaskOrder {
 	return TaskOrder_TASK_ORDER_UNSPECIFIED
 }
 
+func (x *ListTasksRequest) GetPreviews() bool {
+	if x != nil {
+		return x.Previews
+	}
+	return false
+}
+
 // TaskFilter selects enqueued tasks that match all its fields. A field that is not set
 // matches every task.
 type TaskFilter struct {
@@ -3092,7 +3429,7 @@ type TaskFilter struct {
 	// Pairs that the task has among its metadata. This is the slowest condition: combine it
 	// with others where many tasks are stored.
 	Metadata map[string]string `protobuf:"bytes,9,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Only tasks that wait for dependencies. Needs the feature `after`.
+	// Only tasks that wait for dependencies, children or an answer. Needs the feature `after`.
 	Waiting bool `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// The key of the task. Needs the feature `key-filter`: an older balancer would select the
 	// tasks of all keys, also to cancel or delete them.
@@ -3102,14 +3439,20 @@ type TaskFilter struct {
 	ErrorType string `protobuf:"bytes,12,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	// Only the dependents of the task with this id: those that name it in `after`. Needs the feature
 	// `dependents`. It fails with NOT_INDEXED while the store is being upgraded.
-	After         string `protobuf:"bytes,13,opt,name=after,proto3" json:"after,omitempty"`
+	After string `protobuf:"bytes,13,opt,name=after,proto3" json:"after,omitempty"`
+	// Only the children of the task with this id. Needs the feature `steps`.
+	ParentId string `protobuf:"bytes,14,opt,name=parent_id,json=parentId,proto3" json:"parent_id,omitempty"`
+	// Only tasks that have no parent. Needs the feature `steps`.
+	NoParent bool `protobuf:"varint,15,opt,name=no_parent,json=noParent,proto3" json:"no_parent,omitempty"`
+	// Only manual tasks. Needs the feature `manual`.
+	Manual        bool `protobuf:"varint,16,opt,name=manual,proto3" json:"manual,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFilter) Reset() {
 	*x = TaskFilter{}
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3464,7 @@ func (x *TaskFilter) String() string {
 func (*TaskFilter) ProtoMessage() {}
 
 func (x *TaskFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[28]
+	mi := &file_reparto_v1_task_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3477,7 @@ func (x *TaskFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFilter.ProtoReflect.Descriptor instead.
 func (*TaskFilter) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{28}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TaskFilter) GetState() TaskState {
@@ -3228,6 +3571,27 @@ func (x *TaskFilter) GetAfter() string {
 	return ""
 }
 
+func (x *TaskFilter) GetParentId() string {
+	if x != nil {
+		return x.ParentId
+	}
+	return ""
+}
+
+func (x *TaskFilter) GetNoParent() bool {
+	if x != nil {
+		return x.NoParent
+	}
+	return false
+}
+
+func (x *TaskFilter) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
 type ListTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Without metadata, payloads, results and attempts.
@@ -3240,7 +3604,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3616,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[29]
+	mi := &file_reparto_v1_task_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3629,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{29}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -3292,7 +3656,7 @@ type CancelTaskRequest struct {
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3668,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[30]
+	mi := &file_reparto_v1_task_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3681,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{30}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -3336,7 +3700,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3712,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[31]
+	mi := &file_reparto_v1_task_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,10 +3725,150 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{31}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CancelTaskResponse) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+// AnswerTaskRequest is the outcome of a manual task.
+type AnswerTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SubmitRequest.
+	TaskId string `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// The task's result, at most `max_payload_bytes`. Set one of this, `text` and `failure`.
+	Result []byte `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	// Types that are valid to be assigned to OptionalText:
+	//
+	//	*AnswerTaskRequest_Text
+	OptionalText isAnswerTaskRequest_OptionalText `protobuf_oneof:"optional_text"`
+	// The task is FAILED with this `reason` and `message`.
+	Failure       *Failure `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnswerTaskRequest) Reset() {
+	*x = AnswerTaskRequest{}
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnswerTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnswerTaskRequest) ProtoMessage() {}
+
+func (x *AnswerTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnswerTaskRequest.ProtoReflect.Descriptor instead.
+func (*AnswerTaskRequest) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *AnswerTaskRequest) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *AnswerTaskRequest) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *AnswerTaskRequest) GetOptionalText() isAnswerTaskRequest_OptionalText {
+	if x != nil {
+		return x.OptionalText
+	}
+	return nil
+}
+
+func (x *AnswerTaskRequest) GetText() string {
+	if x != nil {
+		if x, ok := x.OptionalText.(*AnswerTaskRequest_Text); ok {
+			return x.Text
+		}
+	}
+	return ""
+}
+
+func (x *AnswerTaskRequest) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+type isAnswerTaskRequest_OptionalText interface {
+	isAnswerTaskRequest_OptionalText()
+}
+
+type AnswerTaskRequest_Text struct {
+	Text string `protobuf:"bytes,3,opt,name=text,proto3,oneof"`
+}
+
+func (*AnswerTaskRequest_Text) isAnswerTaskRequest_OptionalText() {}
+
+// AnswerTaskResponse has the answered task.
+type AnswerTaskResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without its payload.
+	Task          *Task `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnswerTaskResponse) Reset() {
+	*x = AnswerTaskResponse{}
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnswerTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnswerTaskResponse) ProtoMessage() {}
+
+func (x *AnswerTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnswerTaskResponse.ProtoReflect.Descriptor instead.
+func (*AnswerTaskResponse) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *AnswerTaskResponse) GetTask() *Task {
 	if x != nil {
 		return x.Task
 	}
@@ -3385,7 +3889,7 @@ type RetryTaskRequest struct {
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3901,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[32]
+	mi := &file_reparto_v1_task_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3914,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{32}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -3438,7 +3942,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3450,7 +3954,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[33]
+	mi := &file_reparto_v1_task_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3463,7 +3967,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{33}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RetryTaskResponse) GetTask() *Task {
@@ -3498,7 +4002,7 @@ type RetriedDependents struct {
 
 func (x *RetriedDependents) Reset() {
 	*x = RetriedDependents{}
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +4014,7 @@ func (x *RetriedDependents) String() string {
 func (*RetriedDependents) ProtoMessage() {}
 
 func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[34]
+	mi := &file_reparto_v1_task_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +4027,7 @@ func (x *RetriedDependents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetriedDependents.ProtoReflect.Descriptor instead.
 func (*RetriedDependents) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{34}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RetriedDependents) GetRetried() int64 {
@@ -3565,7 +4069,7 @@ type DeleteTaskRequest struct {
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +4081,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[35]
+	mi := &file_reparto_v1_task_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +4094,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{35}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -3609,7 +4113,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +4125,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[36]
+	mi := &file_reparto_v1_task_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +4138,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{36}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
 }
 
 type CancelTasksRequest struct {
@@ -3651,7 +4155,7 @@ type CancelTasksRequest struct {
 
 func (x *CancelTasksRequest) Reset() {
 	*x = CancelTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3663,7 +4167,7 @@ func (x *CancelTasksRequest) String() string {
 func (*CancelTasksRequest) ProtoMessage() {}
 
 func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[37]
+	mi := &file_reparto_v1_task_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3676,7 +4180,7 @@ func (x *CancelTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksRequest.ProtoReflect.Descriptor instead.
 func (*CancelTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{37}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CancelTasksRequest) GetFilter() *TaskFilter {
@@ -3714,7 +4218,7 @@ type CancelTasksResponse struct {
 
 func (x *CancelTasksResponse) Reset() {
 	*x = CancelTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +4230,7 @@ func (x *CancelTasksResponse) String() string {
 func (*CancelTasksResponse) ProtoMessage() {}
 
 func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[38]
+	mi := &file_reparto_v1_task_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +4243,7 @@ func (x *CancelTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTasksResponse.ProtoReflect.Descriptor instead.
 func (*CancelTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{38}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CancelTasksResponse) GetMatched() int64 {
@@ -3779,7 +4283,7 @@ type RetryTasksRequest struct {
 
 func (x *RetryTasksRequest) Reset() {
 	*x = RetryTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3791,7 +4295,7 @@ func (x *RetryTasksRequest) String() string {
 func (*RetryTasksRequest) ProtoMessage() {}
 
 func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[39]
+	mi := &file_reparto_v1_task_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3804,7 +4308,7 @@ func (x *RetryTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksRequest.ProtoReflect.Descriptor instead.
 func (*RetryTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{39}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RetryTasksRequest) GetFilter() *TaskFilter {
@@ -3856,7 +4360,7 @@ type RetryTasksResponse struct {
 
 func (x *RetryTasksResponse) Reset() {
 	*x = RetryTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4372,7 @@ func (x *RetryTasksResponse) String() string {
 func (*RetryTasksResponse) ProtoMessage() {}
 
 func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[40]
+	mi := &file_reparto_v1_task_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4385,7 @@ func (x *RetryTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTasksResponse.ProtoReflect.Descriptor instead.
 func (*RetryTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{40}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RetryTasksResponse) GetMatched() int64 {
@@ -3934,7 +4438,7 @@ type DeleteTasksRequest struct {
 
 func (x *DeleteTasksRequest) Reset() {
 	*x = DeleteTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4450,7 @@ func (x *DeleteTasksRequest) String() string {
 func (*DeleteTasksRequest) ProtoMessage() {}
 
 func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[41]
+	mi := &file_reparto_v1_task_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4463,7 @@ func (x *DeleteTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{41}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteTasksRequest) GetFilter() *TaskFilter {
@@ -4001,7 +4505,7 @@ type DeleteTasksResponse struct {
 
 func (x *DeleteTasksResponse) Reset() {
 	*x = DeleteTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4013,7 +4517,7 @@ func (x *DeleteTasksResponse) String() string {
 func (*DeleteTasksResponse) ProtoMessage() {}
 
 func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[42]
+	mi := &file_reparto_v1_task_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4026,7 +4530,7 @@ func (x *DeleteTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTasksResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{42}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteTasksResponse) GetMatched() int64 {
@@ -4069,7 +4573,7 @@ type ListFailureReasonsRequest struct {
 
 func (x *ListFailureReasonsRequest) Reset() {
 	*x = ListFailureReasonsRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4585,7 @@ func (x *ListFailureReasonsRequest) String() string {
 func (*ListFailureReasonsRequest) ProtoMessage() {}
 
 func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[43]
+	mi := &file_reparto_v1_task_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4598,7 @@ func (x *ListFailureReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{43}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListFailureReasonsRequest) GetFilter() *TaskFilter {
@@ -4124,7 +4628,7 @@ type ListFailureReasonsResponse struct {
 
 func (x *ListFailureReasonsResponse) Reset() {
 	*x = ListFailureReasonsResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4136,7 +4640,7 @@ func (x *ListFailureReasonsResponse) String() string {
 func (*ListFailureReasonsResponse) ProtoMessage() {}
 
 func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[44]
+	mi := &file_reparto_v1_task_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4149,7 +4653,7 @@ func (x *ListFailureReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailureReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListFailureReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{44}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListFailureReasonsResponse) GetReasons() []*FailureReason {
@@ -4193,7 +4697,7 @@ type FailureReason struct {
 
 func (x *FailureReason) Reset() {
 	*x = FailureReason{}
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4709,7 @@ func (x *FailureReason) String() string {
 func (*FailureReason) ProtoMessage() {}
 
 func (x *FailureReason) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[45]
+	mi := &file_reparto_v1_task_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4722,7 @@ func (x *FailureReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureReason.ProtoReflect.Descriptor instead.
 func (*FailureReason) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{45}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FailureReason) GetFunction() string {
@@ -4280,7 +4784,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4796,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[46]
+	mi := &file_reparto_v1_task_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4809,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{46}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -4364,7 +4868,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4880,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[47]
+	mi := &file_reparto_v1_task_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4893,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{47}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ExplainTaskResponse) GetTaskId() string {
@@ -4553,7 +5057,7 @@ type RunTaskRequest struct {
 
 func (x *RunTaskRequest) Reset() {
 	*x = RunTaskRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4565,7 +5069,7 @@ func (x *RunTaskRequest) String() string {
 func (*RunTaskRequest) ProtoMessage() {}
 
 func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[48]
+	mi := &file_reparto_v1_task_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4578,7 +5082,7 @@ func (x *RunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{48}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RunTaskRequest) GetTask() *EnqueueTask {
@@ -4610,7 +5114,7 @@ type RunTaskResponse struct {
 
 func (x *RunTaskResponse) Reset() {
 	*x = RunTaskResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4622,7 +5126,7 @@ func (x *RunTaskResponse) String() string {
 func (*RunTaskResponse) ProtoMessage() {}
 
 func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[49]
+	mi := &file_reparto_v1_task_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4635,7 +5139,7 @@ func (x *RunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{49}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RunTaskResponse) GetTask() *Task {
@@ -4674,7 +5178,7 @@ type WatchTasksRequest struct {
 
 func (x *WatchTasksRequest) Reset() {
 	*x = WatchTasksRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +5190,7 @@ func (x *WatchTasksRequest) String() string {
 func (*WatchTasksRequest) ProtoMessage() {}
 
 func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[50]
+	mi := &file_reparto_v1_task_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +5203,7 @@ func (x *WatchTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksRequest.ProtoReflect.Descriptor instead.
 func (*WatchTasksRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{50}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WatchTasksRequest) GetTaskIds() []string {
@@ -4737,7 +5241,7 @@ type WatchTasksResponse struct {
 
 func (x *WatchTasksResponse) Reset() {
 	*x = WatchTasksResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +5253,7 @@ func (x *WatchTasksResponse) String() string {
 func (*WatchTasksResponse) ProtoMessage() {}
 
 func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[51]
+	mi := &file_reparto_v1_task_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +5266,7 @@ func (x *WatchTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTasksResponse.ProtoReflect.Descriptor instead.
 func (*WatchTasksResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{51}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchTasksResponse) GetSeq() uint64 {
@@ -4792,7 +5296,7 @@ type TaskProgress struct {
 
 func (x *TaskProgress) Reset() {
 	*x = TaskProgress{}
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4804,7 +5308,7 @@ func (x *TaskProgress) String() string {
 func (*TaskProgress) ProtoMessage() {}
 
 func (x *TaskProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[52]
+	mi := &file_reparto_v1_task_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4817,7 +5321,7 @@ func (x *TaskProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskProgress.ProtoReflect.Descriptor instead.
 func (*TaskProgress) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{52}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TaskProgress) GetPercent() float64 {
@@ -4853,7 +5357,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4865,7 +5369,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[53]
+	mi := &file_reparto_v1_task_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4878,7 +5382,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{53}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OutputItem) GetAttempt() int32 {
@@ -4970,7 +5474,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4982,7 +5486,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[54]
+	mi := &file_reparto_v1_task_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5499,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{54}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReadOutputRequest) GetTaskId() string {
@@ -5033,7 +5537,7 @@ type ReadOutputResponse struct {
 	// Pass it as `after` to continue behind this response. Empty: there has been no item yet.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// A later attempt begins with this response: discard what was built from earlier items. It may
-	// be set in a response without items.
+	// be set in a response without items. It is not set for an attempt that continues after saved steps.
 	Restarted bool `protobuf:"varint,3,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	// How many items, of any kind, are missing before `items`, or before `task`: they were
 	// dropped, or are older than what the task keeps.
@@ -5046,7 +5550,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5058,7 +5562,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_task_proto_msgTypes[55]
+	mi := &file_reparto_v1_task_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5575,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_task_proto_rawDescGZIP(), []int{55}
+	return file_reparto_v1_task_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReadOutputResponse) GetItems() []*OutputItem {
@@ -5216,7 +5720,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"W\n" +
 	"\x0eEnqueueRequest\x12-\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x17.reparto.v1.EnqueueTaskR\x05tasks\x12\x16\n" +
-	"\x06shared\x18\x02 \x01(\bR\x06shared\"\xe9\a\n" +
+	"\x06shared\x18\x02 \x01(\bR\x06shared\"\x81\b\n" +
 	"\vEnqueueTask\x12\x1a\n" +
 	"\bfunction\x18\x01 \x01(\tR\bfunction\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x14\n" +
@@ -5242,7 +5746,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x121\n" +
 	"\ton_finish\x18( \x01(\v2\x14.reparto.v1.CallbackR\bonFinish\x12'\n" +
 	"\x05after\x18) \x01(\v2\x11.reparto.v1.AfterR\x05after\x12+\n" +
-	"\x03age\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\x03age\x1a;\n" +
+	"\x03age\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x16\n" +
+	"\x06manual\x18* \x01(\bR\x06manual\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
@@ -5251,13 +5756,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x16\n" +
 	"\x06always\x18\x02 \x01(\bR\x06always\x12\x12\n" +
 	"\x04pipe\x18\x03 \x01(\bR\x04pipe\x12!\n" +
-	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xd3\x01\n" +
+	"\fomit_results\x18\x04 \x01(\bR\vomitResults\"\xe7\x01\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12=\n" +
 	"\x0fresult_download\x18\x04 \x01(\v2\x14.reparto.v1.DownloadR\x0eresultDownload\x12-\n" +
-	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\"8\n" +
+	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\"8\n" +
 	"\aWaiting\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x05R\x04open\x12\x19\n" +
 	"\btask_ids\x18\x02 \x03(\tR\ataskIds\"|\n" +
@@ -5294,8 +5800,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\aordered\x18\n" +
 	" \x01(\bR\aordered\x12\x1d\n" +
 	"\n" +
-	"send_apart\x18\v \x01(\bR\tsendApart\"\xc9\n" +
-	"\n" +
+	"send_apart\x18\v \x01(\bR\tsendApart\"\xb4\r\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12+\n" +
@@ -5332,21 +5837,50 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\vafter_count\x18. \x01(\x05R\n" +
 	"afterCount\x12'\n" +
 	"\x05cause\x18/ \x01(\v2\x11.reparto.v1.CauseR\x05cause\x12.\n" +
-	"\bno_retry\x180 \x01(\x0e2\x13.reparto.v1.NoRetryR\anoRetry\x1a;\n" +
+	"\bno_retry\x180 \x01(\x0e2\x13.reparto.v1.NoRetryR\anoRetry\x12\x16\n" +
+	"\x06manual\x181 \x01(\bR\x06manual\x12\x1b\n" +
+	"\tparent_id\x18+ \x01(\tR\bparentId\x12\x1d\n" +
+	"\n" +
+	"child_name\x182 \x01(\tR\tchildName\x12\x1a\n" +
+	"\bdetached\x183 \x01(\bR\bdetached\x122\n" +
+	"\bchildren\x184 \x03(\v2\x16.reparto.v1.StateCountR\bchildren\x12*\n" +
+	"\x05steps\x185 \x03(\v2\x14.reparto.v1.TaskStepR\x05steps\x12\x1b\n" +
+	"\thas_saves\x186 \x01(\bR\bhasSaves\x12\x18\n" +
+	"\aattempt\x187 \x01(\x05R\aattempt\x129\n" +
+	"\n" +
+	"start_time\x188 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12'\n" +
+	"\x0fpayload_preview\x189 \x01(\fR\x0epayloadPreview\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
+	"\n" +
+	"StateCount\x12+\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x14\n" +
+	"\x05tasks\x18\x02 \x01(\x05R\x05tasks\"\x8b\x02\n" +
+	"\bTaskStep\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x14.reparto.v1.StepKindR\x04kind\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\x05R\aattempt\x129\n" +
+	"\n" +
+	"start_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
+	"\bend_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x14\n" +
+	"\x05value\x18\x06 \x01(\fR\x05value\x12\x1f\n" +
+	"\vvalue_bytes\x18\a \x01(\x03R\n" +
+	"valueBytes\"\x82\x02\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x1b\n" +
 	"\tworker_id\x18\x02 \x01(\tR\bworkerId\x129\n" +
 	"\n" +
 	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12-\n" +
-	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\"i\n" +
+	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x1f\n" +
+	"\vanswered_by\x18\x06 \x01(\tR\n" +
+	"answeredBy\"\x7f\n" +
 	"\x0eGetTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12(\n" +
 	"\x04view\x18\x02 \x01(\x0e2\x14.reparto.v1.TaskViewR\x04view\x12\x14\n" +
-	"\x05blobs\x18\x03 \x01(\bR\x05blobs\"7\n" +
+	"\x05blobs\x18\x03 \x01(\bR\x05blobs\x12\x14\n" +
+	"\x05steps\x18\x04 \x01(\bR\x05steps\"7\n" +
 	"\x0fGetTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9f\x01\n" +
 	"\x0fWaitTaskRequest\x12\x17\n" +
@@ -5356,7 +5890,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x05blobs\x18\x04 \x01(\bR\x05blobs\"L\n" +
 	"\x10WaitTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done\"\xf4\x01\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\"\x90\x02\n" +
 	"\x10ListTasksRequest\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
 	"\bfunction\x18\x02 \x01(\tR\bfunction\x12\x1b\n" +
@@ -5364,7 +5898,8 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12.\n" +
 	"\x06filter\x18\x05 \x01(\v2\x16.reparto.v1.TaskFilterR\x06filter\x12+\n" +
-	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\"\xa3\x04\n" +
+	"\x05order\x18\x06 \x01(\x0e2\x15.reparto.v1.TaskOrderR\x05order\x12\x1a\n" +
+	"\bpreviews\x18\a \x01(\bR\bpreviews\"\xf5\x04\n" +
 	"\n" +
 	"TaskFilter\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.reparto.v1.TaskStateR\x05state\x12\x1a\n" +
@@ -5381,7 +5916,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"error_type\x18\f \x01(\tR\terrorType\x12\x14\n" +
-	"\x05after\x18\r \x01(\tR\x05after\x1a;\n" +
+	"\x05after\x18\r \x01(\tR\x05after\x12\x1b\n" +
+	"\tparent_id\x18\x0e \x01(\tR\bparentId\x12\x1b\n" +
+	"\tno_parent\x18\x0f \x01(\bR\bnoParent\x12\x16\n" +
+	"\x06manual\x18\x10 \x01(\bR\x06manual\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
@@ -5391,6 +5929,14 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x11CancelTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\":\n" +
 	"\x12CancelTaskResponse\x12$\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"\x9a\x01\n" +
+	"\x11AnswerTaskRequest\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x16\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\x12\x14\n" +
+	"\x04text\x18\x03 \x01(\tH\x00R\x04text\x12-\n" +
+	"\afailure\x18\x04 \x01(\v2\x13.reparto.v1.FailureR\afailureB\x0f\n" +
+	"\roptional_text\":\n" +
+	"\x12AnswerTaskResponse\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.reparto.v1.TaskR\x04task\"Z\n" +
 	"\x10RetryTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12-\n" +
@@ -5536,7 +6082,12 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x14TASK_STATE_SUCCEEDED\x10\x04\x12\x15\n" +
 	"\x11TASK_STATE_FAILED\x10\x05\x12\x18\n" +
 	"\x14TASK_STATE_CANCELLED\x10\x06\x12\x16\n" +
-	"\x12TASK_STATE_EXPIRED\x10\a*\x91\x01\n" +
+	"\x12TASK_STATE_EXPIRED\x10\a*h\n" +
+	"\bStepKind\x12\x19\n" +
+	"\x15STEP_KIND_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eSTEP_KIND_STEP\x10\x01\x12\x18\n" +
+	"\x14STEP_KIND_CHECKPOINT\x10\x02\x12\x13\n" +
+	"\x0fSTEP_KIND_SLEEP\x10\x03*\x91\x01\n" +
 	"\aNoRetry\x12\x18\n" +
 	"\x14NO_RETRY_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16NO_RETRY_NOT_REQUESTED\x10\x01\x12\x1a\n" +
@@ -5557,7 +6108,7 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\x17OUTPUT_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10OUTPUT_KIND_DATA\x10\x01\x12\x13\n" +
 	"\x0fOUTPUT_KIND_LOG\x10\x02\x12\x18\n" +
-	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xd9\f\n" +
+	"\x14OUTPUT_KIND_PROGRESS\x10\x032\xb2\r\n" +
 	"\vTaskService\x12K\n" +
 	"\x06Submit\x12\x19.reparto.v1.SubmitRequest\x1a\x1a.reparto.v1.SubmitResponse\"\n" +
 	"\xea\xf1(\x06submit\x12a\n" +
@@ -5572,7 +6123,10 @@ const file_reparto_v1_task_proto_rawDesc = "" +
 	"\tListTasks\x12\x1c.reparto.v1.ListTasksRequest\x1a\x1d.reparto.v1.ListTasksResponse\"\v\xea\xf1(\x04read\x90\x02\x01\x12W\n" +
 	"\n" +
 	"CancelTask\x12\x1d.reparto.v1.CancelTaskRequest\x1a\x1e.reparto.v1.CancelTaskResponse\"\n" +
-	"\xea\xf1(\x06manage\x12T\n" +
+	"\xea\xf1(\x06manage\x12W\n" +
+	"\n" +
+	"AnswerTask\x12\x1d.reparto.v1.AnswerTaskRequest\x1a\x1e.reparto.v1.AnswerTaskResponse\"\n" +
+	"\xea\xf1(\x06answer\x12T\n" +
 	"\tRetryTask\x12\x1c.reparto.v1.RetryTaskRequest\x1a\x1d.reparto.v1.RetryTaskResponse\"\n" +
 	"\xea\xf1(\x06manage\x12W\n" +
 	"\n" +
@@ -5606,224 +6160,240 @@ func file_reparto_v1_task_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_task_proto_rawDescData
 }
 
-var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_reparto_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_reparto_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_reparto_v1_task_proto_goTypes = []any{
 	(TaskState)(0),                     // 0: reparto.v1.TaskState
-	(NoRetry)(0),                       // 1: reparto.v1.NoRetry
-	(TaskView)(0),                      // 2: reparto.v1.TaskView
-	(TaskOrder)(0),                     // 3: reparto.v1.TaskOrder
-	(OutputKind)(0),                    // 4: reparto.v1.OutputKind
-	(*SubmitRequest)(nil),              // 5: reparto.v1.SubmitRequest
-	(*SubmitResponse)(nil),             // 6: reparto.v1.SubmitResponse
-	(*Failure)(nil),                    // 7: reparto.v1.Failure
-	(*SubmitStreamRequest)(nil),        // 8: reparto.v1.SubmitStreamRequest
-	(*StreamTask)(nil),                 // 9: reparto.v1.StreamTask
-	(*SubmitStreamResponse)(nil),       // 10: reparto.v1.SubmitStreamResponse
-	(*ClientLimits)(nil),               // 11: reparto.v1.ClientLimits
-	(*StreamOutcome)(nil),              // 12: reparto.v1.StreamOutcome
-	(*Error)(nil),                      // 13: reparto.v1.Error
-	(*EnqueueRequest)(nil),             // 14: reparto.v1.EnqueueRequest
-	(*EnqueueTask)(nil),                // 15: reparto.v1.EnqueueTask
-	(*After)(nil),                      // 16: reparto.v1.After
-	(*Input)(nil),                      // 17: reparto.v1.Input
-	(*Waiting)(nil),                    // 18: reparto.v1.Waiting
-	(*Cause)(nil),                      // 19: reparto.v1.Cause
-	(*Callback)(nil),                   // 20: reparto.v1.Callback
-	(*Backoff)(nil),                    // 21: reparto.v1.Backoff
-	(*EnqueueResponse)(nil),            // 22: reparto.v1.EnqueueResponse
-	(*EnqueueStreamRequest)(nil),       // 23: reparto.v1.EnqueueStreamRequest
-	(*EnqueueStreamResponse)(nil),      // 24: reparto.v1.EnqueueStreamResponse
-	(*Enqueued)(nil),                   // 25: reparto.v1.Enqueued
-	(*Task)(nil),                       // 26: reparto.v1.Task
-	(*Attempt)(nil),                    // 27: reparto.v1.Attempt
-	(*GetTaskRequest)(nil),             // 28: reparto.v1.GetTaskRequest
-	(*GetTaskResponse)(nil),            // 29: reparto.v1.GetTaskResponse
-	(*WaitTaskRequest)(nil),            // 30: reparto.v1.WaitTaskRequest
-	(*WaitTaskResponse)(nil),           // 31: reparto.v1.WaitTaskResponse
-	(*ListTasksRequest)(nil),           // 32: reparto.v1.ListTasksRequest
-	(*TaskFilter)(nil),                 // 33: reparto.v1.TaskFilter
-	(*ListTasksResponse)(nil),          // 34: reparto.v1.ListTasksResponse
-	(*CancelTaskRequest)(nil),          // 35: reparto.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),         // 36: reparto.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),           // 37: reparto.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),          // 38: reparto.v1.RetryTaskResponse
-	(*RetriedDependents)(nil),          // 39: reparto.v1.RetriedDependents
-	(*DeleteTaskRequest)(nil),          // 40: reparto.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),         // 41: reparto.v1.DeleteTaskResponse
-	(*CancelTasksRequest)(nil),         // 42: reparto.v1.CancelTasksRequest
-	(*CancelTasksResponse)(nil),        // 43: reparto.v1.CancelTasksResponse
-	(*RetryTasksRequest)(nil),          // 44: reparto.v1.RetryTasksRequest
-	(*RetryTasksResponse)(nil),         // 45: reparto.v1.RetryTasksResponse
-	(*DeleteTasksRequest)(nil),         // 46: reparto.v1.DeleteTasksRequest
-	(*DeleteTasksResponse)(nil),        // 47: reparto.v1.DeleteTasksResponse
-	(*ListFailureReasonsRequest)(nil),  // 48: reparto.v1.ListFailureReasonsRequest
-	(*ListFailureReasonsResponse)(nil), // 49: reparto.v1.ListFailureReasonsResponse
-	(*FailureReason)(nil),              // 50: reparto.v1.FailureReason
-	(*ExplainTaskRequest)(nil),         // 51: reparto.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),        // 52: reparto.v1.ExplainTaskResponse
-	(*RunTaskRequest)(nil),             // 53: reparto.v1.RunTaskRequest
-	(*RunTaskResponse)(nil),            // 54: reparto.v1.RunTaskResponse
-	(*WatchTasksRequest)(nil),          // 55: reparto.v1.WatchTasksRequest
-	(*WatchTasksResponse)(nil),         // 56: reparto.v1.WatchTasksResponse
-	(*TaskProgress)(nil),               // 57: reparto.v1.TaskProgress
-	(*OutputItem)(nil),                 // 58: reparto.v1.OutputItem
-	(*ReadOutputRequest)(nil),          // 59: reparto.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),         // 60: reparto.v1.ReadOutputResponse
-	nil,                                // 61: reparto.v1.SubmitRequest.MetadataEntry
-	nil,                                // 62: reparto.v1.SubmitResponse.MetadataEntry
-	nil,                                // 63: reparto.v1.StreamTask.MetadataEntry
-	nil,                                // 64: reparto.v1.Error.MetadataEntry
-	nil,                                // 65: reparto.v1.EnqueueTask.MetadataEntry
-	nil,                                // 66: reparto.v1.Callback.MetadataEntry
-	nil,                                // 67: reparto.v1.Task.MetadataEntry
-	nil,                                // 68: reparto.v1.TaskFilter.MetadataEntry
-	(*durationpb.Duration)(nil),        // 69: google.protobuf.Duration
-	(*Download)(nil),                   // 70: reparto.v1.Download
-	(*timestamppb.Timestamp)(nil),      // 71: google.protobuf.Timestamp
-	(*Blob)(nil),                       // 72: reparto.v1.Blob
+	(StepKind)(0),                      // 1: reparto.v1.StepKind
+	(NoRetry)(0),                       // 2: reparto.v1.NoRetry
+	(TaskView)(0),                      // 3: reparto.v1.TaskView
+	(TaskOrder)(0),                     // 4: reparto.v1.TaskOrder
+	(OutputKind)(0),                    // 5: reparto.v1.OutputKind
+	(*SubmitRequest)(nil),              // 6: reparto.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 7: reparto.v1.SubmitResponse
+	(*Failure)(nil),                    // 8: reparto.v1.Failure
+	(*SubmitStreamRequest)(nil),        // 9: reparto.v1.SubmitStreamRequest
+	(*StreamTask)(nil),                 // 10: reparto.v1.StreamTask
+	(*SubmitStreamResponse)(nil),       // 11: reparto.v1.SubmitStreamResponse
+	(*ClientLimits)(nil),               // 12: reparto.v1.ClientLimits
+	(*StreamOutcome)(nil),              // 13: reparto.v1.StreamOutcome
+	(*Error)(nil),                      // 14: reparto.v1.Error
+	(*EnqueueRequest)(nil),             // 15: reparto.v1.EnqueueRequest
+	(*EnqueueTask)(nil),                // 16: reparto.v1.EnqueueTask
+	(*After)(nil),                      // 17: reparto.v1.After
+	(*Input)(nil),                      // 18: reparto.v1.Input
+	(*Waiting)(nil),                    // 19: reparto.v1.Waiting
+	(*Cause)(nil),                      // 20: reparto.v1.Cause
+	(*Callback)(nil),                   // 21: reparto.v1.Callback
+	(*Backoff)(nil),                    // 22: reparto.v1.Backoff
+	(*EnqueueResponse)(nil),            // 23: reparto.v1.EnqueueResponse
+	(*EnqueueStreamRequest)(nil),       // 24: reparto.v1.EnqueueStreamRequest
+	(*EnqueueStreamResponse)(nil),      // 25: reparto.v1.EnqueueStreamResponse
+	(*Enqueued)(nil),                   // 26: reparto.v1.Enqueued
+	(*Task)(nil),                       // 27: reparto.v1.Task
+	(*StateCount)(nil),                 // 28: reparto.v1.StateCount
+	(*TaskStep)(nil),                   // 29: reparto.v1.TaskStep
+	(*Attempt)(nil),                    // 30: reparto.v1.Attempt
+	(*GetTaskRequest)(nil),             // 31: reparto.v1.GetTaskRequest
+	(*GetTaskResponse)(nil),            // 32: reparto.v1.GetTaskResponse
+	(*WaitTaskRequest)(nil),            // 33: reparto.v1.WaitTaskRequest
+	(*WaitTaskResponse)(nil),           // 34: reparto.v1.WaitTaskResponse
+	(*ListTasksRequest)(nil),           // 35: reparto.v1.ListTasksRequest
+	(*TaskFilter)(nil),                 // 36: reparto.v1.TaskFilter
+	(*ListTasksResponse)(nil),          // 37: reparto.v1.ListTasksResponse
+	(*CancelTaskRequest)(nil),          // 38: reparto.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),         // 39: reparto.v1.CancelTaskResponse
+	(*AnswerTaskRequest)(nil),          // 40: reparto.v1.AnswerTaskRequest
+	(*AnswerTaskResponse)(nil),         // 41: reparto.v1.AnswerTaskResponse
+	(*RetryTaskRequest)(nil),           // 42: reparto.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),          // 43: reparto.v1.RetryTaskResponse
+	(*RetriedDependents)(nil),          // 44: reparto.v1.RetriedDependents
+	(*DeleteTaskRequest)(nil),          // 45: reparto.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),         // 46: reparto.v1.DeleteTaskResponse
+	(*CancelTasksRequest)(nil),         // 47: reparto.v1.CancelTasksRequest
+	(*CancelTasksResponse)(nil),        // 48: reparto.v1.CancelTasksResponse
+	(*RetryTasksRequest)(nil),          // 49: reparto.v1.RetryTasksRequest
+	(*RetryTasksResponse)(nil),         // 50: reparto.v1.RetryTasksResponse
+	(*DeleteTasksRequest)(nil),         // 51: reparto.v1.DeleteTasksRequest
+	(*DeleteTasksResponse)(nil),        // 52: reparto.v1.DeleteTasksResponse
+	(*ListFailureReasonsRequest)(nil),  // 53: reparto.v1.ListFailureReasonsRequest
+	(*ListFailureReasonsResponse)(nil), // 54: reparto.v1.ListFailureReasonsResponse
+	(*FailureReason)(nil),              // 55: reparto.v1.FailureReason
+	(*ExplainTaskRequest)(nil),         // 56: reparto.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),        // 57: reparto.v1.ExplainTaskResponse
+	(*RunTaskRequest)(nil),             // 58: reparto.v1.RunTaskRequest
+	(*RunTaskResponse)(nil),            // 59: reparto.v1.RunTaskResponse
+	(*WatchTasksRequest)(nil),          // 60: reparto.v1.WatchTasksRequest
+	(*WatchTasksResponse)(nil),         // 61: reparto.v1.WatchTasksResponse
+	(*TaskProgress)(nil),               // 62: reparto.v1.TaskProgress
+	(*OutputItem)(nil),                 // 63: reparto.v1.OutputItem
+	(*ReadOutputRequest)(nil),          // 64: reparto.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),         // 65: reparto.v1.ReadOutputResponse
+	nil,                                // 66: reparto.v1.SubmitRequest.MetadataEntry
+	nil,                                // 67: reparto.v1.SubmitResponse.MetadataEntry
+	nil,                                // 68: reparto.v1.StreamTask.MetadataEntry
+	nil,                                // 69: reparto.v1.Error.MetadataEntry
+	nil,                                // 70: reparto.v1.EnqueueTask.MetadataEntry
+	nil,                                // 71: reparto.v1.Callback.MetadataEntry
+	nil,                                // 72: reparto.v1.Task.MetadataEntry
+	nil,                                // 73: reparto.v1.TaskFilter.MetadataEntry
+	(*durationpb.Duration)(nil),        // 74: google.protobuf.Duration
+	(*Download)(nil),                   // 75: reparto.v1.Download
+	(*timestamppb.Timestamp)(nil),      // 76: google.protobuf.Timestamp
+	(*Blob)(nil),                       // 77: reparto.v1.Blob
 }
 var file_reparto_v1_task_proto_depIdxs = []int32{
-	61,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
-	69,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
-	69,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
-	69,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
-	7,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
-	70,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
-	62,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
-	9,   // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
-	63,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
-	11,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
-	12,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
-	7,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
-	13,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
-	64,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
-	15,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	65,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
-	71,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
-	69,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
-	21,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
-	69,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
-	71,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
-	69,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
-	69,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
-	69,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
-	20,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
-	16,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
-	69,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
+	66,  // 0: reparto.v1.SubmitRequest.metadata:type_name -> reparto.v1.SubmitRequest.MetadataEntry
+	74,  // 1: reparto.v1.SubmitRequest.timeout:type_name -> google.protobuf.Duration
+	74,  // 2: reparto.v1.SubmitRequest.attempt_timeout:type_name -> google.protobuf.Duration
+	74,  // 3: reparto.v1.SubmitRequest.linger:type_name -> google.protobuf.Duration
+	8,   // 4: reparto.v1.SubmitResponse.failure:type_name -> reparto.v1.Failure
+	75,  // 5: reparto.v1.SubmitResponse.result_download:type_name -> reparto.v1.Download
+	67,  // 6: reparto.v1.SubmitResponse.metadata:type_name -> reparto.v1.SubmitResponse.MetadataEntry
+	10,  // 7: reparto.v1.SubmitStreamRequest.tasks:type_name -> reparto.v1.StreamTask
+	68,  // 8: reparto.v1.StreamTask.metadata:type_name -> reparto.v1.StreamTask.MetadataEntry
+	12,  // 9: reparto.v1.SubmitStreamResponse.limits:type_name -> reparto.v1.ClientLimits
+	13,  // 10: reparto.v1.SubmitStreamResponse.outcomes:type_name -> reparto.v1.StreamOutcome
+	8,   // 11: reparto.v1.StreamOutcome.failure:type_name -> reparto.v1.Failure
+	14,  // 12: reparto.v1.StreamOutcome.error:type_name -> reparto.v1.Error
+	69,  // 13: reparto.v1.Error.metadata:type_name -> reparto.v1.Error.MetadataEntry
+	16,  // 14: reparto.v1.EnqueueRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	70,  // 15: reparto.v1.EnqueueTask.metadata:type_name -> reparto.v1.EnqueueTask.MetadataEntry
+	76,  // 16: reparto.v1.EnqueueTask.run_at:type_name -> google.protobuf.Timestamp
+	74,  // 17: reparto.v1.EnqueueTask.delay:type_name -> google.protobuf.Duration
+	22,  // 18: reparto.v1.EnqueueTask.backoff:type_name -> reparto.v1.Backoff
+	74,  // 19: reparto.v1.EnqueueTask.attempt_timeout:type_name -> google.protobuf.Duration
+	76,  // 20: reparto.v1.EnqueueTask.expire_time:type_name -> google.protobuf.Timestamp
+	74,  // 21: reparto.v1.EnqueueTask.time_to_live:type_name -> google.protobuf.Duration
+	74,  // 22: reparto.v1.EnqueueTask.retention:type_name -> google.protobuf.Duration
+	74,  // 23: reparto.v1.EnqueueTask.failed_retention:type_name -> google.protobuf.Duration
+	21,  // 24: reparto.v1.EnqueueTask.on_finish:type_name -> reparto.v1.Callback
+	17,  // 25: reparto.v1.EnqueueTask.after:type_name -> reparto.v1.After
+	74,  // 26: reparto.v1.EnqueueTask.age:type_name -> google.protobuf.Duration
 	0,   // 27: reparto.v1.Input.state:type_name -> reparto.v1.TaskState
-	70,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
-	7,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
+	75,  // 28: reparto.v1.Input.result_download:type_name -> reparto.v1.Download
+	8,   // 29: reparto.v1.Input.failure:type_name -> reparto.v1.Failure
 	0,   // 30: reparto.v1.Cause.state:type_name -> reparto.v1.TaskState
-	7,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
-	66,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
-	69,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
-	69,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
-	25,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
-	15,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
-	25,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
-	13,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
+	8,   // 31: reparto.v1.Cause.failure:type_name -> reparto.v1.Failure
+	71,  // 32: reparto.v1.Callback.metadata:type_name -> reparto.v1.Callback.MetadataEntry
+	74,  // 33: reparto.v1.Backoff.initial:type_name -> google.protobuf.Duration
+	74,  // 34: reparto.v1.Backoff.maximum:type_name -> google.protobuf.Duration
+	26,  // 35: reparto.v1.EnqueueResponse.results:type_name -> reparto.v1.Enqueued
+	16,  // 36: reparto.v1.EnqueueStreamRequest.tasks:type_name -> reparto.v1.EnqueueTask
+	26,  // 37: reparto.v1.EnqueueStreamResponse.results:type_name -> reparto.v1.Enqueued
+	14,  // 38: reparto.v1.Enqueued.error:type_name -> reparto.v1.Error
 	0,   // 39: reparto.v1.Enqueued.state:type_name -> reparto.v1.TaskState
-	71,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
+	76,  // 40: reparto.v1.Enqueued.run_at:type_name -> google.protobuf.Timestamp
 	0,   // 41: reparto.v1.Task.state:type_name -> reparto.v1.TaskState
-	71,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
-	71,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
-	71,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
-	71,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
-	71,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
-	27,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
-	67,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
-	7,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
-	72,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
-	72,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
-	20,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
-	18,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
-	57,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
-	16,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
-	19,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
-	1,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
-	71,  // 58: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	71,  // 59: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
-	7,   // 60: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
-	2,   // 61: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
-	26,  // 62: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
-	69,  // 63: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	2,   // 64: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
-	26,  // 65: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
-	0,   // 66: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
-	33,  // 67: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	3,   // 68: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
-	0,   // 69: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
-	71,  // 70: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
-	71,  // 71: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
-	68,  // 72: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
-	26,  // 73: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
-	26,  // 74: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
-	26,  // 75: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
-	39,  // 76: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	33,  // 77: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 78: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	39,  // 79: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
-	33,  // 80: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
-	33,  // 81: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
-	50,  // 82: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
-	71,  // 83: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
-	0,   // 84: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
-	71,  // 85: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
-	69,  // 86: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
-	69,  // 87: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
-	71,  // 88: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
-	18,  // 89: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
-	19,  // 90: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
-	15,  // 91: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
-	69,  // 92: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
-	26,  // 93: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
-	26,  // 94: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
-	57,  // 95: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
-	4,   // 96: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
-	58,  // 97: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
-	26,  // 98: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
-	5,   // 99: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
-	8,   // 100: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
-	14,  // 101: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
-	23,  // 102: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
-	28,  // 103: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
-	30,  // 104: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
-	32,  // 105: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
-	35,  // 106: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
-	37,  // 107: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
-	40,  // 108: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
-	42,  // 109: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
-	44,  // 110: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
-	46,  // 111: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
-	48,  // 112: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
-	51,  // 113: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
-	53,  // 114: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
-	55,  // 115: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
-	59,  // 116: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
-	6,   // 117: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
-	10,  // 118: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
-	22,  // 119: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
-	24,  // 120: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
-	29,  // 121: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
-	31,  // 122: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
-	34,  // 123: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
-	36,  // 124: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
-	38,  // 125: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
-	41,  // 126: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
-	43,  // 127: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
-	45,  // 128: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
-	47,  // 129: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
-	49,  // 130: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
-	52,  // 131: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
-	54,  // 132: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
-	56,  // 133: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
-	60,  // 134: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
-	117, // [117:135] is the sub-list for method output_type
-	99,  // [99:117] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	76,  // 42: reparto.v1.Task.enqueue_time:type_name -> google.protobuf.Timestamp
+	76,  // 43: reparto.v1.Task.run_at:type_name -> google.protobuf.Timestamp
+	76,  // 44: reparto.v1.Task.expire_time:type_name -> google.protobuf.Timestamp
+	76,  // 45: reparto.v1.Task.finish_time:type_name -> google.protobuf.Timestamp
+	76,  // 46: reparto.v1.Task.forget_time:type_name -> google.protobuf.Timestamp
+	30,  // 47: reparto.v1.Task.attempts:type_name -> reparto.v1.Attempt
+	72,  // 48: reparto.v1.Task.metadata:type_name -> reparto.v1.Task.MetadataEntry
+	8,   // 49: reparto.v1.Task.failure:type_name -> reparto.v1.Failure
+	77,  // 50: reparto.v1.Task.payload_blob:type_name -> reparto.v1.Blob
+	77,  // 51: reparto.v1.Task.result_blob:type_name -> reparto.v1.Blob
+	21,  // 52: reparto.v1.Task.on_finish:type_name -> reparto.v1.Callback
+	19,  // 53: reparto.v1.Task.waiting:type_name -> reparto.v1.Waiting
+	62,  // 54: reparto.v1.Task.progress:type_name -> reparto.v1.TaskProgress
+	17,  // 55: reparto.v1.Task.after:type_name -> reparto.v1.After
+	20,  // 56: reparto.v1.Task.cause:type_name -> reparto.v1.Cause
+	2,   // 57: reparto.v1.Task.no_retry:type_name -> reparto.v1.NoRetry
+	28,  // 58: reparto.v1.Task.children:type_name -> reparto.v1.StateCount
+	29,  // 59: reparto.v1.Task.steps:type_name -> reparto.v1.TaskStep
+	76,  // 60: reparto.v1.Task.start_time:type_name -> google.protobuf.Timestamp
+	0,   // 61: reparto.v1.StateCount.state:type_name -> reparto.v1.TaskState
+	1,   // 62: reparto.v1.TaskStep.kind:type_name -> reparto.v1.StepKind
+	76,  // 63: reparto.v1.TaskStep.start_time:type_name -> google.protobuf.Timestamp
+	76,  // 64: reparto.v1.TaskStep.end_time:type_name -> google.protobuf.Timestamp
+	76,  // 65: reparto.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	76,  // 66: reparto.v1.Attempt.end_time:type_name -> google.protobuf.Timestamp
+	8,   // 67: reparto.v1.Attempt.failure:type_name -> reparto.v1.Failure
+	3,   // 68: reparto.v1.GetTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 69: reparto.v1.GetTaskResponse.task:type_name -> reparto.v1.Task
+	74,  // 70: reparto.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	3,   // 71: reparto.v1.WaitTaskRequest.view:type_name -> reparto.v1.TaskView
+	27,  // 72: reparto.v1.WaitTaskResponse.task:type_name -> reparto.v1.Task
+	0,   // 73: reparto.v1.ListTasksRequest.state:type_name -> reparto.v1.TaskState
+	36,  // 74: reparto.v1.ListTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	4,   // 75: reparto.v1.ListTasksRequest.order:type_name -> reparto.v1.TaskOrder
+	0,   // 76: reparto.v1.TaskFilter.state:type_name -> reparto.v1.TaskState
+	76,  // 77: reparto.v1.TaskFilter.enqueued_from:type_name -> google.protobuf.Timestamp
+	76,  // 78: reparto.v1.TaskFilter.enqueued_before:type_name -> google.protobuf.Timestamp
+	73,  // 79: reparto.v1.TaskFilter.metadata:type_name -> reparto.v1.TaskFilter.MetadataEntry
+	27,  // 80: reparto.v1.ListTasksResponse.tasks:type_name -> reparto.v1.Task
+	27,  // 81: reparto.v1.CancelTaskResponse.task:type_name -> reparto.v1.Task
+	8,   // 82: reparto.v1.AnswerTaskRequest.failure:type_name -> reparto.v1.Failure
+	27,  // 83: reparto.v1.AnswerTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 84: reparto.v1.RetryTaskResponse.task:type_name -> reparto.v1.Task
+	44,  // 85: reparto.v1.RetryTaskResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	36,  // 86: reparto.v1.CancelTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	36,  // 87: reparto.v1.RetryTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	44,  // 88: reparto.v1.RetryTasksResponse.dependents:type_name -> reparto.v1.RetriedDependents
+	36,  // 89: reparto.v1.DeleteTasksRequest.filter:type_name -> reparto.v1.TaskFilter
+	36,  // 90: reparto.v1.ListFailureReasonsRequest.filter:type_name -> reparto.v1.TaskFilter
+	55,  // 91: reparto.v1.ListFailureReasonsResponse.reasons:type_name -> reparto.v1.FailureReason
+	76,  // 92: reparto.v1.FailureReason.last_time:type_name -> google.protobuf.Timestamp
+	0,   // 93: reparto.v1.ExplainTaskResponse.state:type_name -> reparto.v1.TaskState
+	76,  // 94: reparto.v1.ExplainTaskResponse.run_at:type_name -> google.protobuf.Timestamp
+	74,  // 95: reparto.v1.ExplainTaskResponse.running_for:type_name -> google.protobuf.Duration
+	74,  // 96: reparto.v1.ExplainTaskResponse.last_heard_ago:type_name -> google.protobuf.Duration
+	76,  // 97: reparto.v1.ExplainTaskResponse.scheduled_time:type_name -> google.protobuf.Timestamp
+	19,  // 98: reparto.v1.ExplainTaskResponse.waiting:type_name -> reparto.v1.Waiting
+	20,  // 99: reparto.v1.ExplainTaskResponse.cause:type_name -> reparto.v1.Cause
+	16,  // 100: reparto.v1.RunTaskRequest.task:type_name -> reparto.v1.EnqueueTask
+	74,  // 101: reparto.v1.RunTaskRequest.wait:type_name -> google.protobuf.Duration
+	27,  // 102: reparto.v1.RunTaskResponse.task:type_name -> reparto.v1.Task
+	27,  // 103: reparto.v1.WatchTasksResponse.task:type_name -> reparto.v1.Task
+	62,  // 104: reparto.v1.OutputItem.progress:type_name -> reparto.v1.TaskProgress
+	5,   // 105: reparto.v1.ReadOutputRequest.kinds:type_name -> reparto.v1.OutputKind
+	63,  // 106: reparto.v1.ReadOutputResponse.items:type_name -> reparto.v1.OutputItem
+	27,  // 107: reparto.v1.ReadOutputResponse.task:type_name -> reparto.v1.Task
+	6,   // 108: reparto.v1.TaskService.Submit:input_type -> reparto.v1.SubmitRequest
+	9,   // 109: reparto.v1.TaskService.SubmitStream:input_type -> reparto.v1.SubmitStreamRequest
+	15,  // 110: reparto.v1.TaskService.Enqueue:input_type -> reparto.v1.EnqueueRequest
+	24,  // 111: reparto.v1.TaskService.EnqueueStream:input_type -> reparto.v1.EnqueueStreamRequest
+	31,  // 112: reparto.v1.TaskService.GetTask:input_type -> reparto.v1.GetTaskRequest
+	33,  // 113: reparto.v1.TaskService.WaitTask:input_type -> reparto.v1.WaitTaskRequest
+	35,  // 114: reparto.v1.TaskService.ListTasks:input_type -> reparto.v1.ListTasksRequest
+	38,  // 115: reparto.v1.TaskService.CancelTask:input_type -> reparto.v1.CancelTaskRequest
+	40,  // 116: reparto.v1.TaskService.AnswerTask:input_type -> reparto.v1.AnswerTaskRequest
+	42,  // 117: reparto.v1.TaskService.RetryTask:input_type -> reparto.v1.RetryTaskRequest
+	45,  // 118: reparto.v1.TaskService.DeleteTask:input_type -> reparto.v1.DeleteTaskRequest
+	47,  // 119: reparto.v1.TaskService.CancelTasks:input_type -> reparto.v1.CancelTasksRequest
+	49,  // 120: reparto.v1.TaskService.RetryTasks:input_type -> reparto.v1.RetryTasksRequest
+	51,  // 121: reparto.v1.TaskService.DeleteTasks:input_type -> reparto.v1.DeleteTasksRequest
+	53,  // 122: reparto.v1.TaskService.ListFailureReasons:input_type -> reparto.v1.ListFailureReasonsRequest
+	56,  // 123: reparto.v1.TaskService.ExplainTask:input_type -> reparto.v1.ExplainTaskRequest
+	58,  // 124: reparto.v1.TaskService.RunTask:input_type -> reparto.v1.RunTaskRequest
+	60,  // 125: reparto.v1.TaskService.WatchTasks:input_type -> reparto.v1.WatchTasksRequest
+	64,  // 126: reparto.v1.TaskService.ReadOutput:input_type -> reparto.v1.ReadOutputRequest
+	7,   // 127: reparto.v1.TaskService.Submit:output_type -> reparto.v1.SubmitResponse
+	11,  // 128: reparto.v1.TaskService.SubmitStream:output_type -> reparto.v1.SubmitStreamResponse
+	23,  // 129: reparto.v1.TaskService.Enqueue:output_type -> reparto.v1.EnqueueResponse
+	25,  // 130: reparto.v1.TaskService.EnqueueStream:output_type -> reparto.v1.EnqueueStreamResponse
+	32,  // 131: reparto.v1.TaskService.GetTask:output_type -> reparto.v1.GetTaskResponse
+	34,  // 132: reparto.v1.TaskService.WaitTask:output_type -> reparto.v1.WaitTaskResponse
+	37,  // 133: reparto.v1.TaskService.ListTasks:output_type -> reparto.v1.ListTasksResponse
+	39,  // 134: reparto.v1.TaskService.CancelTask:output_type -> reparto.v1.CancelTaskResponse
+	41,  // 135: reparto.v1.TaskService.AnswerTask:output_type -> reparto.v1.AnswerTaskResponse
+	43,  // 136: reparto.v1.TaskService.RetryTask:output_type -> reparto.v1.RetryTaskResponse
+	46,  // 137: reparto.v1.TaskService.DeleteTask:output_type -> reparto.v1.DeleteTaskResponse
+	48,  // 138: reparto.v1.TaskService.CancelTasks:output_type -> reparto.v1.CancelTasksResponse
+	50,  // 139: reparto.v1.TaskService.RetryTasks:output_type -> reparto.v1.RetryTasksResponse
+	52,  // 140: reparto.v1.TaskService.DeleteTasks:output_type -> reparto.v1.DeleteTasksResponse
+	54,  // 141: reparto.v1.TaskService.ListFailureReasons:output_type -> reparto.v1.ListFailureReasonsResponse
+	57,  // 142: reparto.v1.TaskService.ExplainTask:output_type -> reparto.v1.ExplainTaskResponse
+	59,  // 143: reparto.v1.TaskService.RunTask:output_type -> reparto.v1.RunTaskResponse
+	61,  // 144: reparto.v1.TaskService.WatchTasks:output_type -> reparto.v1.WatchTasksResponse
+	65,  // 145: reparto.v1.TaskService.ReadOutput:output_type -> reparto.v1.ReadOutputResponse
+	127, // [127:146] is the sub-list for method output_type
+	108, // [108:127] is the sub-list for method input_type
+	108, // [108:108] is the sub-list for extension type_name
+	108, // [108:108] is the sub-list for extension extendee
+	0,   // [0:108] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_task_proto_init() }
@@ -5847,7 +6417,10 @@ func file_reparto_v1_task_proto_init() {
 	file_reparto_v1_task_proto_msgTypes[10].OneofWrappers = []any{
 		(*EnqueueTask_Text)(nil),
 	}
-	file_reparto_v1_task_proto_msgTypes[53].OneofWrappers = []any{
+	file_reparto_v1_task_proto_msgTypes[34].OneofWrappers = []any{
+		(*AnswerTaskRequest_Text)(nil),
+	}
+	file_reparto_v1_task_proto_msgTypes[57].OneofWrappers = []any{
 		(*OutputItem_Data)(nil),
 		(*OutputItem_Log)(nil),
 		(*OutputItem_Progress)(nil),
@@ -5857,8 +6430,8 @@ func file_reparto_v1_task_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_task_proto_rawDesc), len(file_reparto_v1_task_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   64,
+			NumEnums:      6,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	TaskService_WaitTask_FullMethodName           = "/reparto.v1.TaskService/WaitTask"
 	TaskService_ListTasks_FullMethodName          = "/reparto.v1.TaskService/ListTasks"
 	TaskService_CancelTask_FullMethodName         = "/reparto.v1.TaskService/CancelTask"
+	TaskService_AnswerTask_FullMethodName         = "/reparto.v1.TaskService/AnswerTask"
 	TaskService_RetryTask_FullMethodName          = "/reparto.v1.TaskService/RetryTask"
 	TaskService_DeleteTask_FullMethodName         = "/reparto.v1.TaskService/DeleteTask"
 	TaskService_CancelTasks_FullMethodName        = "/reparto.v1.TaskService/CancelTasks"
@@ -151,6 +152,10 @@ type TaskServiceClient interface {
 	// CancelTask cancels an enqueued task. If the task has its outcome already, nothing
 	// changes and the response has that outcome.
 	CancelTask(ctx context.Context, in *CancelTaskRequest, opts ...grpc.CallOption) (*CancelTaskResponse, error)
+	// AnswerTask gives a manual task its outcome. The first answer wins: a repeat of it succeeds, and
+	// another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
+	// still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
+	AnswerTask(ctx context.Context, in *AnswerTaskRequest, opts ...grpc.CallOption) (*AnswerTaskResponse, error)
 	// RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
@@ -309,6 +314,16 @@ func (c *taskServiceClient) CancelTask(ctx context.Context, in *CancelTaskReques
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CancelTaskResponse)
 	err := c.cc.Invoke(ctx, TaskService_CancelTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *taskServiceClient) AnswerTask(ctx context.Context, in *AnswerTaskRequest, opts ...grpc.CallOption) (*AnswerTaskResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AnswerTaskResponse)
+	err := c.cc.Invoke(ctx, TaskService_AnswerTask_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -545,6 +560,10 @@ type TaskServiceServer interface {
 	// CancelTask cancels an enqueued task. If the task has its outcome already, nothing
 	// changes and the response has that outcome.
 	CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error)
+	// AnswerTask gives a manual task its outcome. The first answer wins: a repeat of it succeeds, and
+	// another one gets TASK_FINISHED. A task that is not manual gets TASK_NOT_MANUAL, and one that
+	// still waits for other tasks or for its time TASK_WAITING. Needs the feature `manual`.
+	AnswerTask(context.Context, *AnswerTaskRequest) (*AnswerTaskResponse, error)
 	// RetryTask queues a FAILED, CANCELLED or EXPIRED task again. Its attempts and its time
 	// to live start anew. A task that ended with DEPENDENCY_FAILED waits again, and its
 	// dependencies that did not succeed are retried first, and theirs, up to 10,000 tasks.
@@ -646,6 +665,9 @@ func (UnimplementedTaskServiceServer) ListTasks(context.Context, *ListTasksReque
 }
 func (UnimplementedTaskServiceServer) CancelTask(context.Context, *CancelTaskRequest) (*CancelTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelTask not implemented")
+}
+func (UnimplementedTaskServiceServer) AnswerTask(context.Context, *AnswerTaskRequest) (*AnswerTaskResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AnswerTask not implemented")
 }
 func (UnimplementedTaskServiceServer) RetryTask(context.Context, *RetryTaskRequest) (*RetryTaskResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetryTask not implemented")
@@ -816,6 +838,24 @@ func _TaskService_CancelTask_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TaskServiceServer).CancelTask(ctx, req.(*CancelTaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TaskService_AnswerTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AnswerTaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TaskServiceServer).AnswerTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TaskService_AnswerTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TaskServiceServer).AnswerTask(ctx, req.(*AnswerTaskRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1016,6 +1056,10 @@ var TaskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CancelTask",
 			Handler:    _TaskService_CancelTask_Handler,
+		},
+		{
+			MethodName: "AnswerTask",
+			Handler:    _TaskService_AnswerTask_Handler,
 		},
 		{
 			MethodName: "RetryTask",

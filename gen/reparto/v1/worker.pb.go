@@ -29,6 +29,9 @@ type WorkRequest struct {
 	Progress    []*Progress            `protobuf:"bytes,3,rep,name=progress,proto3" json:"progress,omitempty"`
 	Heartbeat   *Heartbeat             `protobuf:"bytes,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	Drain       *Drain                 `protobuf:"bytes,5,opt,name=drain,proto3" json:"drain,omitempty"`
+	// Handled after `output` and before `task_results`. At most 256 in a frame, with 1,000 children,
+	// 1,000 steps and 10,000 awaited names in all, and at most 1 MiB unless there is only one.
+	Saves []*Save `protobuf:"bytes,6,rep,name=saves,proto3" json:"saves,omitempty"`
 	// Handled before `task_results`. At most 1 MiB and 16384 items in a frame.
 	Output        []*Output `protobuf:"bytes,7,rep,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -100,6 +103,13 @@ func (x *WorkRequest) GetDrain() *Drain {
 	return nil
 }
 
+func (x *WorkRequest) GetSaves() []*Save {
+	if x != nil {
+		return x.Saves
+	}
+	return nil
+}
+
 func (x *WorkRequest) GetOutput() []*Output {
 	if x != nil {
 		return x.Output
@@ -119,6 +129,7 @@ type WorkResponse struct {
 	// Tokens of the results that the worker may delete. Handle them before the other fields.
 	// A frame has at most 16384 of them, and 1024 `cancel_tasks`.
 	AckedTokens   []uint64     `protobuf:"fixed64,6,rep,packed,name=acked_tokens,json=ackedTokens,proto3" json:"acked_tokens,omitempty"`
+	Saved         []*Saved     `protobuf:"bytes,7,rep,name=saved,proto3" json:"saved,omitempty"`
 	OutputAcks    []*OutputAck `protobuf:"bytes,8,rep,name=output_acks,json=outputAcks,proto3" json:"output_acks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -196,6 +207,13 @@ func (x *WorkResponse) GetAckedTokens() []uint64 {
 	return nil
 }
 
+func (x *WorkResponse) GetSaved() []*Saved {
+	if x != nil {
+		return x.Saved
+	}
+	return nil
+}
+
 func (x *WorkResponse) GetOutputAcks() []*OutputAck {
 	if x != nil {
 		return x.OutputAcks
@@ -249,6 +267,9 @@ type Register struct {
 	// QUEUED until it expires, and ExplainTask says why. `max_payload_bytes` applies to payload
 	// and inputs together.
 	Notes bool `protobuf:"varint,13,opt,name=notes,proto3" json:"notes,omitempty"`
+	// The worker knows STEPS. Only such workers get a task that has saved something. Without one, it
+	// stays QUEUED until it expires, and ExplainTask says why.
+	Saves bool `protobuf:"varint,14,opt,name=saves,proto3" json:"saves,omitempty"`
 	// The worker knows CancelTask.elsewhere.
 	StopsElsewhere bool `protobuf:"varint,20,opt,name=stops_elsewhere,json=stopsElsewhere,proto3" json:"stops_elsewhere,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -390,6 +411,13 @@ func (x *Register) GetNotes() bool {
 	return false
 }
 
+func (x *Register) GetSaves() bool {
+	if x != nil {
+		return x.Saves
+	}
+	return false
+}
+
 func (x *Register) GetStopsElsewhere() bool {
 	if x != nil {
 		return x.StopsElsewhere
@@ -490,7 +518,9 @@ type Ack struct {
 	ClaimWindowMs int64 `protobuf:"varint,8,opt,name=claim_window_ms,json=claimWindowMs,proto3" json:"claim_window_ms,omitempty"`
 	// The balancer knows SNOOZING. An older one counts no failed attempt either, but ignores the
 	// time, and assigns the task again after 0.1 to 10 s.
-	Snoozes       bool `protobuf:"varint,9,opt,name=snoozes,proto3" json:"snoozes,omitempty"`
+	Snoozes bool `protobuf:"varint,9,opt,name=snoozes,proto3" json:"snoozes,omitempty"`
+	// The balancer knows STEPS.
+	Saves         bool `protobuf:"varint,10,opt,name=saves,proto3" json:"saves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -584,6 +614,13 @@ func (x *Ack) GetClaimWindowMs() int64 {
 func (x *Ack) GetSnoozes() bool {
 	if x != nil {
 		return x.Snoozes
+	}
+	return false
+}
+
+func (x *Ack) GetSaves() bool {
+	if x != nil {
+		return x.Saves
 	}
 	return false
 }
@@ -694,7 +731,10 @@ type AssignTask struct {
 	UploadResult bool `protobuf:"varint,10,opt,name=upload_result,json=uploadResult,proto3" json:"upload_result,omitempty"`
 	// The outcomes of the task's dependencies, in the order of After.task_ids. Only for a worker
 	// with Register.notes, and not with After.pipe.
+	// Then come the task's children, each with its `name`.
 	Inputs []*Input `protobuf:"bytes,11,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// What earlier assignments have saved.
+	Steps []*Step `protobuf:"bytes,12,rep,name=steps,proto3" json:"steps,omitempty"`
 	// The balancer stores the task's output; see OUTPUT. Otherwise send none.
 	TakesOutput bool `protobuf:"varint,13,opt,name=takes_output,json=takesOutput,proto3" json:"takes_output,omitempty"`
 	// As in SubmitRequest. Older balancers send neither.
@@ -702,7 +742,9 @@ type AssignTask struct {
 	// 1 to 5. 0: an older balancer.
 	Priority int32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
 	// If this attempt fails, the task has used its max_attempts. Older balancers never set it.
-	LastAttempt   bool `protobuf:"varint,16,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	LastAttempt bool `protobuf:"varint,16,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	// The task is durable, and the worker has Register.saves; see STEPS. Otherwise send no saves.
+	TakesSaves    bool `protobuf:"varint,17,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -814,6 +856,13 @@ func (x *AssignTask) GetInputs() []*Input {
 	return nil
 }
 
+func (x *AssignTask) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 func (x *AssignTask) GetTakesOutput() bool {
 	if x != nil {
 		return x.TakesOutput
@@ -842,6 +891,13 @@ func (x *AssignTask) GetLastAttempt() bool {
 	return false
 }
 
+func (x *AssignTask) GetTakesSaves() bool {
+	if x != nil {
+		return x.TakesSaves
+	}
+	return false
+}
+
 // TaskResult is the answer to an assignment.
 type TaskResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -854,6 +910,9 @@ type TaskResult struct {
 	Failure *Failure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The output, uploaded before: `ref` from PayloadService.PrepareUpload.
 	ResultRef string `protobuf:"bytes,6,opt,name=result_ref,json=resultRef,proto3" json:"result_ref,omitempty"`
+	// The task waits until the first of these is over. Send them with a failure CANCELLED with `retry`,
+	// so that an older balancer sees a returned task. That counts neither as a failure nor as a loss.
+	Suspend []*Suspend `protobuf:"bytes,7,rep,name=suspend,proto3" json:"suspend,omitempty"`
 	// The number of the assignment's last OutputItem; 0 if it has none.
 	OutputItems uint64 `protobuf:"varint,8,opt,name=output_items,json=outputItems,proto3" json:"output_items,omitempty"`
 	// Returned in SubmitResponse.metadata; see also SERVICES. It is not stored with a durable
@@ -933,6 +992,13 @@ func (x *TaskResult) GetResultRef() string {
 		return x.ResultRef
 	}
 	return ""
+}
+
+func (x *TaskResult) GetSuspend() []*Suspend {
+	if x != nil {
+		return x.Suspend
+	}
+	return nil
 }
 
 func (x *TaskResult) GetOutputItems() uint64 {
@@ -1119,6 +1185,392 @@ func (x *OutputAck) GetNumber() uint64 {
 	return 0
 }
 
+// Save is one request of a running handler; see STEPS. A task has at most 10,000 names, each of 1 to
+// 128 bytes without control characters. Its payload, its steps and the results of its children
+// together have at most `max_payload_bytes`.
+type Save struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Token    uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Number   uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Steps    []*Step                `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
+	Children []*Child               `protobuf:"bytes,4,rep,name=children,proto3" json:"children,omitempty"`
+	// It may name the children of this save. The balancer may delay its answer while that is cheaper
+	// than to run the handler again.
+	Wait          *Suspend `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Save) Reset() {
+	*x = Save{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Save) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Save) ProtoMessage() {}
+
+func (x *Save) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Save.ProtoReflect.Descriptor instead.
+func (*Save) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Save) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Save) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Save) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Save) GetChildren() []*Child {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
+func (x *Save) GetWait() *Suspend {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+// Step is a named value of a task.
+type Step struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Value []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// A checkpoint: a later value replaces it. Otherwise the first value of a name stays.
+	Replace bool `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
+	// Only from the worker: how long the step ran, in milliseconds.
+	DurationMs int64 `protobuf:"varint,4,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	// Only from the balancer: the name is that of a sleep that is over. It omits the other sleeps.
+	Slept         bool `protobuf:"varint,5,opt,name=slept,proto3" json:"slept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Step) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Step) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Step) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *Step) GetDurationMs() int64 {
+	if x != nil {
+		return x.DurationMs
+	}
+	return 0
+}
+
+func (x *Step) GetSlept() bool {
+	if x != nil {
+		return x.Slept
+	}
+	return false
+}
+
+// Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
+type Child struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Without `task_id`: the id derives from the parent and the name. The child has the parent's owner
+	// and trace, and its key and priority unless they are set. The worker's principal needs the right
+	// to submit it.
+	Task *EnqueueTask `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	// The child continues after its parent has ended. Otherwise it is cancelled with PARENT_FINISHED.
+	Detach        bool `protobuf:"varint,3,opt,name=detach,proto3" json:"detach,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Child) Reset() {
+	*x = Child{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Child) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Child) ProtoMessage() {}
+
+func (x *Child) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Child.ProtoReflect.Descriptor instead.
+func (*Child) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Child) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Child) GetTask() *EnqueueTask {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *Child) GetDetach() bool {
+	if x != nil {
+		return x.Detach
+	}
+	return false
+}
+
+// Saved answers a Save.
+type Saved struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Token  uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Number uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// One for each child of the save, in its order. If one is refused, `wait` is ignored.
+	Children []*Enqueued `protobuf:"bytes,3,rep,name=children,proto3" json:"children,omitempty"`
+	// The save was refused. With `retry_after_ms`, it may succeed later.
+	Error *Error `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// The wait is over.
+	Ready bool `protobuf:"varint,5,opt,name=ready,proto3" json:"ready,omitempty"`
+	// With `ready`: the awaited children that have their outcomes.
+	Inputs        []*Input `protobuf:"bytes,6,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Saved) Reset() {
+	*x = Saved{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Saved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Saved) ProtoMessage() {}
+
+func (x *Saved) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Saved.ProtoReflect.Descriptor instead.
+func (*Saved) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Saved) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Saved) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Saved) GetChildren() []*Enqueued {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
+func (x *Saved) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *Saved) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *Saved) GetInputs() []*Input {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+// Suspend is a wait, either for children or for a time.
+type Suspend struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The names of children. The wait is over when all have their outcomes, or with `any`, one.
+	Children []string `protobuf:"bytes,1,rep,name=children,proto3" json:"children,omitempty"`
+	Any      bool     `protobuf:"varint,2,opt,name=any,proto3" json:"any,omitempty"`
+	// The balancer saves the end of a sleep under its name, so a repeat does not extend it.
+	SleepName     string `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
+	SleepMs       int64  `protobuf:"varint,4,opt,name=sleep_ms,json=sleepMs,proto3" json:"sleep_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Suspend) Reset() {
+	*x = Suspend{}
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Suspend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Suspend) ProtoMessage() {}
+
+func (x *Suspend) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_v1_worker_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
+func (*Suspend) Descriptor() ([]byte, []int) {
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Suspend) GetChildren() []string {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
+func (x *Suspend) GetAny() bool {
+	if x != nil {
+		return x.Any
+	}
+	return false
+}
+
+func (x *Suspend) GetSleepName() string {
+	if x != nil {
+		return x.SleepName
+	}
+	return ""
+}
+
+func (x *Suspend) GetSleepMs() int64 {
+	if x != nil {
+		return x.SleepMs
+	}
+	return 0
+}
+
 // CancelTask cancels an assignment.
 type CancelTask struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1136,7 +1588,7 @@ type CancelTask struct {
 
 func (x *CancelTask) Reset() {
 	*x = CancelTask{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1600,7 @@ func (x *CancelTask) String() string {
 func (*CancelTask) ProtoMessage() {}
 
 func (x *CancelTask) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[11]
+	mi := &file_reparto_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1613,7 @@ func (x *CancelTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTask.ProtoReflect.Descriptor instead.
 func (*CancelTask) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelTask) GetTaskId() string {
@@ -1201,7 +1653,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[12]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1665,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[12]
+	mi := &file_reparto_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1678,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 // Drain announces that its sender is leaving; see LEAVING.
@@ -1243,7 +1695,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1707,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_v1_worker_proto_msgTypes[13]
+	mi := &file_reparto_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1720,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_reparto_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Drain) GetReconnectAfterMs() int64 {
@@ -1290,23 +1742,25 @@ var File_reparto_v1_worker_proto protoreflect.FileDescriptor
 const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/worker.proto\x12\n" +
-	"reparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xb6\x02\n" +
+	"reparto.v1\x1a\x18reparto/v1/payload.proto\x1a\x15reparto/v1/task.proto\"\xde\x02\n" +
 	"\vWorkRequest\x120\n" +
 	"\bregister\x18\x01 \x01(\v2\x14.reparto.v1.RegisterR\bregister\x129\n" +
 	"\ftask_results\x18\x02 \x03(\v2\x16.reparto.v1.TaskResultR\vtaskResults\x120\n" +
 	"\bprogress\x18\x03 \x03(\v2\x14.reparto.v1.ProgressR\bprogress\x123\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
-	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12*\n" +
-	"\x06output\x18\a \x03(\v2\x12.reparto.v1.OutputR\x06output\"\xe0\x02\n" +
+	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12&\n" +
+	"\x05saves\x18\x06 \x03(\v2\x10.reparto.v1.SaveR\x05saves\x12*\n" +
+	"\x06output\x18\a \x03(\v2\x12.reparto.v1.OutputR\x06output\"\x89\x03\n" +
 	"\fWorkResponse\x12!\n" +
 	"\x03ack\x18\x01 \x01(\v2\x0f.reparto.v1.AckR\x03ack\x129\n" +
 	"\fassign_tasks\x18\x02 \x03(\v2\x16.reparto.v1.AssignTaskR\vassignTasks\x129\n" +
 	"\fcancel_tasks\x18\x03 \x03(\v2\x16.reparto.v1.CancelTaskR\vcancelTasks\x123\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x15.reparto.v1.HeartbeatR\theartbeat\x12'\n" +
 	"\x05drain\x18\x05 \x01(\v2\x11.reparto.v1.DrainR\x05drain\x12!\n" +
-	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x126\n" +
+	"\facked_tokens\x18\x06 \x03(\x06R\vackedTokens\x12'\n" +
+	"\x05saved\x18\a \x03(\v2\x11.reparto.v1.SavedR\x05saved\x126\n" +
 	"\voutput_acks\x18\b \x03(\v2\x15.reparto.v1.OutputAckR\n" +
-	"outputAcks\"\xda\x04\n" +
+	"outputAcks\"\xf0\x04\n" +
 	"\bRegister\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x14\n" +
@@ -1323,7 +1777,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x14repeatable_functions\x18$ \x03(\tR\x13repeatableFunctions\x12\x15\n" +
 	"\x06run_id\x18\v \x01(\tR\x05runId\x12\x18\n" +
 	"\aattempt\x18\f \x01(\x04R\aattempt\x12\x14\n" +
-	"\x05notes\x18\r \x01(\bR\x05notes\x12'\n" +
+	"\x05notes\x18\r \x01(\bR\x05notes\x12\x14\n" +
+	"\x05saves\x18\x0e \x01(\bR\x05saves\x12'\n" +
 	"\x0fstops_elsewhere\x18\x14 \x01(\bR\x0estopsElsewhere\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1332,7 +1787,7 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x1a\n" +
-	"\bfinished\x18\x04 \x01(\bR\bfinished\"\xe9\x02\n" +
+	"\bfinished\x18\x04 \x01(\bR\bfinished\"\xff\x02\n" +
 	"\x03Ack\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x1d\n" +
 	"\n" +
@@ -1343,12 +1798,14 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x14acknowledges_results\x18\x06 \x01(\bR\x13acknowledgesResults\x12.\n" +
 	"\x13reconnect_window_ms\x18\a \x01(\x03R\x11reconnectWindowMs\x12&\n" +
 	"\x0fclaim_window_ms\x18\b \x01(\x03R\rclaimWindowMs\x12\x18\n" +
-	"\asnoozes\x18\t \x01(\bR\asnoozes\"\xb4\x01\n" +
+	"\asnoozes\x18\t \x01(\bR\asnoozes\x12\x14\n" +
+	"\x05saves\x18\n" +
+	" \x01(\bR\x05saves\"\xb4\x01\n" +
 	"\fWorkerLimits\x12*\n" +
 	"\x11max_payload_bytes\x18\x01 \x01(\x03R\x0fmaxPayloadBytes\x12*\n" +
 	"\x11max_message_bytes\x18\x02 \x01(\x03R\x0fmaxMessageBytes\x12&\n" +
 	"\x0fmax_frame_tasks\x18\x03 \x01(\x05R\rmaxFrameTasks\x12$\n" +
-	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xed\x04\n" +
+	"\x0emin_blob_bytes\x18\x04 \x01(\x03R\fminBlobBytes\"\xb6\x05\n" +
 	"\n" +
 	"AssignTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1362,14 +1819,17 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x10payload_download\x18\t \x01(\v2\x14.reparto.v1.DownloadR\x0fpayloadDownload\x12#\n" +
 	"\rupload_result\x18\n" +
 	" \x01(\bR\fuploadResult\x12)\n" +
-	"\x06inputs\x18\v \x03(\v2\x11.reparto.v1.InputR\x06inputs\x12!\n" +
+	"\x06inputs\x18\v \x03(\v2\x11.reparto.v1.InputR\x06inputs\x12&\n" +
+	"\x05steps\x18\f \x03(\v2\x10.reparto.v1.StepR\x05steps\x12!\n" +
 	"\ftakes_output\x18\r \x01(\bR\vtakesOutput\x12\x10\n" +
 	"\x03key\x18\x0e \x01(\tR\x03key\x12\x1a\n" +
 	"\bpriority\x18\x0f \x01(\x05R\bpriority\x12!\n" +
-	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x1a;\n" +
+	"\flast_attempt\x18\x10 \x01(\bR\vlastAttempt\x12\x1f\n" +
+	"\vtakes_saves\x18\x11 \x01(\bR\n" +
+	"takesSaves\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x03\n" +
 	"\n" +
 	"TaskResult\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
@@ -1378,7 +1838,8 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\fR\x06result\x12-\n" +
 	"\afailure\x18\x05 \x01(\v2\x13.reparto.v1.FailureR\afailure\x12\x1d\n" +
 	"\n" +
-	"result_ref\x18\x06 \x01(\tR\tresultRef\x12!\n" +
+	"result_ref\x18\x06 \x01(\tR\tresultRef\x12-\n" +
+	"\asuspend\x18\a \x03(\v2\x13.reparto.v1.SuspendR\asuspend\x12!\n" +
 	"\foutput_items\x18\b \x01(\x04R\voutputItems\x12S\n" +
 	"\x0fresult_metadata\x18# \x03(\v2*.reparto.v1.TaskResult.ResultMetadataEntryR\x0eresultMetadata\x1aA\n" +
 	"\x13ResultMetadataEntry\x12\x10\n" +
@@ -1393,7 +1854,37 @@ const file_reparto_v1_worker_proto_rawDesc = "" +
 	"\x05items\x18\x02 \x03(\v2\x16.reparto.v1.OutputItemR\x05items\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"q\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb4\x01\n" +
+	"\x04Save\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12&\n" +
+	"\x05steps\x18\x03 \x03(\v2\x10.reparto.v1.StepR\x05steps\x12-\n" +
+	"\bchildren\x18\x04 \x03(\v2\x11.reparto.v1.ChildR\bchildren\x12'\n" +
+	"\x04wait\x18\x05 \x01(\v2\x13.reparto.v1.SuspendR\x04wait\"\x81\x01\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
+	"\areplace\x18\x03 \x01(\bR\areplace\x12\x1f\n" +
+	"\vduration_ms\x18\x04 \x01(\x03R\n" +
+	"durationMs\x12\x14\n" +
+	"\x05slept\x18\x05 \x01(\bR\x05slept\"`\n" +
+	"\x05Child\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
+	"\x04task\x18\x02 \x01(\v2\x17.reparto.v1.EnqueueTaskR\x04task\x12\x16\n" +
+	"\x06detach\x18\x03 \x01(\bR\x06detach\"\xd1\x01\n" +
+	"\x05Saved\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x120\n" +
+	"\bchildren\x18\x03 \x03(\v2\x14.reparto.v1.EnqueuedR\bchildren\x12'\n" +
+	"\x05error\x18\x04 \x01(\v2\x11.reparto.v1.ErrorR\x05error\x12\x14\n" +
+	"\x05ready\x18\x05 \x01(\bR\x05ready\x12)\n" +
+	"\x06inputs\x18\x06 \x03(\v2\x11.reparto.v1.InputR\x06inputs\"q\n" +
+	"\aSuspend\x12\x1a\n" +
+	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
+	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
+	"\n" +
+	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
+	"\bsleep_ms\x18\x04 \x01(\x03R\asleepMs\"q\n" +
 	"\n" +
 	"CancelTask\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1419,7 +1910,7 @@ func file_reparto_v1_worker_proto_rawDescGZIP() []byte {
 	return file_reparto_v1_worker_proto_rawDescData
 }
 
-var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_reparto_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_reparto_v1_worker_proto_goTypes = []any{
 	(*WorkRequest)(nil),  // 0: reparto.v1.WorkRequest
 	(*WorkResponse)(nil), // 1: reparto.v1.WorkResponse
@@ -1432,46 +1923,65 @@ var file_reparto_v1_worker_proto_goTypes = []any{
 	(*Progress)(nil),     // 8: reparto.v1.Progress
 	(*Output)(nil),       // 9: reparto.v1.Output
 	(*OutputAck)(nil),    // 10: reparto.v1.OutputAck
-	(*CancelTask)(nil),   // 11: reparto.v1.CancelTask
-	(*Heartbeat)(nil),    // 12: reparto.v1.Heartbeat
-	(*Drain)(nil),        // 13: reparto.v1.Drain
-	nil,                  // 14: reparto.v1.Register.LabelsEntry
-	nil,                  // 15: reparto.v1.AssignTask.MetadataEntry
-	nil,                  // 16: reparto.v1.TaskResult.ResultMetadataEntry
-	(*Download)(nil),     // 17: reparto.v1.Download
-	(*Input)(nil),        // 18: reparto.v1.Input
-	(*Failure)(nil),      // 19: reparto.v1.Failure
-	(*OutputItem)(nil),   // 20: reparto.v1.OutputItem
+	(*Save)(nil),         // 11: reparto.v1.Save
+	(*Step)(nil),         // 12: reparto.v1.Step
+	(*Child)(nil),        // 13: reparto.v1.Child
+	(*Saved)(nil),        // 14: reparto.v1.Saved
+	(*Suspend)(nil),      // 15: reparto.v1.Suspend
+	(*CancelTask)(nil),   // 16: reparto.v1.CancelTask
+	(*Heartbeat)(nil),    // 17: reparto.v1.Heartbeat
+	(*Drain)(nil),        // 18: reparto.v1.Drain
+	nil,                  // 19: reparto.v1.Register.LabelsEntry
+	nil,                  // 20: reparto.v1.AssignTask.MetadataEntry
+	nil,                  // 21: reparto.v1.TaskResult.ResultMetadataEntry
+	(*Download)(nil),     // 22: reparto.v1.Download
+	(*Input)(nil),        // 23: reparto.v1.Input
+	(*Failure)(nil),      // 24: reparto.v1.Failure
+	(*OutputItem)(nil),   // 25: reparto.v1.OutputItem
+	(*EnqueueTask)(nil),  // 26: reparto.v1.EnqueueTask
+	(*Enqueued)(nil),     // 27: reparto.v1.Enqueued
+	(*Error)(nil),        // 28: reparto.v1.Error
 }
 var file_reparto_v1_worker_proto_depIdxs = []int32{
 	2,  // 0: reparto.v1.WorkRequest.register:type_name -> reparto.v1.Register
 	7,  // 1: reparto.v1.WorkRequest.task_results:type_name -> reparto.v1.TaskResult
 	8,  // 2: reparto.v1.WorkRequest.progress:type_name -> reparto.v1.Progress
-	12, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
-	13, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
-	9,  // 5: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
-	4,  // 6: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
-	6,  // 7: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
-	11, // 8: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
-	12, // 9: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
-	13, // 10: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
-	10, // 11: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
-	14, // 12: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
-	3,  // 13: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
-	5,  // 14: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
-	15, // 15: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
-	17, // 16: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
-	18, // 17: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
-	19, // 18: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
-	16, // 19: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
-	20, // 20: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
-	0,  // 21: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
-	1,  // 22: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
-	22, // [22:23] is the sub-list for method output_type
-	21, // [21:22] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	17, // 3: reparto.v1.WorkRequest.heartbeat:type_name -> reparto.v1.Heartbeat
+	18, // 4: reparto.v1.WorkRequest.drain:type_name -> reparto.v1.Drain
+	11, // 5: reparto.v1.WorkRequest.saves:type_name -> reparto.v1.Save
+	9,  // 6: reparto.v1.WorkRequest.output:type_name -> reparto.v1.Output
+	4,  // 7: reparto.v1.WorkResponse.ack:type_name -> reparto.v1.Ack
+	6,  // 8: reparto.v1.WorkResponse.assign_tasks:type_name -> reparto.v1.AssignTask
+	16, // 9: reparto.v1.WorkResponse.cancel_tasks:type_name -> reparto.v1.CancelTask
+	17, // 10: reparto.v1.WorkResponse.heartbeat:type_name -> reparto.v1.Heartbeat
+	18, // 11: reparto.v1.WorkResponse.drain:type_name -> reparto.v1.Drain
+	14, // 12: reparto.v1.WorkResponse.saved:type_name -> reparto.v1.Saved
+	10, // 13: reparto.v1.WorkResponse.output_acks:type_name -> reparto.v1.OutputAck
+	19, // 14: reparto.v1.Register.labels:type_name -> reparto.v1.Register.LabelsEntry
+	3,  // 15: reparto.v1.Register.running:type_name -> reparto.v1.RunningTask
+	5,  // 16: reparto.v1.Ack.limits:type_name -> reparto.v1.WorkerLimits
+	20, // 17: reparto.v1.AssignTask.metadata:type_name -> reparto.v1.AssignTask.MetadataEntry
+	22, // 18: reparto.v1.AssignTask.payload_download:type_name -> reparto.v1.Download
+	23, // 19: reparto.v1.AssignTask.inputs:type_name -> reparto.v1.Input
+	12, // 20: reparto.v1.AssignTask.steps:type_name -> reparto.v1.Step
+	24, // 21: reparto.v1.TaskResult.failure:type_name -> reparto.v1.Failure
+	15, // 22: reparto.v1.TaskResult.suspend:type_name -> reparto.v1.Suspend
+	21, // 23: reparto.v1.TaskResult.result_metadata:type_name -> reparto.v1.TaskResult.ResultMetadataEntry
+	25, // 24: reparto.v1.Output.items:type_name -> reparto.v1.OutputItem
+	12, // 25: reparto.v1.Save.steps:type_name -> reparto.v1.Step
+	13, // 26: reparto.v1.Save.children:type_name -> reparto.v1.Child
+	15, // 27: reparto.v1.Save.wait:type_name -> reparto.v1.Suspend
+	26, // 28: reparto.v1.Child.task:type_name -> reparto.v1.EnqueueTask
+	27, // 29: reparto.v1.Saved.children:type_name -> reparto.v1.Enqueued
+	28, // 30: reparto.v1.Saved.error:type_name -> reparto.v1.Error
+	23, // 31: reparto.v1.Saved.inputs:type_name -> reparto.v1.Input
+	0,  // 32: reparto.v1.WorkerService.Work:input_type -> reparto.v1.WorkRequest
+	1,  // 33: reparto.v1.WorkerService.Work:output_type -> reparto.v1.WorkResponse
+	33, // [33:34] is the sub-list for method output_type
+	32, // [32:33] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_reparto_v1_worker_proto_init() }
@@ -1487,7 +1997,7 @@ func file_reparto_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_v1_worker_proto_rawDesc), len(file_reparto_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -69,6 +69,18 @@ type WorkerServiceClient interface {
 	// unacknowledged items for a task: then block the handler's data, and drop its log lines.
 	// Send progress at most five times a second, and also in `progress`.
 	//
+	// STEPS. For an assignment with `takes_saves`, the worker may send `saves`: named values to store,
+	// children to start, and waits. Each later assignment of the task has the values in `steps`, and
+	// the children among its `inputs`. Steps, sleeps and children share one set of names.
+	//
+	//   - Number the saves of an assignment from 1. Several may be open. The balancer applies them in
+	//     their order, and answers each with one of `saved` once it is on disk, in any order.
+	//   - After reconnecting, send the unanswered ones again. A repeat changes nothing.
+	//   - Only the current assignment may save. Any other gets STALE_ASSIGNMENT: stop its handler.
+	//   - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
+	//     Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
+	//     send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
+	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still
 	// answer each, with reason CANCELLED, or with the result if that was faster. The slot is
@@ -238,6 +250,18 @@ type WorkerServiceServer interface {
 	// again, before the result. The balancer drops duplicates. Hold at most 256 KiB of
 	// unacknowledged items for a task: then block the handler's data, and drop its log lines.
 	// Send progress at most five times a second, and also in `progress`.
+	//
+	// STEPS. For an assignment with `takes_saves`, the worker may send `saves`: named values to store,
+	// children to start, and waits. Each later assignment of the task has the values in `steps`, and
+	// the children among its `inputs`. Steps, sleeps and children share one set of names.
+	//
+	//   - Number the saves of an assignment from 1. Several may be open. The balancer applies them in
+	//     their order, and answers each with one of `saved` once it is on disk, in any order.
+	//   - After reconnecting, send the unanswered ones again. A repeat changes nothing.
+	//   - Only the current assignment may save. Any other gets STALE_ASSIGNMENT: stop its handler.
+	//   - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
+	//     Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
+	//     send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
 	//
 	// CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
 	// may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

@@ -32,6 +32,8 @@ const (
 	ErrorTypes
 	Age
 	KeepFirst
+	Manual
+	Steps
 
 	end
 )
@@ -75,6 +77,8 @@ var features = []Feature{
 	{"error-types", "a filter by the type of an error"},
 	{"age", "the age of a relayed task"},
 	{"keep-first", "keep-first in the limits of a function"},
+	{"manual", "a manual task"},
+	{"steps", "steps and children"},
 }
 
 // Parse returns the features with these names. It ignores the names of later versions.

@@ -17,6 +17,10 @@ OUTPUT_KIND_DATA: OutputKind
 OUTPUT_KIND_LOG: OutputKind
 OUTPUT_KIND_PROGRESS: OutputKind
 OUTPUT_KIND_UNSPECIFIED: OutputKind
+STEP_KIND_CHECKPOINT: StepKind
+STEP_KIND_SLEEP: StepKind
+STEP_KIND_STEP: StepKind
+STEP_KIND_UNSPECIFIED: StepKind
 TASK_ORDER_ENQUEUED: TaskOrder
 TASK_ORDER_FINISHED: TaskOrder
 TASK_ORDER_ID: TaskOrder
@@ -45,19 +49,39 @@ class After(_message.Message):
     task_ids: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, task_ids: _Optional[_Iterable[str]] = ..., always: bool = ..., pipe: bool = ..., omit_results: bool = ...) -> None: ...
 
+class AnswerTaskRequest(_message.Message):
+    __slots__ = ["failure", "result", "task_id", "text"]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    failure: Failure
+    result: bytes
+    task_id: str
+    text: str
+    def __init__(self, task_id: _Optional[str] = ..., result: _Optional[bytes] = ..., text: _Optional[str] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+
+class AnswerTaskResponse(_message.Message):
+    __slots__ = ["task"]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    task: Task
+    def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
+
 class Attempt(_message.Message):
-    __slots__ = ["attempt", "end_time", "failure", "start_time", "worker_id"]
+    __slots__ = ["answered_by", "attempt", "end_time", "failure", "start_time", "worker_id"]
+    ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     END_TIME_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     START_TIME_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    answered_by: str
     attempt: int
     end_time: _timestamp_pb2.Timestamp
     failure: Failure
     start_time: _timestamp_pb2.Timestamp
     worker_id: str
-    def __init__(self, attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+    def __init__(self, attempt: _Optional[int] = ..., worker_id: _Optional[str] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., answered_by: _Optional[str] = ...) -> None: ...
 
 class Backoff(_message.Message):
     __slots__ = ["initial", "jitter", "maximum", "multiplier"]
@@ -211,7 +235,7 @@ class EnqueueStreamResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[Enqueued, _Mapping]]] = ...) -> None: ...
 
 class EnqueueTask(_message.Message):
-    __slots__ = ["after", "age", "attempt_timeout", "backoff", "delay", "expire_time", "failed_retention", "fresh_id", "function", "key", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
+    __slots__ = ["after", "age", "attempt_timeout", "backoff", "delay", "expire_time", "failed_retention", "fresh_id", "function", "key", "manual", "max_attempts", "metadata", "on_finish", "payload", "payload_ref", "priority", "retention", "run_at", "task_id", "text", "time_to_live"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -229,6 +253,7 @@ class EnqueueTask(_message.Message):
     FRESH_ID_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    MANUAL_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     ON_FINISH_FIELD_NUMBER: _ClassVar[int]
@@ -250,6 +275,7 @@ class EnqueueTask(_message.Message):
     fresh_id: bool
     function: str
     key: str
+    manual: bool
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
     on_finish: Callback
@@ -261,7 +287,7 @@ class EnqueueTask(_message.Message):
     task_id: str
     text: str
     time_to_live: _duration_pb2.Duration
-    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., failed_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    def __init__(self, function: _Optional[str] = ..., payload: _Optional[bytes] = ..., text: _Optional[str] = ..., task_id: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., delay: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., priority: _Optional[int] = ..., max_attempts: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., attempt_timeout: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., time_to_live: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., failed_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fresh_id: bool = ..., payload_ref: _Optional[str] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., manual: bool = ...) -> None: ...
 
 class Enqueued(_message.Message):
     __slots__ = ["error", "existed", "ordered", "run_at", "send_apart", "state", "task_id"]
@@ -391,14 +417,16 @@ class FailureReason(_message.Message):
     def __init__(self, function: _Optional[str] = ..., reason: _Optional[str] = ..., tasks: _Optional[int] = ..., last_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_task_id: _Optional[str] = ..., last_message: _Optional[str] = ..., error_type: _Optional[str] = ...) -> None: ...
 
 class GetTaskRequest(_message.Message):
-    __slots__ = ["blobs", "task_id", "view"]
+    __slots__ = ["blobs", "steps", "task_id", "view"]
     BLOBS_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     VIEW_FIELD_NUMBER: _ClassVar[int]
     blobs: bool
+    steps: bool
     task_id: str
     view: TaskView
-    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., view: _Optional[_Union[TaskView, str]] = ..., blobs: bool = ..., steps: bool = ...) -> None: ...
 
 class GetTaskResponse(_message.Message):
     __slots__ = ["task"]
@@ -407,18 +435,20 @@ class GetTaskResponse(_message.Message):
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
 
 class Input(_message.Message):
-    __slots__ = ["failure", "result", "result_download", "state", "task_id"]
+    __slots__ = ["failure", "name", "result", "result_download", "state", "task_id"]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
     RESULT_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     failure: Failure
+    name: str
     result: bytes
     result_download: _payload_pb2.Download
     state: TaskState
     task_id: str
-    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., result: _Optional[bytes] = ..., result_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., name: _Optional[str] = ...) -> None: ...
 
 class ListFailureReasonsRequest(_message.Message):
     __slots__ = ["filter", "page_token"]
@@ -439,20 +469,22 @@ class ListFailureReasonsResponse(_message.Message):
     def __init__(self, reasons: _Optional[_Iterable[_Union[FailureReason, _Mapping]]] = ..., other_tasks: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class ListTasksRequest(_message.Message):
-    __slots__ = ["filter", "function", "order", "page_size", "page_token", "state"]
+    __slots__ = ["filter", "function", "order", "page_size", "page_token", "previews", "state"]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     ORDER_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    PREVIEWS_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     filter: TaskFilter
     function: str
     order: TaskOrder
     page_size: int
     page_token: str
+    previews: bool
     state: TaskState
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., order: _Optional[_Union[TaskOrder, str]] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., filter: _Optional[_Union[TaskFilter, _Mapping]] = ..., order: _Optional[_Union[TaskOrder, str]] = ..., previews: bool = ...) -> None: ...
 
 class ListTasksResponse(_message.Message):
     __slots__ = ["next_page_token", "tasks"]
@@ -573,6 +605,14 @@ class RunTaskResponse(_message.Message):
     existed: bool
     task: Task
     def __init__(self, task: _Optional[_Union[Task, _Mapping]] = ..., done: bool = ..., existed: bool = ...) -> None: ...
+
+class StateCount(_message.Message):
+    __slots__ = ["state", "tasks"]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    state: TaskState
+    tasks: int
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., tasks: _Optional[int] = ...) -> None: ...
 
 class StreamOutcome(_message.Message):
     __slots__ = ["attempt", "error", "failure", "number", "result", "task_id", "text", "worker_id"]
@@ -714,7 +754,7 @@ class SubmitStreamResponse(_message.Message):
     def __init__(self, limits: _Optional[_Union[ClientLimits, _Mapping]] = ..., outcomes: _Optional[_Iterable[_Union[StreamOutcome, _Mapping]]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ["after", "after_count", "attempts", "callback_task_id", "cause", "content_withheld", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "key", "lost_attempts", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "payload", "payload_blob", "priority", "progress", "result", "result_blob", "run_at", "state", "task_id", "waiting"]
+    __slots__ = ["after", "after_count", "attempt", "attempts", "callback_task_id", "cause", "child_name", "children", "content_withheld", "detached", "enqueue_time", "expire_time", "failed_attempts", "failure", "finish_time", "forget_time", "function", "has_saves", "key", "lost_attempts", "manual", "max_attempts", "metadata", "no_retry", "on_finish", "owner", "parent_id", "payload", "payload_blob", "payload_preview", "priority", "progress", "result", "result_blob", "run_at", "start_time", "state", "steps", "task_id", "waiting"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -725,9 +765,13 @@ class Task(_message.Message):
     AFTER_COUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     CALLBACK_TASK_ID_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
+    CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    CHILD_NAME_FIELD_NUMBER: _ClassVar[int]
     CONTENT_WITHHELD_FIELD_NUMBER: _ClassVar[int]
+    DETACHED_FIELD_NUMBER: _ClassVar[int]
     ENQUEUE_TIME_FIELD_NUMBER: _ClassVar[int]
     EXPIRE_TIME_FIELD_NUMBER: _ClassVar[int]
     FAILED_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
@@ -735,29 +779,39 @@ class Task(_message.Message):
     FINISH_TIME_FIELD_NUMBER: _ClassVar[int]
     FORGET_TIME_FIELD_NUMBER: _ClassVar[int]
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
+    HAS_SAVES_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     LOST_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    MANUAL_FIELD_NUMBER: _ClassVar[int]
     MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     NO_RETRY_FIELD_NUMBER: _ClassVar[int]
     ON_FINISH_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    PARENT_ID_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_BLOB_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_PREVIEW_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     RESULT_BLOB_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RUN_AT_FIELD_NUMBER: _ClassVar[int]
+    START_TIME_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     after: After
     after_count: int
+    attempt: int
     attempts: _containers.RepeatedCompositeFieldContainer[Attempt]
     callback_task_id: str
     cause: Cause
+    child_name: str
+    children: _containers.RepeatedCompositeFieldContainer[StateCount]
     content_withheld: bool
+    detached: bool
     enqueue_time: _timestamp_pb2.Timestamp
     expire_time: _timestamp_pb2.Timestamp
     failed_attempts: int
@@ -765,27 +819,33 @@ class Task(_message.Message):
     finish_time: _timestamp_pb2.Timestamp
     forget_time: _timestamp_pb2.Timestamp
     function: str
+    has_saves: bool
     key: str
     lost_attempts: int
+    manual: bool
     max_attempts: int
     metadata: _containers.ScalarMap[str, str]
     no_retry: NoRetry
     on_finish: Callback
     owner: str
+    parent_id: str
     payload: bytes
     payload_blob: _payload_pb2.Blob
+    payload_preview: bytes
     priority: int
     progress: TaskProgress
     result: bytes
     result_blob: _payload_pb2.Blob
     run_at: _timestamp_pb2.Timestamp
+    start_time: _timestamp_pb2.Timestamp
     state: TaskState
+    steps: _containers.RepeatedCompositeFieldContainer[TaskStep]
     task_id: str
     waiting: Waiting
-    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., function: _Optional[str] = ..., state: _Optional[_Union[TaskState, str]] = ..., priority: _Optional[int] = ..., enqueue_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., run_at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., expire_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., finish_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., forget_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., max_attempts: _Optional[int] = ..., failed_attempts: _Optional[int] = ..., lost_attempts: _Optional[int] = ..., attempts: _Optional[_Iterable[_Union[Attempt, _Mapping]]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., payload: _Optional[bytes] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., owner: _Optional[str] = ..., content_withheld: bool = ..., payload_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., result_blob: _Optional[_Union[_payload_pb2.Blob, _Mapping]] = ..., key: _Optional[str] = ..., on_finish: _Optional[_Union[Callback, _Mapping]] = ..., callback_task_id: _Optional[str] = ..., waiting: _Optional[_Union[Waiting, _Mapping]] = ..., progress: _Optional[_Union[TaskProgress, _Mapping]] = ..., after: _Optional[_Union[After, _Mapping]] = ..., after_count: _Optional[int] = ..., cause: _Optional[_Union[Cause, _Mapping]] = ..., no_retry: _Optional[_Union[NoRetry, str]] = ..., manual: bool = ..., parent_id: _Optional[str] = ..., child_name: _Optional[str] = ..., detached: bool = ..., children: _Optional[_Iterable[_Union[StateCount, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[TaskStep, _Mapping]]] = ..., has_saves: bool = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., payload_preview: _Optional[bytes] = ...) -> None: ...
 
 class TaskFilter(_message.Message):
-    __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "metadata", "owner", "reason", "state", "waiting", "worker_id"]
+    __slots__ = ["after", "enqueued_before", "enqueued_from", "error_type", "function", "id_prefix", "key", "manual", "metadata", "no_parent", "owner", "parent_id", "reason", "state", "waiting", "worker_id"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -800,8 +860,11 @@ class TaskFilter(_message.Message):
     FUNCTION_FIELD_NUMBER: _ClassVar[int]
     ID_PREFIX_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    MANUAL_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
+    NO_PARENT_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    PARENT_ID_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
@@ -813,13 +876,16 @@ class TaskFilter(_message.Message):
     function: str
     id_prefix: str
     key: str
+    manual: bool
     metadata: _containers.ScalarMap[str, str]
+    no_parent: bool
     owner: str
+    parent_id: str
     reason: str
     state: TaskState
     waiting: bool
     worker_id: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., function: _Optional[str] = ..., owner: _Optional[str] = ..., worker_id: _Optional[str] = ..., reason: _Optional[str] = ..., id_prefix: _Optional[str] = ..., enqueued_from: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., enqueued_before: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., metadata: _Optional[_Mapping[str, str]] = ..., waiting: bool = ..., key: _Optional[str] = ..., error_type: _Optional[str] = ..., after: _Optional[str] = ..., parent_id: _Optional[str] = ..., no_parent: bool = ..., manual: bool = ...) -> None: ...
 
 class TaskProgress(_message.Message):
     __slots__ = ["message", "percent"]
@@ -828,6 +894,24 @@ class TaskProgress(_message.Message):
     message: str
     percent: float
     def __init__(self, percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
+
+class TaskStep(_message.Message):
+    __slots__ = ["attempt", "end_time", "kind", "name", "start_time", "value", "value_bytes"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    END_TIME_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    START_TIME_FIELD_NUMBER: _ClassVar[int]
+    VALUE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    end_time: _timestamp_pb2.Timestamp
+    kind: StepKind
+    name: str
+    start_time: _timestamp_pb2.Timestamp
+    value: bytes
+    value_bytes: int
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[StepKind, str]] = ..., attempt: _Optional[int] = ..., start_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., value: _Optional[bytes] = ..., value_bytes: _Optional[int] = ...) -> None: ...
 
 class WaitTaskRequest(_message.Message):
     __slots__ = ["blobs", "task_id", "timeout", "view"]
@@ -876,6 +960,9 @@ class WatchTasksResponse(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., task: _Optional[_Union[Task, _Mapping]] = ...) -> None: ...
 
 class TaskState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class StepKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class NoRetry(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):

@@ -8,12 +8,13 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Ack(_message.Message):
-    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "limits", "reconnect_window_ms", "server_id", "session_id", "snoozes", "worker_id"]
+    __slots__ = ["acknowledges_results", "claim_window_ms", "heartbeat_interval_ms", "limits", "reconnect_window_ms", "saves", "server_id", "session_id", "snoozes", "worker_id"]
     ACKNOWLEDGES_RESULTS_FIELD_NUMBER: _ClassVar[int]
     CLAIM_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     RECONNECT_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
+    SAVES_FIELD_NUMBER: _ClassVar[int]
     SERVER_ID_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SNOOZES_FIELD_NUMBER: _ClassVar[int]
@@ -23,14 +24,15 @@ class Ack(_message.Message):
     heartbeat_interval_ms: int
     limits: WorkerLimits
     reconnect_window_ms: int
+    saves: bool
     server_id: str
     session_id: str
     snoozes: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., session_id: _Optional[str] = ..., heartbeat_interval_ms: _Optional[int] = ..., limits: _Optional[_Union[WorkerLimits, _Mapping]] = ..., server_id: _Optional[str] = ..., acknowledges_results: bool = ..., reconnect_window_ms: _Optional[int] = ..., claim_window_ms: _Optional[int] = ..., snoozes: bool = ..., saves: bool = ...) -> None: ...
 
 class AssignTask(_message.Message):
-    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "last_attempt", "metadata", "payload", "payload_download", "priority", "takes_output", "task_id", "time_remaining_ms", "token", "upload_result"]
+    __slots__ = ["attempt", "attempt_remaining_ms", "function", "inputs", "key", "last_attempt", "metadata", "payload", "payload_download", "priority", "steps", "takes_output", "takes_saves", "task_id", "time_remaining_ms", "token", "upload_result"]
     class MetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -48,7 +50,9 @@ class AssignTask(_message.Message):
     PAYLOAD_DOWNLOAD_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
     TAKES_OUTPUT_FIELD_NUMBER: _ClassVar[int]
+    TAKES_SAVES_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TIME_REMAINING_MS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -63,12 +67,14 @@ class AssignTask(_message.Message):
     payload: bytes
     payload_download: _payload_pb2.Download
     priority: int
+    steps: _containers.RepeatedCompositeFieldContainer[Step]
     takes_output: bool
+    takes_saves: bool
     task_id: str
     time_remaining_ms: int
     token: int
     upload_result: bool
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., function: _Optional[str] = ..., payload: _Optional[bytes] = ..., metadata: _Optional[_Mapping[str, str]] = ..., time_remaining_ms: _Optional[int] = ..., attempt_remaining_ms: _Optional[int] = ..., payload_download: _Optional[_Union[_payload_pb2.Download, _Mapping]] = ..., upload_result: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., takes_output: bool = ..., key: _Optional[str] = ..., priority: _Optional[int] = ..., last_attempt: bool = ..., takes_saves: bool = ...) -> None: ...
 
 class CancelTask(_message.Message):
     __slots__ = ["elsewhere", "reason", "task_id", "token"]
@@ -81,6 +87,16 @@ class CancelTask(_message.Message):
     task_id: str
     token: int
     def __init__(self, task_id: _Optional[str] = ..., token: _Optional[int] = ..., reason: _Optional[str] = ..., elsewhere: bool = ...) -> None: ...
+
+class Child(_message.Message):
+    __slots__ = ["detach", "name", "task"]
+    DETACH_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TASK_FIELD_NUMBER: _ClassVar[int]
+    detach: bool
+    name: str
+    task: _task_pb2.EnqueueTask
+    def __init__(self, name: _Optional[str] = ..., task: _Optional[_Union[_task_pb2.EnqueueTask, _Mapping]] = ..., detach: bool = ...) -> None: ...
 
 class Drain(_message.Message):
     __slots__ = ["leave", "reconnect_after_ms"]
@@ -121,7 +137,7 @@ class Progress(_message.Message):
     def __init__(self, token: _Optional[int] = ..., percent: _Optional[float] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Register(_message.Message):
-    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "repeatable_functions", "run_id", "running", "slots", "stops_elsewhere", "text", "worker_id"]
+    __slots__ = ["attempt", "blobs", "build", "descriptors", "functions", "labels", "max_blob_bytes", "max_payload_bytes", "notes", "repeatable_functions", "run_id", "running", "saves", "slots", "stops_elsewhere", "text", "worker_id"]
     class LabelsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -141,6 +157,7 @@ class Register(_message.Message):
     REPEATABLE_FUNCTIONS_FIELD_NUMBER: _ClassVar[int]
     RUNNING_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
+    SAVES_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     STOPS_ELSEWHERE_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
@@ -157,11 +174,12 @@ class Register(_message.Message):
     repeatable_functions: _containers.RepeatedScalarFieldContainer[str]
     run_id: str
     running: _containers.RepeatedCompositeFieldContainer[RunningTask]
+    saves: bool
     slots: int
     stops_elsewhere: bool
     text: bool
     worker_id: str
-    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., stops_elsewhere: bool = ...) -> None: ...
+    def __init__(self, worker_id: _Optional[str] = ..., functions: _Optional[_Iterable[str]] = ..., slots: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., build: _Optional[str] = ..., running: _Optional[_Iterable[_Union[RunningTask, _Mapping]]] = ..., max_payload_bytes: _Optional[int] = ..., text: bool = ..., blobs: bool = ..., max_blob_bytes: _Optional[int] = ..., descriptors: _Optional[bytes] = ..., repeatable_functions: _Optional[_Iterable[str]] = ..., run_id: _Optional[str] = ..., attempt: _Optional[int] = ..., notes: bool = ..., saves: bool = ..., stops_elsewhere: bool = ...) -> None: ...
 
 class RunningTask(_message.Message):
     __slots__ = ["attempt", "finished", "task_id", "token"]
@@ -175,8 +193,64 @@ class RunningTask(_message.Message):
     token: int
     def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
+class Save(_message.Message):
+    __slots__ = ["children", "number", "steps", "token", "wait"]
+    CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
+    children: _containers.RepeatedCompositeFieldContainer[Child]
+    number: int
+    steps: _containers.RepeatedCompositeFieldContainer[Step]
+    token: int
+    wait: Suspend
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., steps: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., children: _Optional[_Iterable[_Union[Child, _Mapping]]] = ..., wait: _Optional[_Union[Suspend, _Mapping]] = ...) -> None: ...
+
+class Saved(_message.Message):
+    __slots__ = ["children", "error", "inputs", "number", "ready", "token"]
+    CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    READY_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    children: _containers.RepeatedCompositeFieldContainer[_task_pb2.Enqueued]
+    error: _task_pb2.Error
+    inputs: _containers.RepeatedCompositeFieldContainer[_task_pb2.Input]
+    number: int
+    ready: bool
+    token: int
+    def __init__(self, token: _Optional[int] = ..., number: _Optional[int] = ..., children: _Optional[_Iterable[_Union[_task_pb2.Enqueued, _Mapping]]] = ..., error: _Optional[_Union[_task_pb2.Error, _Mapping]] = ..., ready: bool = ..., inputs: _Optional[_Iterable[_Union[_task_pb2.Input, _Mapping]]] = ...) -> None: ...
+
+class Step(_message.Message):
+    __slots__ = ["duration_ms", "name", "replace", "slept", "value"]
+    DURATION_MS_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REPLACE_FIELD_NUMBER: _ClassVar[int]
+    SLEPT_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    duration_ms: int
+    name: str
+    replace: bool
+    slept: bool
+    value: bytes
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., replace: bool = ..., duration_ms: _Optional[int] = ..., slept: bool = ...) -> None: ...
+
+class Suspend(_message.Message):
+    __slots__ = ["any", "children", "sleep_ms", "sleep_name"]
+    ANY_FIELD_NUMBER: _ClassVar[int]
+    CHILDREN_FIELD_NUMBER: _ClassVar[int]
+    SLEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    SLEEP_NAME_FIELD_NUMBER: _ClassVar[int]
+    any: bool
+    children: _containers.RepeatedScalarFieldContainer[str]
+    sleep_ms: int
+    sleep_name: str
+    def __init__(self, children: _Optional[_Iterable[str]] = ..., any: bool = ..., sleep_name: _Optional[str] = ..., sleep_ms: _Optional[int] = ...) -> None: ...
+
 class TaskResult(_message.Message):
-    __slots__ = ["attempt", "failure", "output_items", "result", "result_metadata", "result_ref", "task_id", "token"]
+    __slots__ = ["attempt", "failure", "output_items", "result", "result_metadata", "result_ref", "suspend", "task_id", "token"]
     class ResultMetadataEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -190,6 +264,7 @@ class TaskResult(_message.Message):
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_METADATA_FIELD_NUMBER: _ClassVar[int]
     RESULT_REF_FIELD_NUMBER: _ClassVar[int]
+    SUSPEND_FIELD_NUMBER: _ClassVar[int]
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     attempt: int
@@ -198,28 +273,31 @@ class TaskResult(_message.Message):
     result: bytes
     result_metadata: _containers.ScalarMap[str, str]
     result_ref: str
+    suspend: _containers.RepeatedCompositeFieldContainer[Suspend]
     task_id: str
     token: int
-    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., output_items: _Optional[int] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ..., result: _Optional[bytes] = ..., failure: _Optional[_Union[_task_pb2.Failure, _Mapping]] = ..., result_ref: _Optional[str] = ..., suspend: _Optional[_Iterable[_Union[Suspend, _Mapping]]] = ..., output_items: _Optional[int] = ..., result_metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
-    __slots__ = ["drain", "heartbeat", "output", "progress", "register", "task_results"]
+    __slots__ = ["drain", "heartbeat", "output", "progress", "register", "saves", "task_results"]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     REGISTER_FIELD_NUMBER: _ClassVar[int]
+    SAVES_FIELD_NUMBER: _ClassVar[int]
     TASK_RESULTS_FIELD_NUMBER: _ClassVar[int]
     drain: Drain
     heartbeat: Heartbeat
     output: _containers.RepeatedCompositeFieldContainer[Output]
     progress: _containers.RepeatedCompositeFieldContainer[Progress]
     register: Register
+    saves: _containers.RepeatedCompositeFieldContainer[Save]
     task_results: _containers.RepeatedCompositeFieldContainer[TaskResult]
-    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ...) -> None: ...
+    def __init__(self, register: _Optional[_Union[Register, _Mapping]] = ..., task_results: _Optional[_Iterable[_Union[TaskResult, _Mapping]]] = ..., progress: _Optional[_Iterable[_Union[Progress, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., saves: _Optional[_Iterable[_Union[Save, _Mapping]]] = ..., output: _Optional[_Iterable[_Union[Output, _Mapping]]] = ...) -> None: ...
 
 class WorkResponse(_message.Message):
-    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks"]
+    __slots__ = ["ack", "acked_tokens", "assign_tasks", "cancel_tasks", "drain", "heartbeat", "output_acks", "saved"]
     ACKED_TOKENS_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     ASSIGN_TASKS_FIELD_NUMBER: _ClassVar[int]
@@ -227,6 +305,7 @@ class WorkResponse(_message.Message):
     DRAIN_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_ACKS_FIELD_NUMBER: _ClassVar[int]
+    SAVED_FIELD_NUMBER: _ClassVar[int]
     ack: Ack
     acked_tokens: _containers.RepeatedScalarFieldContainer[int]
     assign_tasks: _containers.RepeatedCompositeFieldContainer[AssignTask]
@@ -234,7 +313,8 @@ class WorkResponse(_message.Message):
     drain: Drain
     heartbeat: Heartbeat
     output_acks: _containers.RepeatedCompositeFieldContainer[OutputAck]
-    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ..., output_acks: _Optional[_Iterable[_Union[OutputAck, _Mapping]]] = ...) -> None: ...
+    saved: _containers.RepeatedCompositeFieldContainer[Saved]
+    def __init__(self, ack: _Optional[_Union[Ack, _Mapping]] = ..., assign_tasks: _Optional[_Iterable[_Union[AssignTask, _Mapping]]] = ..., cancel_tasks: _Optional[_Iterable[_Union[CancelTask, _Mapping]]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., drain: _Optional[_Union[Drain, _Mapping]] = ..., acked_tokens: _Optional[_Iterable[int]] = ..., saved: _Optional[_Iterable[_Union[Saved, _Mapping]]] = ..., output_acks: _Optional[_Iterable[_Union[OutputAck, _Mapping]]] = ...) -> None: ...
 
 class WorkerLimits(_message.Message):
     __slots__ = ["max_frame_tasks", "max_message_bytes", "max_payload_bytes", "min_blob_bytes"]

@@ -6,7 +6,7 @@ import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegen
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Download } from "./payload_pb.js";
 import { file_reparto_v1_payload } from "./payload_pb.js";
-import type { Failure, Input, OutputItem } from "./task_pb.js";
+import type { Enqueued, EnqueueTask, Error, Failure, Input, OutputItem } from "./task_pb.js";
 import { file_reparto_v1_task } from "./task_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reparto/v1/worker.proto.
  */
 export const file_reparto_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSL7AQoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0IpYCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEioKC291dHB1dF9hY2tzGAggAygLMhUucmVwYXJ0by52MS5PdXRwdXRBY2sipQMKCFJlZ2lzdGVyEhEKCXdvcmtlcl9pZBgBIAEoCRIRCglmdW5jdGlvbnMYAiADKAkSDQoFc2xvdHMYAyABKAUSMAoGbGFiZWxzGAQgAygLMiAucmVwYXJ0by52MS5SZWdpc3Rlci5MYWJlbHNFbnRyeRINCgVidWlsZBgFIAEoCRIoCgdydW5uaW5nGAYgAygLMhcucmVwYXJ0by52MS5SdW5uaW5nVGFzaxIZChFtYXhfcGF5bG9hZF9ieXRlcxgHIAEoAxIMCgR0ZXh0GAggASgIEg0KBWJsb2JzGAkgASgIEhYKDm1heF9ibG9iX2J5dGVzGAogASgDEhMKC2Rlc2NyaXB0b3JzGCMgASgMEhwKFHJlcGVhdGFibGVfZnVuY3Rpb25zGCQgAygJEg4KBnJ1bl9pZBgLIAEoCRIPCgdhdHRlbXB0GAwgASgEEg0KBW5vdGVzGA0gASgIEhcKD3N0b3BzX2Vsc2V3aGVyZRgUIAEoCBotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlAKC1J1bm5pbmdUYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmaW5pc2hlZBgEIAEoCCLtAQoDQWNrEhEKCXdvcmtlcl9pZBgBIAEoCRISCgpzZXNzaW9uX2lkGAIgASgJEh0KFWhlYXJ0YmVhdF9pbnRlcnZhbF9tcxgDIAEoAxIoCgZsaW1pdHMYBCABKAsyGC5yZXBhcnRvLnYxLldvcmtlckxpbWl0cxIRCglzZXJ2ZXJfaWQYBSABKAkSHAoUYWNrbm93bGVkZ2VzX3Jlc3VsdHMYBiABKAgSGwoTcmVjb25uZWN0X3dpbmRvd19tcxgHIAEoAxIXCg9jbGFpbV93aW5kb3dfbXMYCCABKAMSDwoHc25vb3plcxgJIAEoCCJ1CgxXb3JrZXJMaW1pdHMSGQoRbWF4X3BheWxvYWRfYnl0ZXMYASABKAMSGQoRbWF4X21lc3NhZ2VfYnl0ZXMYAiABKAMSFwoPbWF4X2ZyYW1lX3Rhc2tzGAMgASgFEhYKDm1pbl9ibG9iX2J5dGVzGAQgASgDIrcDCgpBc3NpZ25UYXNrEg8KB3Rhc2tfaWQYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgV0b2tlbhgDIAEoBhIQCghmdW5jdGlvbhgEIAEoCRIPCgdwYXlsb2FkGAUgASgMEjYKCG1ldGFkYXRhGAYgAygLMiQucmVwYXJ0by52MS5Bc3NpZ25UYXNrLk1ldGFkYXRhRW50cnkSGQoRdGltZV9yZW1haW5pbmdfbXMYByABKAMSHAoUYXR0ZW1wdF9yZW1haW5pbmdfbXMYCCABKAMSLgoQcGF5bG9hZF9kb3dubG9hZBgJIAEoCzIULnJlcGFydG8udjEuRG93bmxvYWQSFQoNdXBsb2FkX3Jlc3VsdBgKIAEoCBIhCgZpbnB1dHMYCyADKAsyES5yZXBhcnRvLnYxLklucHV0EhQKDHRha2VzX291dHB1dBgNIAEoCBILCgNrZXkYDiABKAkSEAoIcHJpb3JpdHkYDyABKAUSFAoMbGFzdF9hdHRlbXB0GBAgASgIGi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKZAgoKVGFza1Jlc3VsdBIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSDgoGcmVzdWx0GAQgASgMEiQKB2ZhaWx1cmUYBSABKAsyEy5yZXBhcnRvLnYxLkZhaWx1cmUSEgoKcmVzdWx0X3JlZhgGIAEoCRIUCgxvdXRwdXRfaXRlbXMYCCABKAQSQwoPcmVzdWx0X21ldGFkYXRhGCMgAygLMioucmVwYXJ0by52MS5UYXNrUmVzdWx0LlJlc3VsdE1ldGFkYXRhRW50cnkaNQoTUmVzdWx0TWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI+CgZPdXRwdXQSDQoFdG9rZW4YASABKAYSJQoFaXRlbXMYAiADKAsyFi5yZXBhcnRvLnYxLk91dHB1dEl0ZW0iKgoJT3V0cHV0QWNrEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoBCJPCgpDYW5jZWxUYXNrEg8KB3Rhc2tfaWQYASABKAkSDQoFdG9rZW4YAiABKAYSDgoGcmVhc29uGAMgASgJEhEKCWVsc2V3aGVyZRgEIAEoCCILCglIZWFydGJlYXQiMgoFRHJhaW4SGgoScmVjb25uZWN0X2FmdGVyX21zGAEgASgDEg0KBWxlYXZlGAIgASgIMlgKDVdvcmtlclNlcnZpY2USRwoEV29yaxIXLnJlcGFydG8udjEuV29ya1JlcXVlc3QaGC5yZXBhcnRvLnYxLldvcmtSZXNwb25zZSII6vEoBHdvcmsoATABQiJaIHJlcGFydG8vZ2VuL3JlcGFydG8vdjE7cmVwYXJ0b3YxYgZwcm90bzM", [file_reparto_v1_payload, file_reparto_v1_task]);
+  fileDesc("ChdyZXBhcnRvL3YxL3dvcmtlci5wcm90bxIKcmVwYXJ0by52MSKcAgoLV29ya1JlcXVlc3QSJgoIcmVnaXN0ZXIYASABKAsyFC5yZXBhcnRvLnYxLlJlZ2lzdGVyEiwKDHRhc2tfcmVzdWx0cxgCIAMoCzIWLnJlcGFydG8udjEuVGFza1Jlc3VsdBImCghwcm9ncmVzcxgDIAMoCzIULnJlcGFydG8udjEuUHJvZ3Jlc3MSKAoJaGVhcnRiZWF0GAQgASgLMhUucmVwYXJ0by52MS5IZWFydGJlYXQSIAoFZHJhaW4YBSABKAsyES5yZXBhcnRvLnYxLkRyYWluEh8KBXNhdmVzGAYgAygLMhAucmVwYXJ0by52MS5TYXZlEiIKBm91dHB1dBgHIAMoCzISLnJlcGFydG8udjEuT3V0cHV0IrgCCgxXb3JrUmVzcG9uc2USHAoDYWNrGAEgASgLMg8ucmVwYXJ0by52MS5BY2sSLAoMYXNzaWduX3Rhc2tzGAIgAygLMhYucmVwYXJ0by52MS5Bc3NpZ25UYXNrEiwKDGNhbmNlbF90YXNrcxgDIAMoCzIWLnJlcGFydG8udjEuQ2FuY2VsVGFzaxIoCgloZWFydGJlYXQYBCABKAsyFS5yZXBhcnRvLnYxLkhlYXJ0YmVhdBIgCgVkcmFpbhgFIAEoCzIRLnJlcGFydG8udjEuRHJhaW4SFAoMYWNrZWRfdG9rZW5zGAYgAygGEiAKBXNhdmVkGAcgAygLMhEucmVwYXJ0by52MS5TYXZlZBIqCgtvdXRwdXRfYWNrcxgIIAMoCzIVLnJlcGFydG8udjEuT3V0cHV0QWNrIrQDCghSZWdpc3RlchIRCgl3b3JrZXJfaWQYASABKAkSEQoJZnVuY3Rpb25zGAIgAygJEg0KBXNsb3RzGAMgASgFEjAKBmxhYmVscxgEIAMoCzIgLnJlcGFydG8udjEuUmVnaXN0ZXIuTGFiZWxzRW50cnkSDQoFYnVpbGQYBSABKAkSKAoHcnVubmluZxgGIAMoCzIXLnJlcGFydG8udjEuUnVubmluZ1Rhc2sSGQoRbWF4X3BheWxvYWRfYnl0ZXMYByABKAMSDAoEdGV4dBgIIAEoCBINCgVibG9icxgJIAEoCBIWCg5tYXhfYmxvYl9ieXRlcxgKIAEoAxITCgtkZXNjcmlwdG9ycxgjIAEoDBIcChRyZXBlYXRhYmxlX2Z1bmN0aW9ucxgkIAMoCRIOCgZydW5faWQYCyABKAkSDwoHYXR0ZW1wdBgMIAEoBBINCgVub3RlcxgNIAEoCBINCgVzYXZlcxgOIAEoCBIXCg9zdG9wc19lbHNld2hlcmUYFCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJQCgtSdW5uaW5nVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZmluaXNoZWQYBCABKAgi/AEKA0FjaxIRCgl3b3JrZXJfaWQYASABKAkSEgoKc2Vzc2lvbl9pZBgCIAEoCRIdChVoZWFydGJlYXRfaW50ZXJ2YWxfbXMYAyABKAMSKAoGbGltaXRzGAQgASgLMhgucmVwYXJ0by52MS5Xb3JrZXJMaW1pdHMSEQoJc2VydmVyX2lkGAUgASgJEhwKFGFja25vd2xlZGdlc19yZXN1bHRzGAYgASgIEhsKE3JlY29ubmVjdF93aW5kb3dfbXMYByABKAMSFwoPY2xhaW1fd2luZG93X21zGAggASgDEg8KB3Nub296ZXMYCSABKAgSDQoFc2F2ZXMYCiABKAgidQoMV29ya2VyTGltaXRzEhkKEW1heF9wYXlsb2FkX2J5dGVzGAEgASgDEhkKEW1heF9tZXNzYWdlX2J5dGVzGAIgASgDEhcKD21heF9mcmFtZV90YXNrcxgDIAEoBRIWCg5taW5fYmxvYl9ieXRlcxgEIAEoAyLtAwoKQXNzaWduVGFzaxIPCgd0YXNrX2lkGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFdG9rZW4YAyABKAYSEAoIZnVuY3Rpb24YBCABKAkSDwoHcGF5bG9hZBgFIAEoDBI2CghtZXRhZGF0YRgGIAMoCzIkLnJlcGFydG8udjEuQXNzaWduVGFzay5NZXRhZGF0YUVudHJ5EhkKEXRpbWVfcmVtYWluaW5nX21zGAcgASgDEhwKFGF0dGVtcHRfcmVtYWluaW5nX21zGAggASgDEi4KEHBheWxvYWRfZG93bmxvYWQYCSABKAsyFC5yZXBhcnRvLnYxLkRvd25sb2FkEhUKDXVwbG9hZF9yZXN1bHQYCiABKAgSIQoGaW5wdXRzGAsgAygLMhEucmVwYXJ0by52MS5JbnB1dBIfCgVzdGVwcxgMIAMoCzIQLnJlcGFydG8udjEuU3RlcBIUCgx0YWtlc19vdXRwdXQYDSABKAgSCwoDa2V5GA4gASgJEhAKCHByaW9yaXR5GA8gASgFEhQKDGxhc3RfYXR0ZW1wdBgQIAEoCBITCgt0YWtlc19zYXZlcxgRIAEoCBovCg1NZXRhZGF0YUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEivwIKClRhc2tSZXN1bHQSDwoHdGFza19pZBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXRva2VuGAMgASgGEg4KBnJlc3VsdBgEIAEoDBIkCgdmYWlsdXJlGAUgASgLMhMucmVwYXJ0by52MS5GYWlsdXJlEhIKCnJlc3VsdF9yZWYYBiABKAkSJAoHc3VzcGVuZBgHIAMoCzITLnJlcGFydG8udjEuU3VzcGVuZBIUCgxvdXRwdXRfaXRlbXMYCCABKAQSQwoPcmVzdWx0X21ldGFkYXRhGCMgAygLMioucmVwYXJ0by52MS5UYXNrUmVzdWx0LlJlc3VsdE1ldGFkYXRhRW50cnkaNQoTUmVzdWx0TWV0YWRhdGFFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjsKCFByb2dyZXNzEg0KBXRva2VuGAEgASgGEg8KB3BlcmNlbnQYAiABKAESDwoHbWVzc2FnZRgDIAEoCSI+CgZPdXRwdXQSDQoFdG9rZW4YASABKAYSJQoFaXRlbXMYAiADKAsyFi5yZXBhcnRvLnYxLk91dHB1dEl0ZW0iKgoJT3V0cHV0QWNrEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoBCKOAQoEU2F2ZRINCgV0b2tlbhgBIAEoBhIOCgZudW1iZXIYAiABKA0SHwoFc3RlcHMYAyADKAsyEC5yZXBhcnRvLnYxLlN0ZXASIwoIY2hpbGRyZW4YBCADKAsyES5yZXBhcnRvLnYxLkNoaWxkEiEKBHdhaXQYBSABKAsyEy5yZXBhcnRvLnYxLlN1c3BlbmQiWAoEU3RlcBIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB3JlcGxhY2UYAyABKAgSEwoLZHVyYXRpb25fbXMYBCABKAMSDQoFc2xlcHQYBSABKAgiTAoFQ2hpbGQSDAoEbmFtZRgBIAEoCRIlCgR0YXNrGAIgASgLMhcucmVwYXJ0by52MS5FbnF1ZXVlVGFzaxIOCgZkZXRhY2gYAyABKAgiogEKBVNhdmVkEg0KBXRva2VuGAEgASgGEg4KBm51bWJlchgCIAEoDRImCghjaGlsZHJlbhgDIAMoCzIULnJlcGFydG8udjEuRW5xdWV1ZWQSIAoFZXJyb3IYBCABKAsyES5yZXBhcnRvLnYxLkVycm9yEg0KBXJlYWR5GAUgASgIEiEKBmlucHV0cxgGIAMoCzIRLnJlcGFydG8udjEuSW5wdXQiTgoHU3VzcGVuZBIQCghjaGlsZHJlbhgBIAMoCRILCgNhbnkYAiABKAgSEgoKc2xlZXBfbmFtZRgDIAEoCRIQCghzbGVlcF9tcxgEIAEoAyJPCgpDYW5jZWxUYXNrEg8KB3Rhc2tfaWQYASABKAkSDQoFdG9rZW4YAiABKAYSDgoGcmVhc29uGAMgASgJEhEKCWVsc2V3aGVyZRgEIAEoCCILCglIZWFydGJlYXQiMgoFRHJhaW4SGgoScmVjb25uZWN0X2FmdGVyX21zGAEgASgDEg0KBWxlYXZlGAIgASgIMlgKDVdvcmtlclNlcnZpY2USRwoEV29yaxIXLnJlcGFydG8udjEuV29ya1JlcXVlc3QaGC5yZXBhcnRvLnYxLldvcmtSZXNwb25zZSII6vEoBHdvcmsoATABQiJaIHJlcGFydG8vZ2VuL3JlcGFydG8vdjE7cmVwYXJ0b3YxYgZwcm90bzM", [file_reparto_v1_payload, file_reparto_v1_task]);
 
 /**
  * WorkRequest is a frame from the worker.
@@ -46,6 +46,14 @@ export type WorkRequest = Message<"reparto.v1.WorkRequest"> & {
    * @generated from field: reparto.v1.Drain drain = 5;
    */
   drain?: Drain;
+
+  /**
+   * Handled after `output` and before `task_results`. At most 256 in a frame, with 1,000 children,
+   * 1,000 steps and 10,000 awaited names in all, and at most 1 MiB unless there is only one.
+   *
+   * @generated from field: repeated reparto.v1.Save saves = 6;
+   */
+  saves: Save[];
 
   /**
    * Handled before `task_results`. At most 1 MiB and 16384 items in a frame.
@@ -101,6 +109,11 @@ export type WorkResponse = Message<"reparto.v1.WorkResponse"> & {
    * @generated from field: repeated fixed64 acked_tokens = 6;
    */
   ackedTokens: bigint[];
+
+  /**
+   * @generated from field: repeated reparto.v1.Saved saved = 7;
+   */
+  saved: Saved[];
 
   /**
    * @generated from field: repeated reparto.v1.OutputAck output_acks = 8;
@@ -239,6 +252,14 @@ export type Register = Message<"reparto.v1.Register"> & {
   notes: boolean;
 
   /**
+   * The worker knows STEPS. Only such workers get a task that has saved something. Without one, it
+   * stays QUEUED until it expires, and ExplainTask says why.
+   *
+   * @generated from field: bool saves = 14;
+   */
+  saves: boolean;
+
+  /**
    * The worker knows CancelTask.elsewhere.
    *
    * @generated from field: bool stops_elsewhere = 20;
@@ -359,6 +380,13 @@ export type Ack = Message<"reparto.v1.Ack"> & {
    * @generated from field: bool snoozes = 9;
    */
   snoozes: boolean;
+
+  /**
+   * The balancer knows STEPS.
+   *
+   * @generated from field: bool saves = 10;
+   */
+  saves: boolean;
 };
 
 /**
@@ -494,10 +522,18 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
   /**
    * The outcomes of the task's dependencies, in the order of After.task_ids. Only for a worker
    * with Register.notes, and not with After.pipe.
+   * Then come the task's children, each with its `name`.
    *
    * @generated from field: repeated reparto.v1.Input inputs = 11;
    */
   inputs: Input[];
+
+  /**
+   * What earlier assignments have saved.
+   *
+   * @generated from field: repeated reparto.v1.Step steps = 12;
+   */
+  steps: Step[];
 
   /**
    * The balancer stores the task's output; see OUTPUT. Otherwise send none.
@@ -526,6 +562,13 @@ export type AssignTask = Message<"reparto.v1.AssignTask"> & {
    * @generated from field: bool last_attempt = 16;
    */
   lastAttempt: boolean;
+
+  /**
+   * The task is durable, and the worker has Register.saves; see STEPS. Otherwise send no saves.
+   *
+   * @generated from field: bool takes_saves = 17;
+   */
+  takesSaves: boolean;
 };
 
 /**
@@ -576,6 +619,14 @@ export type TaskResult = Message<"reparto.v1.TaskResult"> & {
    * @generated from field: string result_ref = 6;
    */
   resultRef: string;
+
+  /**
+   * The task waits until the first of these is over. Send them with a failure CANCELLED with `retry`,
+   * so that an older balancer sees a returned task. That counts neither as a failure nor as a loss.
+   *
+   * @generated from field: repeated reparto.v1.Suspend suspend = 7;
+   */
+  suspend: Suspend[];
 
   /**
    * The number of the assignment's last OutputItem; 0 if it has none.
@@ -683,6 +734,220 @@ export const OutputAckSchema: GenMessage<OutputAck> = /*@__PURE__*/
   messageDesc(file_reparto_v1_worker, 10);
 
 /**
+ * Save is one request of a running handler; see STEPS. A task has at most 10,000 names, each of 1 to
+ * 128 bytes without control characters. Its payload, its steps and the results of its children
+ * together have at most `max_payload_bytes`.
+ *
+ * @generated from message reparto.v1.Save
+ */
+export type Save = Message<"reparto.v1.Save"> & {
+  /**
+   * @generated from field: fixed64 token = 1;
+   */
+  token: bigint;
+
+  /**
+   * @generated from field: uint32 number = 2;
+   */
+  number: number;
+
+  /**
+   * @generated from field: repeated reparto.v1.Step steps = 3;
+   */
+  steps: Step[];
+
+  /**
+   * @generated from field: repeated reparto.v1.Child children = 4;
+   */
+  children: Child[];
+
+  /**
+   * It may name the children of this save. The balancer may delay its answer while that is cheaper
+   * than to run the handler again.
+   *
+   * @generated from field: reparto.v1.Suspend wait = 5;
+   */
+  wait?: Suspend;
+};
+
+/**
+ * Describes the message reparto.v1.Save.
+ * Use `create(SaveSchema)` to create a new message.
+ */
+export const SaveSchema: GenMessage<Save> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 11);
+
+/**
+ * Step is a named value of a task.
+ *
+ * @generated from message reparto.v1.Step
+ */
+export type Step = Message<"reparto.v1.Step"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: bytes value = 2;
+   */
+  value: Uint8Array;
+
+  /**
+   * A checkpoint: a later value replaces it. Otherwise the first value of a name stays.
+   *
+   * @generated from field: bool replace = 3;
+   */
+  replace: boolean;
+
+  /**
+   * Only from the worker: how long the step ran, in milliseconds.
+   *
+   * @generated from field: int64 duration_ms = 4;
+   */
+  durationMs: bigint;
+
+  /**
+   * Only from the balancer: the name is that of a sleep that is over. It omits the other sleeps.
+   *
+   * @generated from field: bool slept = 5;
+   */
+  slept: boolean;
+};
+
+/**
+ * Describes the message reparto.v1.Step.
+ * Use `create(StepSchema)` to create a new message.
+ */
+export const StepSchema: GenMessage<Step> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 12);
+
+/**
+ * Child is a task that a handler starts. A name that has a child joins it, whatever `task` says.
+ *
+ * @generated from message reparto.v1.Child
+ */
+export type Child = Message<"reparto.v1.Child"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Without `task_id`: the id derives from the parent and the name. The child has the parent's owner
+   * and trace, and its key and priority unless they are set. The worker's principal needs the right
+   * to submit it.
+   *
+   * @generated from field: reparto.v1.EnqueueTask task = 2;
+   */
+  task?: EnqueueTask;
+
+  /**
+   * The child continues after its parent has ended. Otherwise it is cancelled with PARENT_FINISHED.
+   *
+   * @generated from field: bool detach = 3;
+   */
+  detach: boolean;
+};
+
+/**
+ * Describes the message reparto.v1.Child.
+ * Use `create(ChildSchema)` to create a new message.
+ */
+export const ChildSchema: GenMessage<Child> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 13);
+
+/**
+ * Saved answers a Save.
+ *
+ * @generated from message reparto.v1.Saved
+ */
+export type Saved = Message<"reparto.v1.Saved"> & {
+  /**
+   * @generated from field: fixed64 token = 1;
+   */
+  token: bigint;
+
+  /**
+   * @generated from field: uint32 number = 2;
+   */
+  number: number;
+
+  /**
+   * One for each child of the save, in its order. If one is refused, `wait` is ignored.
+   *
+   * @generated from field: repeated reparto.v1.Enqueued children = 3;
+   */
+  children: Enqueued[];
+
+  /**
+   * The save was refused. With `retry_after_ms`, it may succeed later.
+   *
+   * @generated from field: reparto.v1.Error error = 4;
+   */
+  error?: Error;
+
+  /**
+   * The wait is over.
+   *
+   * @generated from field: bool ready = 5;
+   */
+  ready: boolean;
+
+  /**
+   * With `ready`: the awaited children that have their outcomes.
+   *
+   * @generated from field: repeated reparto.v1.Input inputs = 6;
+   */
+  inputs: Input[];
+};
+
+/**
+ * Describes the message reparto.v1.Saved.
+ * Use `create(SavedSchema)` to create a new message.
+ */
+export const SavedSchema: GenMessage<Saved> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 14);
+
+/**
+ * Suspend is a wait, either for children or for a time.
+ *
+ * @generated from message reparto.v1.Suspend
+ */
+export type Suspend = Message<"reparto.v1.Suspend"> & {
+  /**
+   * The names of children. The wait is over when all have their outcomes, or with `any`, one.
+   *
+   * @generated from field: repeated string children = 1;
+   */
+  children: string[];
+
+  /**
+   * @generated from field: bool any = 2;
+   */
+  any: boolean;
+
+  /**
+   * The balancer saves the end of a sleep under its name, so a repeat does not extend it.
+   *
+   * @generated from field: string sleep_name = 3;
+   */
+  sleepName: string;
+
+  /**
+   * @generated from field: int64 sleep_ms = 4;
+   */
+  sleepMs: bigint;
+};
+
+/**
+ * Describes the message reparto.v1.Suspend.
+ * Use `create(SuspendSchema)` to create a new message.
+ */
+export const SuspendSchema: GenMessage<Suspend> = /*@__PURE__*/
+  messageDesc(file_reparto_v1_worker, 15);
+
+/**
  * CancelTask cancels an assignment.
  *
  * @generated from message reparto.v1.CancelTask
@@ -720,7 +985,7 @@ export type CancelTask = Message<"reparto.v1.CancelTask"> & {
  * Use `create(CancelTaskSchema)` to create a new message.
  */
 export const CancelTaskSchema: GenMessage<CancelTask> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 11);
+  messageDesc(file_reparto_v1_worker, 16);
 
 /**
  * Heartbeat is sent when there is nothing else to send; see HEARTBEATS.
@@ -735,7 +1000,7 @@ export type Heartbeat = Message<"reparto.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 12);
+  messageDesc(file_reparto_v1_worker, 17);
 
 /**
  * Drain announces that its sender is leaving; see LEAVING.
@@ -764,7 +1029,7 @@ export type Drain = Message<"reparto.v1.Drain"> & {
  * Use `create(DrainSchema)` to create a new message.
  */
 export const DrainSchema: GenMessage<Drain> = /*@__PURE__*/
-  messageDesc(file_reparto_v1_worker, 13);
+  messageDesc(file_reparto_v1_worker, 18);
 
 /**
  * WorkerService is for workers: programs that run tasks. A worker connects to the
@@ -813,6 +1078,18 @@ export const WorkerService: GenService<{
    * again, before the result. The balancer drops duplicates. Hold at most 256 KiB of
    * unacknowledged items for a task: then block the handler's data, and drop its log lines.
    * Send progress at most five times a second, and also in `progress`.
+   *
+   * STEPS. For an assignment with `takes_saves`, the worker may send `saves`: named values to store,
+   * children to start, and waits. Each later assignment of the task has the values in `steps`, and
+   * the children among its `inputs`. Steps, sleeps and children share one set of names.
+   *
+   * - Number the saves of an assignment from 1. Several may be open. The balancer applies them in
+   *   their order, and answers each with one of `saved` once it is on disk, in any order.
+   * - After reconnecting, send the unanswered ones again. A repeat changes nothing.
+   * - Only the current assignment may save. Any other gets STALE_ASSIGNMENT: stop its handler.
+   * - To wait for children or to sleep, send a save with `wait`. If the answer has `ready`, continue.
+   *   Otherwise unwind the handler, let its running steps finish, and when all saves are answered,
+   *   send a result with `suspend`. That frees the slot. The task is assigned again after the wait.
    *
    * CANCELLATION. `cancel_tasks` names assignments whose result is no longer wanted. They
    * may be in the same frame: handle `assign_tasks` first. Stop these tasks and still

@@ -112,6 +112,9 @@ func (t *Task) hash(payload []byte) (sum [FingerprintSize]byte) {
 	if a := t.After(); a != nil {
 		a.hash(write)
 	}
+	if t.Manual() {
+		write([]byte("\xffmanual"))
+	}
 	h.Sum(sum[:0])
 	return sum
 }

@@ -40,7 +40,7 @@ func (q *NoteQuery) FromOf(i int) string {
 func (q *NoteQuery) Full(bytes int) bool { return q.Bytes > 0 && bytes >= q.Bytes }
 
 // HasNotes reports whether the task may have notes. Stores look for those of no other task.
-func (t *Task) HasNotes() bool { return t.HasOutput || t.After() != nil }
+func (t *Task) HasNotes() bool { return t.HasOutput || t.HasSaves || t.After() != nil }
 
 // NoteBytes returns the size of all names and bodies.
 func NoteBytes(notes []Note) (n int) {

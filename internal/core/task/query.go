@@ -30,8 +30,13 @@ type Query struct {
 	EnqueuedFrom, EnqueuedBefore time.Time
 	// After selects the dependents of a task. Stores and Matches ignore it; the dispatcher asks the index.
 	After string
-	// Waiting selects tasks that wait for dependencies.
+	// Waiting selects tasks that wait for dependencies, children or an answer.
 	Waiting bool
+	// Parent selects the children of the task with this ID, and NoParent the tasks that are no children.
+	Parent   string
+	NoParent bool
+	// Manual selects manual tasks.
+	Manual bool
 	// Metadata are pairs that the task must have; it may have others.
 	Metadata map[string]string
 	// KeptAt leaves out the finished tasks whose ForgetAt is not after it, which a store may still have.
@@ -54,7 +59,10 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
 		(q.Reason == "" || q.Reason == r.Reason()) &&
 		(q.ErrorType == "" || q.ErrorType == r.ErrorType()) &&
-		(!q.Waiting || r.Waiting()) &&
+		(!q.Waiting || r.Waiting() || r.Manual() && r.State == Scheduled) &&
+		(q.Parent == "" || q.Parent == r.ParentID()) &&
+		(!q.NoParent || r.Parent() == nil) &&
+		(!q.Manual || r.Manual()) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))

@@ -58,7 +58,7 @@ type Attempt struct {
 	Number         int
 	Token          uint64
 	WorkerID       string
-	Principal      string    // the worker's principal; empty if principals are not distinguished
+	Principal      string    // of the worker, or of the answer to a manual task; empty if principals are not distinguished
 	Started, Ended time.Time // Ended is zero while it runs
 	// Failure is why the attempt ended without a result; nil otherwise.
 	Failure *Failure

@@ -29,6 +29,9 @@ type Task struct {
 	// HasOutput means that a worker has sent output of this durable task, which is in its notes. Of a
 	// Foreign task it means that the owner takes output.
 	HasOutput bool
+	// HasSaves means that the handler of this durable task has saved a step, slept or started a child,
+	// which is in its notes.
+	HasSaves bool
 	// Foreign marks a task of another balancer, which runs here in a free slot: it is the
 	// number of the owner's attempt, from 1. The task runs at once or is refused, and it
 	// ends with its only attempt. Its Outcome says what the owner must do: SUCCEEDED and
@@ -79,7 +82,9 @@ type Durable struct {
 	// Submitted means that the balancer has enqueued the task for a caller of Submit, and cancels it
 	// if that leaves.
 	Submitted bool
-	Backoff   Backoff
+	// Manual keeps the task from all workers: an answer gives it its outcome.
+	Manual  bool
+	Backoff Backoff
 	// TTL is the time from RunAt to the deadline. A manual retry uses it.
 	TTL time.Duration
 	// Retention is how long the outcome is kept.
@@ -90,9 +95,14 @@ type Durable struct {
 	OnFinish *Callback
 	// After has the tasks that must finish first; nil: none.
 	After *After
+	// Run is nil unless the task is part of a run.
+	Run *Run
 	// Unknown holds the stored fields of a newer balancer, as the store has encoded them.
 	Unknown string
 }
+
+// Manual reports whether an answer gives the task its outcome.
+func (t *Task) Manual() bool { return t.Durable != nil && t.Durable.Manual }
 
 // KeptFor returns how long an outcome in this state is kept. least is the balancer's minimum for FAILED
 // and EXPIRED tasks without a FailedRetention.
@@ -137,6 +147,9 @@ func (t *Task) Bytes() int {
 	}
 	if c := t.OnFinish(); c != nil {
 		n += MetadataBytes(c.Metadata)
+	}
+	if p := t.Parent(); p != nil {
+		n += runOverhead + len(p.ID) + len(p.Name)
 	}
 	return n + t.Open()*DependencyBytes
 }

@@ -13,6 +13,7 @@ import (
 type wireTask struct {
 	ID, Owner, Key, Function, Fingerprint                      string
 	OwnID, FreshID, FailFast, TakesBlob, AtMostOnce, HasOutput bool
+	HasSaves                                                   bool
 	Foreign, ForeignInputs                                     int32
 	Payload                                                    []byte
 	Blob                                                       *wireBlob
@@ -32,10 +33,12 @@ type wireBlob struct {
 type wireDurable struct {
 	RunAt                             time.Time
 	Delayed, FixedDeadline, Submitted bool
+	Manual                            bool
 	Backoff                           wireBackoff
 	TTL, Retention, FailedRetention   time.Duration
 	OnFinish                          *wireCallback
 	After                             *wireAfter
+	Parent                            *wireParent
 	Unknown                           string
 }
 
@@ -56,6 +59,13 @@ type wireAfter struct {
 	Count, Open, Bytes        int
 	Always, Pipe, OmitResults bool
 	Cause                     *wireCause
+}
+
+type wireParent struct {
+	ID, Name string
+	Enqueued time.Time
+	Depth    int
+	Detached bool
 }
 
 type wireCause struct {
@@ -89,7 +99,7 @@ func wireTaskOf(t *task.Task) wireTask {
 	w := wireTask{
 		ID: t.ID, Owner: t.Owner, Key: t.Key, Function: t.Function, Fingerprint: string(t.Fingerprint),
 		OwnID: t.OwnID, FreshID: t.FreshID, FailFast: t.FailFast, TakesBlob: t.TakesBlob, AtMostOnce: t.AtMostOnce, HasOutput: t.HasOutput,
-		Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
+		HasSaves: t.HasSaves, Foreign: t.Foreign, ForeignInputs: t.ForeignInputs, Payload: t.Payload, Metadata: t.Metadata, Deadline: t.Deadline,
 		AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Durable: wireDurableOf(t.Durable),
 	}
 	if b := t.Blob; b != nil {
@@ -102,7 +112,7 @@ func (w *wireTask) task() task.Task {
 	t := task.Task{
 		ID: w.ID, Owner: w.Owner, Key: w.Key, Function: w.Function, Fingerprint: task.Fingerprint(w.Fingerprint),
 		OwnID: w.OwnID, FreshID: w.FreshID, FailFast: w.FailFast, TakesBlob: w.TakesBlob, AtMostOnce: w.AtMostOnce, HasOutput: w.HasOutput,
-		Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
+		HasSaves: w.HasSaves, Foreign: w.Foreign, ForeignInputs: w.ForeignInputs, Payload: w.Payload, Metadata: w.Metadata, Deadline: w.Deadline,
 		AttemptTimeout: w.AttemptTimeout, MaxAttempts: w.MaxAttempts, Priority: w.Priority, Durable: w.Durable.durable(),
 	}
 	if b := w.Blob; b != nil {
@@ -116,12 +126,16 @@ func wireDurableOf(d *task.Durable) *wireDurable {
 		return nil
 	}
 	w := &wireDurable{
-		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted,
+		RunAt: d.RunAt, Delayed: d.Delayed, FixedDeadline: d.FixedDeadline, Submitted: d.Submitted, Manual: d.Manual,
 		TTL: d.TTL, Retention: d.Retention, FailedRetention: d.FailedRetention, Unknown: d.Unknown,
 		Backoff: wireBackoff{Initial: d.Backoff.Initial, Maximum: d.Backoff.Maximum, Multiplier: d.Backoff.Multiplier, Jitter: d.Backoff.Jitter},
 	}
 	if c := d.OnFinish; c != nil {
 		w.OnFinish = &wireCallback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
+	}
+	if d.Run != nil {
+		p := &d.Run.Parent
+		w.Parent = &wireParent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached}
 	}
 	if a := d.After; a != nil {
 		w.After = &wireAfter{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}
@@ -137,12 +151,15 @@ func (w *wireDurable) durable() *task.Durable {
 		return nil
 	}
 	d := &task.Durable{
-		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted,
+		RunAt: w.RunAt, Delayed: w.Delayed, FixedDeadline: w.FixedDeadline, Submitted: w.Submitted, Manual: w.Manual,
 		TTL: w.TTL, Retention: w.Retention, FailedRetention: w.FailedRetention, Unknown: w.Unknown,
 		Backoff: task.Backoff{Initial: w.Backoff.Initial, Maximum: w.Backoff.Maximum, Multiplier: w.Backoff.Multiplier, Jitter: w.Backoff.Jitter},
 	}
 	if c := w.OnFinish; c != nil {
 		d.OnFinish = &task.Callback{Function: c.Function, TaskID: c.TaskID, Metadata: c.Metadata, MaxAttempts: c.MaxAttempts, TTL: c.TTL}
+	}
+	if p := w.Parent; p != nil {
+		d.Run = &task.Run{Parent: task.Parent{ID: p.ID, Name: p.Name, Enqueued: p.Enqueued, Depth: p.Depth, Detached: p.Detached}}
 	}
 	if a := w.After; a != nil {
 		d.After = &task.After{IDs: a.IDs, Count: a.Count, Open: a.Open, Bytes: a.Bytes, Always: a.Always, Pipe: a.Pipe, OmitResults: a.OmitResults}

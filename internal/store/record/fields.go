@@ -14,9 +14,28 @@ import (
 // A field with its zero value is not written. Never change or reuse a tag.
 //
 // d is the Durable of r; use it instead of r.Durable.
-func taggedFields(c *coder, _ *task.Record, d *task.Durable) {
+func taggedFields(c *coder, r *task.Record, d *task.Durable) {
 	number(c, 1|maySkip, &d.FailedRetention)
 	after(c, 2|mustKnow, &d.After)
+	flag(c, 3|mustKnow, &d.Manual)
+	flag(c, 4|mustKnow, &r.HasSaves)
+	if d.Run != nil {
+		runFields(c, d.Run)
+	} else if !c.writing && !c.taken {
+		var run task.Run
+		if runFields(c, &run); c.taken {
+			d.Run = new(run)
+		}
+	}
+}
+
+// runFields continues taggedFields.
+func runFields(c *coder, run *task.Run) {
+	text(c, 5|mustKnow, &run.Parent.ID)
+	instant(c, 6|mustKnow, &run.Parent.Enqueued)
+	text(c, 7|mustKnow, &run.Parent.Name)
+	number(c, 8|mustKnow, &run.Parent.Depth)
+	flag(c, 9|mustKnow, &run.Parent.Detached)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

@@ -16,6 +16,8 @@ func TestNeeds_EachKindOfField_NamesTheFirstGenerationThatReadsIt(t *testing.T) 
 		"plain":            {task.Durable{Retention: time.Hour}, 1},
 		"failed retention": {task.Durable{FailedRetention: time.Hour}, 3},
 		"after":            {task.Durable{After: &task.After{IDs: []string{"a"}, Count: 1}}, 3},
+		"manual":           {task.Durable{Manual: true}, 4},
+		"child":            {task.Durable{Run: &task.Run{Parent: task.Parent{ID: "p"}}}, 4},
 		"may skip":         {task.Durable{Unknown: later(maySkip)}, 3},
 		"must know":        {task.Durable{FailedRetention: time.Hour, Unknown: later(mustKnow)}, Generation},
 	} {

@@ -1,0 +1,63 @@
+package task
+
+import "time"
+
+// Run is a task's part in a run: a task whose handler saves steps or starts children, and all its
+// descendants. Like Durable, it must not be modified.
+type Run struct {
+	Parent Parent
+}
+
+// Parent names the task whose handler has started a child. It is zero for all other tasks.
+type Parent struct {
+	ID string
+	// Enqueued tells the parent from a later task of its ID.
+	Enqueued time.Time
+	// Name is the child's name in the parent's handler.
+	Name string
+	// Depth is how many levels the child is below its first or its nearest detached ancestor.
+	Depth int
+	// Detached lets the child continue after the parent has ended.
+	Detached bool
+}
+
+// Is reports whether r is the parent.
+func (p *Parent) Is(r *Record) bool {
+	return p.ID == r.ID && p.Enqueued.UnixNano() == r.Enqueued.UnixNano()
+}
+
+// Run returns the task's part in a run, which is zero if it has none.
+func (t *Task) Run() Run {
+	if t.Durable == nil || t.Durable.Run == nil {
+		return Run{}
+	}
+	return *t.Durable.Run
+}
+
+// SetRun replaces the Run of a durable task. Copies of the task keep the old one.
+func (t *Task) SetRun(r Run) {
+	both := &struct {
+		durable Durable
+		run     Run
+	}{*t.Durable, r}
+	both.durable.Run, t.Durable = &both.run, &both.durable
+}
+
+// Parent returns the task's parent, or nil.
+func (t *Task) Parent() *Parent {
+	if t.Durable == nil || t.Durable.Run == nil || t.Durable.Run.Parent.ID == "" {
+		return nil
+	}
+	return &t.Durable.Run.Parent
+}
+
+// ParentID returns the ID of the task's parent; empty if it has none.
+func (t *Task) ParentID() string {
+	if p := t.Parent(); p != nil {
+		return p.ID
+	}
+	return ""
+}
+
+// runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
+const runOverhead = 256

@@ -67,7 +67,7 @@ func ReservedFunction(name string) bool { return strings.HasPrefix(name, "_") }
 func CheckID(id string) error { return checkName("task_id", id, MaxIDLen, "._:-@") }
 
 // CheckNewID is CheckID for an ID that a client gives to a new task. It rejects the forms of the
-// IDs of schedules and callbacks, so that no client can take one that the balancer will make.
+// IDs of schedules, callbacks and children, so that no client can take one that the balancer will make.
 func CheckNewID(id string) error {
 	err := CheckID(id)
 	_, stamp, marked := strings.Cut(id, "@")
@@ -76,6 +76,9 @@ func CheckNewID(id string) error {
 	}
 	if IsCallbackID(id) {
 		return &InvalidError{"task_id", fmt.Sprintf("%q has %s, which marks callbacks; replace the @ by another character, such as :", id, callbackMark)}
+	}
+	if IsChildID(id) {
+		return &InvalidError{"task_id", fmt.Sprintf("%q is the id of a child; append something, such as .1", id)}
 	}
 	if _, err := time.Parse(time.RFC3339, stamp); err == nil {
 		return &InvalidError{"task_id", fmt.Sprintf("%q has the form NAME@TIME, which is for the tasks of schedules; append something, such as .1", id)}

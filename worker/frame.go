@@ -4,6 +4,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/wire/method"
 	"reparto/worker/internal/output"
+	"reparto/worker/internal/steps"
 )
 
 // limits are the balancer's limits for what a worker sends.
@@ -43,15 +44,15 @@ func (f *frame) reset() {
 	clear(progress)
 	clear(f.jobs)
 	f.pb.TaskResults, f.pb.Progress = results[:0], progress[:0]
-	f.pb.Heartbeat, f.pb.Drain, f.pb.Output = nil, nil, nil
+	f.pb.Heartbeat, f.pb.Drain, f.pb.Output, f.pb.Saves = nil, nil, nil, nil
 	f.jobs = f.jobs[:0]
 }
 
 func (f *frame) empty() bool {
-	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
+	return len(f.pb.TaskResults) == 0 && len(f.pb.Progress) == 0 && len(f.pb.Output) == 0 && len(f.pb.Saves) == 0 && f.pb.Heartbeat == nil && f.pb.Drain == nil
 }
 
-// take moves finished answers into the frame, as many as fit, each after its job's output, then
+// take moves saves and finished answers into the frame, as many as fit, each after its job's output, then
 // output and progress reports of running jobs. The answers stop counting against the worker's capacity now, because once
 // the frame is on the wire, the balancer may reuse their slots before Send returns. If
 // the balancer acknowledges answers, the pool keeps them until then.
@@ -62,6 +63,7 @@ func (p *pool) take(f *frame, lim limits) {
 		return
 	}
 	room := output.Frame{WorkRequest: &f.pb, Limit: lim.frameBytes}
+	p.saves.Take(&room, lim.message)
 	for j := p.finished.first; j != nil && len(f.jobs) < lim.frameTasks; j = p.finished.first {
 		lim.enforce(&j.answer)
 		if !j.output.Take(&room) {
@@ -115,6 +117,9 @@ func answerBytes(a *pb.TaskResult) int {
 	n := len(a.TaskId) + len(a.Result) + len(a.ResultRef) + 48
 	if f := a.Failure; f != nil {
 		n += len(f.Reason) + len(f.Message) + len(f.Status) + len(f.Stack) + len(f.ErrorType) + 56
+	}
+	for _, wait := range a.Suspend {
+		n += steps.Weight(wait)
 	}
 	if len(a.ResultMetadata) > 0 {
 		n += method.Bytes(a.ResultMetadata) + 16*len(a.ResultMetadata)

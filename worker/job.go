@@ -3,10 +3,13 @@ package worker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/failure"
 	"reparto/worker/internal/output"
+	"reparto/worker/internal/steps"
 )
 
 // job is one assignment, from its arrival until its answer has been sent. It is also the
@@ -28,7 +31,9 @@ type job struct {
 	attemptDeadline bool
 	takesOutput     bool
 	lastAttempt     bool
+	takesSaves      bool
 	priority        int32
+	steps           atomic.Pointer[steps.Run] // nil until the task has saves
 
 	// Guarded by pool.mu.
 	state      state
@@ -75,6 +80,10 @@ func newJob(p *pool, t *pb.AssignTask, now time.Time) *job {
 	j.key, j.priority, j.takesOutput, j.lastAttempt = t.GetKey(), t.GetPriority(), t.GetTakesOutput(), t.GetLastAttempt()
 	j.deadline = now.Add(time.Duration(remaining) * time.Millisecond)
 	j.answer.TaskId, j.answer.Attempt, j.answer.Token = t.GetTaskId(), t.GetAttempt(), t.GetToken()
+	j.takesSaves = t.GetTakesSaves()
+	if _, children := splitInputs(t); len(t.Steps)+len(children) > 0 {
+		j.steps.Store(steps.NewRun(j.save, t.Steps, children))
+	}
 	return j
 }
 
@@ -185,14 +194,16 @@ func (j *job) run() (abandon error) {
 	}
 	t := Task{ID: j.answer.TaskId, Function: j.function, Attempt: int(j.answer.Attempt), LastAttempt: j.lastAttempt, Key: j.key, Priority: int(j.priority), Payload: j.payload, Metadata: j.metadata}
 	var err error
-	returned := false
+	var returned, suspended bool
 	defer func() {
 		if !returned {
-			// nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow.
-			err = j.recordPanic(recover())
+			value := recover() // nil means runtime.Goexit instead of a panic, e.g. by a test's FailNow
+			if suspended, _ = j.endSteps(); !suspended {
+				err = j.recordPanic(value)
+			}
 		}
 		f := j.answer.Failure
-		if snoozes(f) {
+		if suspended || snoozes(f) {
 			f, err = nil, nil
 		}
 		if err != nil && j.pool.onError != nil {
@@ -202,10 +213,16 @@ func (j *job) run() (abandon error) {
 			endSpan(ctx, f, abandon)
 		}
 	}()
-	var result []byte
-	if result, err = j.handler(ctx, t); err == nil {
+	result, err := j.handler(ctx, t)
+	suspended, interrupted := j.endSteps()
+	if err == nil {
+		err = interrupted
+	}
+	switch {
+	case suspended && !failure.Combine(err).Abandon:
+	case err == nil:
 		j.answer.Result = result
-	} else {
+	default:
 		abandon = j.recordError(err) // may panic too, in the methods of err
 	}
 	returned = true

@@ -65,7 +65,7 @@ func (j *job) recordError(err error) (abandon error) {
 	} else if ended != nil {
 		cause := context.Cause(j)
 		j.answer.Failure = failure.New(reasonCancelled, fmt.Sprintf("%v: %v", cause, err))
-		j.answer.Failure.Retry = errors.Is(cause, errDrainTimeout) || errors.Is(cause, errStopping) // the balancer may assign it again
+		j.answer.Failure.Retry = errors.Is(cause, errDrainTimeout) || errors.Is(cause, errStopping) || errors.Is(cause, errStale) // the balancer may assign it again
 	}
 	j.answer.Failure.Stack = f.GetStack()
 	return nil

@@ -49,6 +49,9 @@ type Options struct {
 	// text protocol. If a task is too large for all workers of its function and all of
 	// them have Text set, the task fails with reason PAYLOAD_TOO_LARGE_FOR_TEXT.
 	Text bool
+	// NoSteps is for workers that pass tasks on to programs which know no steps, and would repeat
+	// them. The worker gets no task that has saved a step, slept or started a child. Text implies it.
+	NoSteps bool
 	// Log receives sessions at INFO, problems at WARN and ERROR, and every task at DEBUG.
 	// A handler's panic, or an error without Retry, Fatal or Fail, is a problem. Log never
 	// receives payloads, results, metadata or, without LogErrorText, the text of such an error.

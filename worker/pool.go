@@ -15,6 +15,7 @@ import (
 	"reparto/internal/wire/table"
 	"reparto/worker/internal/failure"
 	"reparto/worker/internal/output"
+	"reparto/worker/internal/steps"
 )
 
 // pool holds all jobs of a Run, across its sessions, and the goroutines that run them. A
@@ -39,6 +40,8 @@ type pool struct {
 	stopping <-chan struct{}
 	// balancerSnoozes is Ack.snoozes of the last session.
 	balancerSnoozes, snoozeWarned atomic.Bool
+	// balancerSaves is Ack.saves of the last session.
+	balancerSaves atomic.Bool
 
 	mu           sync.Mutex
 	jobs         table.Of[*job] // by token, until they are sent and, if keeps is set, acknowledged
@@ -49,6 +52,7 @@ type pool struct {
 	finished     list
 	withProgress []*job // jobs with unsent progress
 	output       output.Queue
+	saves        steps.Queue
 	watchers     map[*job][]func() // see whenFinished
 	running      int
 	runners      runners
@@ -248,6 +252,7 @@ func (p *pool) abandoned() error {
 func (p *pool) finish(j *job) {
 	j.state = finished
 	j.payload, j.metadata, j.answer.OutputItems = nil, nil, j.output.Close()
+	p.saves.Drop(j.answer.Token)
 	if p.finished.first == nil {
 		p.signal()
 	}

@@ -37,7 +37,7 @@ func (p *pool) claims(maxBytes int) (jobs []*pb.RunningTask, running, omitted in
 }
 
 // beginSession prepares the pool for a new session. Answers that an earlier session sent
-// without an acknowledgement are sent again, before all others, and so is output.
+// without an acknowledgement are sent again, before all others, and so are output and saves.
 func (p *pool) beginSession(acknowledges bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -51,6 +51,7 @@ func (p *pool) beginSession(acknowledges bool) {
 			p.finished.push(*j)
 		}
 	}
+	p.saves.Rewind(p.balancerSaves.Load())
 	p.sent = 0
 	for j := later.pop(); j != nil; j = later.pop() {
 		p.finished.push(j)

@@ -35,14 +35,17 @@ type RetryPolicy struct {
 func (p RetryPolicy) Wrap(h Handler) Handler {
 	return func(ctx context.Context, t Task) ([]byte, error) {
 		result, err := h(ctx, t)
+		if j, ok := ctx.Value(jobKey{}).(*job); ok && j.steps.Load() != nil {
+			t.Attempt -= j.steps.Load().Names() // each wait has taken an attempt that did not fail
+		}
 		return result, p.Apply(t, err)
 	}
 }
 
 // Apply returns err, wrapped as by Retry if the policy retries it. A StreamHandler can call it.
 func (p RetryPolicy) Apply(t Task, err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, ErrSuspended) {
+		return err
 	}
 	e := failure.Combine(err)
 	matches := len(p.On) == 0 && p.If == nil && e.Unexpected() ||

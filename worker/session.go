@@ -131,6 +131,7 @@ func (r *runner) open(ctx context.Context, s *session, openBy time.Time) (*pb.Wo
 	}
 	s.started = time.Now()
 	r.pool.acked(first.GetAckedTokens()) // before unacknowledged answers are sent again
+	r.pool.balancerSaves.Store(ack.GetSaves())
 	r.pool.beginSession(ack.GetAcknowledgesResults())
 	r.pool.beginContact(s.interval, s.registered)
 	r.pool.balancerSnoozes.Store(ack.GetSnoozes())
@@ -189,6 +190,7 @@ func (r *runner) register(ctx context.Context, s *session) (*pb.WorkResponse, er
 		WorkerId: r.opt.ID, RunId: r.runID, Attempt: r.registrations, Functions: r.functions, Slots: int32(slots), StopsElsewhere: true,
 		Labels: r.opt.Labels, Build: r.opt.Build, Running: claims, Descriptors: descriptors, RepeatableFunctions: r.methods.Repeatable,
 		MaxPayloadBytes: int64(r.opt.MaxPayload), Text: r.opt.Text, Blobs: !r.opt.Text, Notes: !r.opt.Text, MaxBlobBytes: r.opt.maxBlob(),
+		Saves: !r.opt.Text && !r.opt.NoSteps,
 	}})
 	if err != nil && err != io.EOF { // for EOF, Recv returns the reason
 		return nil, err
@@ -246,7 +248,7 @@ func (s *session) receive(frame *pb.WorkResponse) error {
 // dropPayloads drops references to payloads and metadata, because the frame is reused.
 func dropPayloads(frame *pb.WorkResponse) {
 	for _, t := range frame.AssignTasks {
-		t.Payload, t.Metadata = nil, nil
+		t.Payload, t.Metadata, t.Inputs, t.Steps = nil, nil, nil, nil
 	}
 }
 
@@ -332,6 +334,9 @@ func (s *session) handle(f *pb.WorkResponse) error {
 	}
 	if acks := f.GetOutputAcks(); len(acks) > 0 {
 		s.pool.ackedOutput(acks)
+	}
+	if answers := f.GetSaved(); len(answers) > 0 {
+		s.pool.saved(answers)
 	}
 	if tokens := f.GetAckedTokens(); len(tokens) > 0 {
 		s.pool.acked(tokens)

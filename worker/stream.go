@@ -67,8 +67,9 @@ func (p *pool) handlerOf(t *pb.AssignTask) Handler {
 		return h // without an allocation
 	}
 	streams := h == nil
-	if h = p.blobs.handler(t, h); h != nil && len(t.Inputs) > 0 {
-		return p.blobs.withInputs(h, t.Inputs, streams)
+	dependencies, _ := splitInputs(t)
+	if h = p.blobs.handler(t, h); h != nil && len(dependencies) > 0 {
+		return p.blobs.withInputs(h, dependencies, streams)
 	}
 	return h
 }

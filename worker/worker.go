@@ -15,7 +15,8 @@
 // accepts no new tasks, finishes those it has, and returns nil.
 //
 // A task may run more than once, on this worker or another, if its worker or the
-// connection is lost. So handlers must be safe to repeat.
+// connection is lost. So handlers must be safe to repeat. The handler of an enqueued task can
+// save its progress with Step, start other tasks with Start, and wait without holding a slot.
 package worker
 
 import (

@@ -56,7 +56,7 @@ func (f *flags) work(c *cobra.Command) error {
 	}
 	o := worker.Options{
 		ID: id, Slots: f.slots, Prefetch: f.prefetch, Labels: f.labels, Build: cli.ShortVersion(),
-		Log: log, DrainTimeout: f.drainTimeout, TracerProvider: traces.Tracers(), Streams: streams,
+		Log: log, DrainTimeout: f.drainTimeout, TracerProvider: traces.Tracers(), Streams: streams, NoSteps: true,
 	}
 	r := cli.LogReloader(c, f.log, log, func() (*cobra.Command, *cli.Log) {
 		fresh, f := newFlags()

@@ -61,6 +61,9 @@ type Durable[B ~backoff, C ~callback, A ~after] struct {
 	After           A
 }
 
+// PlainDurable is a Durable for callers that have none of the client's types.
+type PlainDurable = Durable[backoff, callback, after]
+
 type (
 	backoff = struct {
 		Initial    time.Duration `json:"initial"`

@@ -1,0 +1,154 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/convert"
+)
+
+// ChildTask is a task that a handler starts. Its fields are those of client.DurableTask. It has the
+// owner and the trace of its parent, and the parent's Key and Priority unless it sets them.
+type ChildTask struct {
+	Function        string
+	Payload         []byte
+	Metadata        map[string]string
+	RunAt           time.Time
+	Delay           time.Duration
+	Priority        int
+	Key             string
+	MaxAttempts     int
+	Backoff         Backoff
+	AttemptTimeout  time.Duration
+	ExpireAt        time.Time
+	TTL             time.Duration
+	Retention       time.Duration
+	FailedRetention time.Duration
+	OnFinish        Callback
+	// Manual makes the child wait for an answer instead of a worker. TTL is then its timeout.
+	Manual bool
+	// Detach lets the child continue after its parent has ended. Otherwise it is cancelled then.
+	Detach bool
+}
+
+// Backoff has the fields of client.Backoff, which can be assigned to it.
+type Backoff = struct {
+	Initial    time.Duration `json:"initial"`
+	Multiplier float64       `json:"multiplier"`
+	Maximum    time.Duration `json:"maximum"`
+	Jitter     float64       `json:"jitter"`
+}
+
+// Callback has the fields of client.Callback, which can be assigned to it.
+type Callback = struct {
+	Function string            `json:"function"`
+	Metadata map[string]string `json:"metadata"`
+}
+
+// wire copies the task, because a cancelled Start may return while its frame is being encoded.
+func (t ChildTask) wire(name string) *pb.Child {
+	t.OnFinish.Metadata = maps.Clone(t.OnFinish.Metadata)
+	durable := convert.PlainDurable{
+		Function: t.Function, Payload: slices.Clone(t.Payload), Metadata: maps.Clone(t.Metadata), RunAt: t.RunAt, Delay: t.Delay,
+		Priority: t.Priority, Key: t.Key, MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout,
+		ExpireAt: t.ExpireAt, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
+	}
+	c := &pb.Child{Name: name, Task: &pb.EnqueueTask{}, Detach: t.Detach}
+	durable.Enqueue(c.Task)
+	c.Task.Manual = t.Manual
+	return c
+}
+
+// Child is a task that the handler has started.
+type Child struct {
+	// ID is the child's task ID, and Name the name under which it was started.
+	ID, Name string
+}
+
+// Start enqueues a child, and returns when it is on disk. Whenever the handler runs again, Start
+// returns the same child, whatever t says. The worker's principal needs the right to submit it. Names
+// are as for Step.
+func Start(ctx context.Context, name string, t ChildTask) (Child, error) {
+	started, err := startChildren(ctx, name, nil, t.wire(name))
+	if err != nil {
+		return Child{}, err
+	}
+	return started[0], nil
+}
+
+// StartAll starts a child for each task, in few writes. Their names are name/0, name/1 and so on, so
+// the order of tasks must not change between runs. After an error, some may have been started; the
+// same call then starts the rest.
+func StartAll(ctx context.Context, name string, tasks []ChildTask) ([]Child, error) {
+	children := make([]*pb.Child, len(tasks))
+	for i, t := range tasks {
+		children[i] = t.wire(fmt.Sprintf("%s/%d", name, i))
+	}
+	return startChildren(ctx, name, nil, children...)
+}
+
+// Call starts a child as Start does, and returns its Result.
+func Call(ctx context.Context, name string, t ChildTask) ([]byte, error) {
+	started, err := startChildren(ctx, name, &pb.Suspend{Children: []string{name}}, t.wire(name))
+	if err != nil {
+		return nil, err
+	}
+	return started[0].Result(ctx)
+}
+
+func startChildren(ctx context.Context, name string, wait *pb.Suspend, children ...*pb.Child) ([]Child, error) {
+	run, err := runOf(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := run.Start(ctx, children, wait); err != nil {
+		return nil, err
+	}
+	started := make([]Child, len(children))
+	for i, c := range children {
+		started[i] = Child{ID: run.Child(c.GetName()).GetTaskId(), Name: c.GetName()}
+	}
+	return started, nil
+}
+
+// Result returns the child's result, a *ChildError if it has ended without one, or ErrSuspended if it
+// has not ended.
+func (c Child) Result(ctx context.Context) ([]byte, error) {
+	run, err := await(ctx, false, c)
+	if err != nil {
+		return nil, err
+	}
+	outcome, b := run.Child(c.Name), &blobs{}
+	if j, ok := ctx.Value(jobKey{}).(*job); ok {
+		b = &j.pool.blobs
+	}
+	in := inputOf(b.Transferer, outcome)
+	if f := in.Failure; f != nil {
+		return nil, Fatal(Fail(string(reason.DependencyFailed), &ChildError{c.ID, c.Name, f.State, f.Reason, f.Message}))
+	}
+	if size, most := outcome.GetResultDownload().GetSizeBytes(), max(b.maxPayload, minInputBytes); size > most {
+		return nil, Fail(string(reason.PayloadTooLargeForWorker), fmt.Errorf("the result of the child %q has %d bytes, and the worker accepts at most %d; raise Options.MaxPayload", c.Name, size, most))
+	}
+	if err := in.load(ctx, outcome); err != nil {
+		return nil, err
+	}
+	return in.Result, nil
+}
+
+// ChildError describes a child that has ended without a result. If the handler returns the error, its
+// task fails with DEPENDENCY_FAILED, without a retry.
+type ChildError struct {
+	ID, Name string
+	// State is FAILED, CANCELLED or EXPIRED.
+	State           string
+	Reason, Message string
+}
+
+func (e *ChildError) Error() string {
+	return fmt.Sprintf("the child %q (task %s) is %s: %s: %s", e.Name, e.ID, e.State, e.Reason, e.Message)
+}

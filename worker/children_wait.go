@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"reparto/gen/reason"
+	"reparto/worker/internal/steps"
+)
+
+// Started is a child with a result of type T: a Child or a typed.Child.
+type Started[T any] interface {
+	Result(context.Context) (T, error)
+	child() Child
+}
+
+func (c Child) child() Child { return c }
+
+// WaitAll returns ErrSuspended until all the children have ended, and then their results, in order. If
+// some have none, it returns the error of the first; Result has the outcome of each.
+func WaitAll[C Started[T], T any](ctx context.Context, children ...C) ([]T, error) {
+	if len(children) == 0 {
+		return []T{}, nil
+	}
+	_, err := await(ctx, false, children...)
+	results := make([]T, len(children))
+	for i := 0; err == nil && i < len(children); i++ {
+		results[i], err = children[i].Result(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return results, nil
+}
+
+// WaitAny returns ErrSuspended until one of the children has ended in any state, and then that child;
+// of several, the first in the list. It saves the choice as the step name, so every run gets the same.
+// The other children continue.
+func WaitAny[C Started[T], T any](ctx context.Context, name string, children ...C) (none C, _ error) {
+	if len(children) == 0 {
+		return none, steps.Misuse(name, reason.InvalidStep, "WaitAny needs at least one child")
+	}
+	winner, err := Step(ctx, name, func(ctx context.Context) (string, error) {
+		run, err := await(ctx, true, children...)
+		if err != nil {
+			return "", err
+		}
+		for _, c := range children {
+			if run.Finished(c.child().Name) {
+				return c.child().Name, nil
+			}
+		}
+		return "", fmt.Errorf("%q: the balancer ended the wait without an outcome", name)
+	})
+	if err != nil {
+		return none, err
+	}
+	if i := slices.IndexFunc(children, func(c C) bool { return c.child().Name == winner }); i >= 0 {
+		return children[i], nil
+	}
+	return none, steps.Misuse(name, reason.StepValueInvalid, fmt.Sprintf("the saved winner %.128q is not among the children: a wait for other children needs a new name", winner))
+}
+
+// await waits for one or more children: for all, or for the first.
+func await[C interface{ child() Child }](ctx context.Context, first bool, children ...C) (*steps.Run, error) {
+	run, err := runOf(ctx, children[0].child().Name)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(children))
+	for i, c := range children {
+		names[i] = c.child().Name
+		if own := run.Child(names[i]); own == nil || own.GetTaskId() != c.child().ID {
+			return nil, steps.Misuse(names[i], reason.InvalidStep, "the task has no such child: wait for one that Start has returned")
+		}
+	}
+	return run, run.Wait(ctx, names, first)
+}

@@ -1,0 +1,84 @@
+package steps
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"reparto/gen/reason"
+)
+
+// Encode returns a value as JSON.
+func Encode(name string, value any) ([]byte, error) {
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		return nil, Misuse(name, reason.StepValueInvalid, "the value can't be encoded: "+err.Error())
+	}
+	return encoded, nil
+}
+
+// Decode returns a saved value. T may have gained or lost fields since. If it has done both, a field
+// was probably renamed, and Decode fails where encoding/json would leave that field zero.
+func Decode[T any](name string, saved []byte) (T, error) {
+	var value, zero T
+	strict := json.NewDecoder(bytes.NewReader(saved))
+	strict.DisallowUnknownFields()
+	if strict.Decode(&value) == nil && len(bytes.TrimSpace(saved[strict.InputOffset():])) == 0 && string(saved) != "null" {
+		return value, nil
+	}
+	value = zero
+	err := json.Unmarshal(saved, &value)
+	if err == nil {
+		err = compare(saved, &value)
+	}
+	if err != nil {
+		return zero, Misuse(name, reason.StepValueInvalid, fmt.Sprintf("the saved value does not fit the type %T: %v: a call whose type has changed needs a new name", zero, err))
+	}
+	return value, nil
+}
+
+func compare(saved []byte, decoded any) error {
+	var was, is any
+	encoded, err := json.Marshal(decoded)
+	if err != nil || json.Unmarshal(saved, &was) != nil || json.Unmarshal(encoded, &is) != nil {
+		return err
+	}
+	if was == nil && is != nil && string(encoded) != "{}" {
+		return fmt.Errorf("it is %s", saved)
+	}
+	return renamed(was, is)
+}
+
+// renamed returns an error if an object in was has both lost and gained a key in is.
+func renamed(was, is any) error {
+	switch was := was.(type) {
+	case []any:
+		is, _ := is.([]any)
+		for i := range min(len(was), len(is)) {
+			if err := renamed(was[i], is[i]); err != nil {
+				return err
+			}
+		}
+	case map[string]any:
+		is, _ := is.(map[string]any)
+		if lost, gained := onlyIn(was, is), onlyIn(is, was); lost != "" && gained != "" {
+			return fmt.Errorf("it has the field %q, and lacks %q", lost, gained)
+		}
+		for key := range was {
+			if err := renamed(was[key], is[key]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// onlyIn returns the greatest key of a that b lacks.
+func onlyIn(a, b map[string]any) (found string) {
+	for key := range a {
+		if _, ok := b[key]; !ok {
+			found = max(found, key)
+		}
+	}
+	return found
+}

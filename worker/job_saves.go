@@ -1,0 +1,96 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
+	"reparto/worker/internal/steps"
+)
+
+var errStale = errors.New("cancelled by the balancer: " + string(reason.StaleAssignment))
+
+// runOf returns the run of the handler that has this context. name is for an error.
+func runOf(ctx context.Context, name string) (*steps.Run, error) {
+	if run := steps.RunIn(ctx); run != nil {
+		return run, nil
+	}
+	j, ok := ctx.Value(jobKey{}).(*job)
+	switch {
+	case !ok:
+		return nil, steps.Misuse(name, reason.NotDurable, "the context is not that of a handler: in a test, use package workertest")
+	case j.takesSaves:
+		if j.steps.Load() == nil {
+			j.steps.CompareAndSwap(nil, steps.NewRun(j.save, nil, nil))
+		}
+		return j.steps.Load(), nil
+	case !j.pool.balancerSaves.Load():
+		return nil, steps.Misuse(name, reason.FeatureMissing, steps.TooOld)
+	}
+	return nil, steps.Misuse(name, reason.NotDurable, "the task can't save steps, start children or sleep: enqueue it instead of submitting it")
+}
+
+// splitInputs separates the dependencies of an assignment from its children.
+func splitInputs(t *pb.AssignTask) (dependencies, children []*pb.Input) {
+	if i := slices.IndexFunc(t.Inputs, func(in *pb.Input) bool { return in.GetName() != "" }); i >= 0 {
+		return t.Inputs[:i], t.Inputs[i:]
+	}
+	return t.Inputs, nil
+}
+
+// save is the job's steps.Saver. Only the job's end interrupts it: an errgroup cancels its context at
+// the first suspension, and a step that has finished by then should still be saved.
+func (j *job) save(s *pb.Save) (*pb.Saved, error) {
+	p := j.pool
+	p.mu.Lock()
+	if j.state != running {
+		p.mu.Unlock()
+		return nil, steps.ErrReturned
+	}
+	s.Token = j.answer.Token
+	answered := p.saves.Add(s, j.output)
+	p.mu.Unlock()
+	p.signal()
+	select {
+	case answer := <-answered:
+		if answer.GetError().GetReason() != string(reason.StaleAssignment) {
+			return answer, nil
+		}
+		j.abort(errStale)
+	case <-j.Done():
+	}
+	return nil, context.Cause(j)
+}
+
+// saved passes the balancer's answers to the handlers.
+func (p *pool) saved(answers []*pb.Saved) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, a := range answers {
+		p.saves.Answer(a)
+	}
+}
+
+// endSteps is called when the handler has returned or panicked. If the task is suspended, it stores
+// that answer. interrupted is why a save got no answer, in which case no result counts.
+func (j *job) endSteps() (suspended bool, interrupted error) {
+	run := j.steps.Load()
+	if run == nil {
+		return false, nil
+	}
+	end := run.End(j)
+	if len(end.Waits) == 0 && end.Interrupted == nil {
+		return false, nil
+	}
+	if j.answer.ResultRef = ""; end.Interrupted != nil {
+		return false, end.Interrupted
+	}
+	if j.answer.Failure = givenBack("the handler waits"); end.Again {
+		j.answer.Failure.RetryAfterMs = 1
+	} else {
+		j.answer.Suspend = end.Waits
+	}
+	return true, nil
+}

@@ -1,0 +1,71 @@
+package typed
+
+import (
+	"cmp"
+	"context"
+
+	"reparto/client"
+	"reparto/gen/reason"
+	"reparto/worker"
+	"reparto/worker/internal/steps"
+)
+
+// Child is a worker.Child whose result is an Out. worker.WaitAll and worker.WaitAny take it; to wait
+// for children of different types, pass them the embedded values.
+type Child[Out any] struct{ worker.Child }
+
+// Result decodes what worker.Child.Result returns. A result that is no Out is STEP_VALUE_INVALID.
+func (c Child[Out]) Result(ctx context.Context) (Out, error) {
+	result, err := c.Child.Result(ctx)
+	return childResult[Out](c.Name, result, err)
+}
+
+// Start starts a child of the handler's task, as worker.Start does.
+func (f Function[In, Out]) Start(ctx context.Context, name string, in In, t worker.ChildTask) (c Child[Out], err error) {
+	if t, err = f.childTask(name, in, t); err == nil {
+		c.Child, err = worker.Start(ctx, name, t)
+	}
+	return c, err
+}
+
+// StartAll starts a child for each payload, as worker.StartAll does.
+func (f Function[In, Out]) StartAll(ctx context.Context, name string, in []In, t worker.ChildTask) (children []Child[Out], err error) {
+	tasks := make([]worker.ChildTask, len(in))
+	for i := range in {
+		if tasks[i], err = f.childTask(name, in[i], t); err != nil {
+			return nil, err
+		}
+	}
+	started, err := worker.StartAll(ctx, name, tasks)
+	for _, c := range started {
+		children = append(children, Child[Out]{c})
+	}
+	return children, err
+}
+
+// Call starts a child and returns its result, as worker.Call does.
+func (f Function[In, Out]) Call(ctx context.Context, name string, in In, t worker.ChildTask) (out Out, err error) {
+	if t, err = f.childTask(name, in, t); err != nil {
+		return out, err
+	}
+	result, err := worker.Call(ctx, name, t)
+	return childResult[Out](name, result, err)
+}
+
+func (f Function[In, Out]) childTask(name string, in In, t worker.ChildTask) (worker.ChildTask, error) {
+	payload, err := f.encode(in, t.Function, t.Payload)
+	if err != nil {
+		return t, steps.Misuse(name, reason.StepValueInvalid, err.Error())
+	}
+	t.Function, t.Payload = f.name, payload
+	f.defaults.fill(&t.MaxAttempts, &t.Priority, &t.AttemptTimeout)
+	t.Backoff = cmp.Or[client.Backoff](t.Backoff, f.defaults.Backoff)
+	return t, nil
+}
+
+func childResult[Out any](name string, result []byte, err error) (none Out, _ error) {
+	if err != nil || len(result) == 0 && isEmpty(none) {
+		return none, err
+	}
+	return steps.Decode[Out](name, result)
+}

@@ -8,16 +8,17 @@ import (
 	"time"
 )
 
-// The ID of a child has the beginning of its first ancestor's ID, ChildMark, a hash of its parent's ID,
+// The ID of a child has the beginning of its first ancestor's ID, childMark, a hash of its parent's ID,
 // a dash, and a hash of the rest:
 //
 //	order-7@child-5f1c09a2b7e4-90d3a6c41e8b7f25
 //
-// So the children of a task are a range of IDs, and stores need no index to find or to skip them.
+// So the children of a task are a range of IDs, and stores need no index to find or to skip them. The
+// PostgreSQL store has this form in SQL too.
 const (
-	ChildMark = "@child-"
-	// ChildSuffixLen is the length of a child's ID from ChildMark on.
-	ChildSuffixLen = len(ChildMark) + parentDigits + 1 + nameDigits
+	childMark = "@child-"
+	// childSuffixLen is the length of a child's ID from childMark on.
+	childSuffixLen = len(childMark) + parentDigits + 1 + nameDigits
 
 	parentDigits, nameDigits = 12, 16
 )
@@ -30,14 +31,14 @@ func ChildID(parentID string, enqueued time.Time, name string) string {
 // ChildPrefix returns what the IDs of a task's children begin with. Those of their callbacks may too.
 func ChildPrefix(parentID string) string {
 	head, _, _ := strings.Cut(parentID, "@")
-	return head[:min(len(head), MaxIDLen-ChildSuffixLen)] + ChildMark + hashDigits([]byte(parentID), parentDigits) + "-"
+	return head[:min(len(head), MaxIDLen-childSuffixLen)] + childMark + hashDigits([]byte(parentID), parentDigits) + "-"
 }
 
 // IsChildID reports whether id has the form of a result of ChildID.
 func IsChildID(id string) bool {
-	suffix := id[max(len(id)-ChildSuffixLen, 0):]
-	return len(suffix) == ChildSuffixLen && strings.HasPrefix(suffix, ChildMark) && suffix[len(ChildMark)+parentDigits] == '-' &&
-		strings.TrimLeft(suffix[len(ChildMark):], "0123456789abcdef-") == ""
+	suffix := id[max(len(id)-childSuffixLen, 0):]
+	return len(suffix) == childSuffixLen && strings.HasPrefix(suffix, childMark) && suffix[len(childMark)+parentDigits] == '-' &&
+		strings.TrimLeft(suffix[len(childMark):], "0123456789abcdef-") == ""
 }
 
 func hashDigits(b []byte, n int) string {

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -103,3 +104,9 @@ func (q *Query) States() States {
 func (q *Query) lapsed(r *Record) bool {
 	return !q.KeptAt.IsZero() && r.State.Terminal() && !r.ForgetAt.IsZero() && !r.ForgetAt.After(q.KeptAt)
 }
+
+// PreviewBytes is the largest size of a Preview.
+const PreviewBytes = 128
+
+// Preview returns a copy of the beginning of a payload, for a listing.
+func Preview(payload []byte) []byte { return bytes.Clone(payload[:min(len(payload), PreviewBytes)]) }

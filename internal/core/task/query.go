@@ -35,6 +35,8 @@ type Query struct {
 	// Parent selects the children of the task with this ID, and NoParent the tasks that are no children.
 	Parent   string
 	NoParent bool
+	// ParentTask, unless nil, is that task. It leaves out the children of earlier tasks of its ID.
+	ParentTask *Record
 	// Manual selects manual tasks.
 	Manual bool
 	// Metadata are pairs that the task must have; it may have others.
@@ -60,12 +62,22 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Reason == "" || q.Reason == r.Reason()) &&
 		(q.ErrorType == "" || q.ErrorType == r.ErrorType()) &&
 		(!q.Waiting || r.Waiting() || r.Manual() && r.State == Scheduled) &&
-		(q.Parent == "" || q.Parent == r.ParentID()) &&
+		(q.Parent == "" || q.Parent == r.ParentID() && (q.ParentTask == nil || r.Parent().Is(q.ParentTask))) &&
 		(!q.NoParent || r.Parent() == nil) &&
 		(!q.Manual || r.Manual()) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))
+}
+
+// IDPrefix returns what the IDs of all selected tasks begin with.
+func (q *Query) IDPrefix() string {
+	if q.Parent != "" {
+		if children := ChildPrefix(q.Parent); len(children) > len(q.Prefix) {
+			return children
+		}
+	}
+	return q.Prefix
 }
 
 // MatchesMetadata reports whether metadata has all pairs of the query.

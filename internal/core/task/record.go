@@ -27,6 +27,8 @@ type Record struct {
 	// Attempts are the last MaxAttemptsKept attempts, oldest first. The slice of a Record
 	// must not be modified.
 	Attempts []Attempt
+	// ListedAttempt stands for Attempts in a listing; use LastAttempt.
+	ListedAttempt AttemptStart
 	// Outcome, Finished and ForgetAt are set once State is terminal.
 	Outcome  Outcome
 	Finished time.Time
@@ -62,6 +64,20 @@ type Attempt struct {
 	Started, Ended time.Time // Ended is zero while it runs
 	// Failure is why the attempt ended without a result; nil otherwise.
 	Failure *Failure
+}
+
+// AttemptStart is what a listing has of an attempt.
+type AttemptStart struct {
+	Number  int
+	Started time.Time
+}
+
+// LastAttempt returns the task's last attempt, which is zero if it has none.
+func (r *Record) LastAttempt() AttemptStart {
+	if n := len(r.Attempts); n > 0 {
+		return AttemptStart{r.Attempts[n-1].Number, r.Attempts[n-1].Started}
+	}
+	return r.ListedAttempt
 }
 
 // Backoff is the wait between a failed attempt and the next one. A zero field

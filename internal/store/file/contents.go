@@ -47,6 +47,33 @@ func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) ([]tas
 	})
 }
 
+// previewHead is how many bytes of a task's content have its metadata, with their lengths, and its preview.
+const previewHead = 2*task.MaxMetadataBytes + task.PreviewBytes
+
+// Previews returns the task.Preview of each stored task among ids. It leaves out damaged ones, which Get
+// reports. It blocks for the disk.
+func (s *Store) Previews(ctx context.Context, ids []string) (map[string][]byte, error) {
+	ids = slices.Clone(ids) // they may still be read after ctx has ended
+	return reading(ctx, s, func(in *instance) (map[string][]byte, error) {
+		found := make(map[string][]byte, len(ids))
+		var d record.Decoder
+		for _, id := range ids {
+			var t task.Task
+			there, err := in.bodyHead([]byte(contentPrefix+id), previewHead, func(v []byte) error { return d.Content(v, &t) })
+			switch {
+			case ctx.Err() != nil:
+				return nil, context.Cause(ctx)
+			case errors.Is(err, record.ErrDamaged) || isDamage(err):
+			case err != nil:
+				return nil, err
+			case there:
+				found[id] = task.Preview(t.Payload)
+			}
+		}
+		return found, nil
+	})
+}
+
 // seek returns the value of a key, which is valid until the iterator moves. If the key is not
 // there, check it.Error.
 func seek(it *pebble.Iterator, key []byte) (value []byte, there bool) {

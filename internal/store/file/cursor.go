@@ -206,14 +206,19 @@ func (s *search) reorder(c *cursor) (string, error) {
 	return c.at.position, nil
 }
 
+// id returns the ID of a cursor's task.
+func (s *search) id(c *cursor) string {
+	if s.q.Order == task.ByID {
+		return c.at.position
+	}
+	return c.at.position[task.PositionTimeSize:]
+}
+
 // record returns the ID and the encoded record of a cursor's task, which is valid until the next
 // call. It is nil if the query can't select the task, or if the entry is left over: a balancer whose clock
 // was set may finish a task with another time of enqueue.
 func (s *search) record(c *cursor) (id string, value []byte, err error) {
-	if id = c.at.position; s.q.Order != task.ByID {
-		id = id[task.PositionTimeSize:]
-	}
-	switch {
+	switch id = s.id(c); {
 	case c.it != nil && c.order == task.ByID && c.of == task.None:
 		value, err = c.it.ValueAndErr()
 		return id, value, err

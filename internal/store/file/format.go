@@ -32,7 +32,10 @@ import (
 //
 // Format 8 has indexes of the unfinished tasks by state, key and owner, to which the indexer adds older
 // data. It may have cold tasks in lines, whose shelves an older balancer can't read.
-const format = 8
+//
+// Format 9 may have manual tasks with their indexes, children and saved steps, which an older balancer
+// must not run. Older data is valid without changes.
+const format = 9
 
 // oldestReadable is the oldest format that can be read without an upgrade.
 const oldestReadable = 1
@@ -56,6 +59,7 @@ var upgrades = map[uint64]func(*pebble.DB, *pebble.Batch) error{
 		return b.Set([]byte(unlinkedKey), []byte(notePrefix), nil)
 	},
 	7: func(_ *pebble.DB, b *pebble.Batch) error { return b.Delete([]byte(groupedKey), nil) },
+	8: func(*pebble.DB, *pebble.Batch) error { return nil },
 }
 
 // checkFormat writes the format into a new database, upgrades an older one, and refuses

@@ -17,6 +17,10 @@ import (
 // appendIndexPrefix appends the beginning of all keys of an index.
 func appendIndexPrefix(b []byte, x *listing.Range) []byte {
 	switch {
+	case x.Manual && x.Finished:
+		return append(b, 'N')
+	case x.Manual:
+		return append(b, 'M')
 	case !x.Finished && x.Function != "":
 		return appendName(append(b, 'W', byte(x.State), byte(x.Order)), x.Function)
 	case !x.Finished && x.State != task.None:
@@ -71,6 +75,9 @@ func appendUnfinishedIndexes(all []listing.Range, r *task.Record) []listing.Rang
 	if r.Owner != "" {
 		all = append(all, listing.Range{Order: task.ByEnqueued, Owner: r.Owner})
 	}
+	if r.Manual() {
+		all = append(all, listing.Range{Order: task.ByEnqueued, Manual: true})
+	}
 	return append(all, listing.Range{Order: task.ByEnqueued})
 }
 
@@ -83,7 +90,7 @@ func appendStateIndexes(all []listing.Range, r *task.Record, state task.State) [
 }
 
 // maxIndexes is the largest number of indexes that contain one task.
-const maxIndexes = 6
+const maxIndexes = 7
 
 // appendIndexes appends the indexes that contain a task.
 func appendIndexes(all []listing.Range, r *task.Record) []listing.Range {
@@ -101,6 +108,9 @@ func appendIndexes(all []listing.Range, r *task.Record) []listing.Range {
 	}
 	if r.Key != "" {
 		all = append(all, listing.Range{Finished: true, Order: task.ByEnqueued, Key: r.Key})
+	}
+	if r.Manual() {
+		all = append(all, listing.Range{Finished: true, Order: task.ByEnqueued, Manual: true})
 	}
 	return all
 }

@@ -52,6 +52,7 @@ import (
 //	S<state><order>      those of a state other than SUCCEEDED
 //	F<length><function>  those of a function, by enqueue
 //	K<length><key>       those of a key, by enqueue
+//	M, N                 unfinished and finished manual tasks, by enqueue
 //
 // The value of a finished task is its state and, in an order by enqueue, the time of its finish.
 const (

@@ -83,18 +83,26 @@ func (in *instance) list(ctx context.Context, q task.Query) (page []task.Record,
 
 // fillPage merges the cursors, until the page is full or maxLooks tasks were read.
 func (in *instance) fillPage(ctx context.Context, s *search, cursors []*cursor) (page []task.Record, next string, err error) {
-	for looks := 0; ; looks++ {
+	for looks, children := 0, 0; ; {
 		c := first(cursors)
 		if c == nil {
 			return page, "", nil
 		}
-		if len(page) >= s.q.Limit || looks >= maxLooks {
+		if len(page) >= s.q.Limit || looks+children/listing.ChildrenPerLook >= maxLooks {
 			return page, next, nil
 		}
 		if looks%contextEvery == 0 && ctx.Err() != nil {
 			return nil, "", context.Cause(ctx)
 		}
 		next = c.at.position
+		if s.q.NoParent && task.IsChildID(s.id(c)) {
+			children++
+			if err := c.next(); err != nil {
+				return nil, "", err
+			}
+			continue
+		}
+		looks++
 		id, value, err := s.record(c)
 		r, matches := task.Record{Task: task.Task{ID: id}}, false
 		if value != nil && err == nil {
@@ -139,6 +147,7 @@ func matching(d *record.Decoder, value []byte, r *task.Record, q *task.Query) (b
 	}
 	_, err := d.Record(value, r, want)
 	matches := err == nil && q.Matches(r)
+	r.ListedAttempt = r.LastAttempt()
 	r.Attempts, r.Outcome.Result, r.PayloadBytes, r.CountedLost = nil, nil, 0, r.LostAttempts // not in listings
 	return matches, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -162,6 +163,11 @@ func (in *instance) ref(key []byte) (ref segment.Ref, err error) {
 
 // body is like value for a key of p/ or o/, and follows a reference to a segment.
 func (in *instance) body(key []byte, f func([]byte) error) (there bool, err error) {
+	return in.bodyHead(key, math.MaxInt64, f)
+}
+
+// bodyHead is like body, but may cut the value; see segment.Ref.ReadHead.
+func (in *instance) bodyHead(key []byte, size int64, f func([]byte) error) (there bool, err error) {
 	for missing := (segment.Ref{}); ; {
 		ref, isRef := segment.Ref{}, false
 		there, err := in.value(key, func(v []byte) error {
@@ -187,7 +193,7 @@ func (in *instance) body(key []byte, f func([]byte) error) (there bool, err erro
 		if err != nil {
 			return true, err
 		}
-		v, err := ref.Read(file, key)
+		v, err := ref.ReadHead(file, key, size)
 		if err = errors.Join(err, file.Close()); err != nil {
 			return true, fmt.Errorf("%s at byte %d: %w", segment.Name(ref.Segment), ref.Offset, err)
 		}

@@ -9,6 +9,9 @@
 //	failed, cancelled or expired        x         x            x
 //	finished, of a function                       x
 //	finished, of a key                            x
+//	manual: unfinished; finished                  x
+//
+// The children of a task are a range of IDs. A query without children steps over their IDs.
 //
 // A store reads the ordered ranges of each Source, and checks the other conditions task by task.
 // If a condition has an index in another order, and few tasks meet it, the store sorts these instead.
@@ -23,6 +26,9 @@ import (
 // MaxNarrow is the number of tasks up to which a store sorts a range.
 const MaxNarrow = 10_000
 
+// ChildrenPerLook is how many children a store steps over in the time in which it reads one task.
+const ChildrenPerLook = 10
+
 // MaxFunctions is the number of functions up to which a store merges their ranges of a state.
 const MaxFunctions = 16
 
@@ -30,12 +36,13 @@ const MaxFunctions = 16
 // more than MaxFunctions.
 type Functions func(task.State) ([]string, error)
 
-// Range is a part of an index. At most one of State, Function, Key and Owner is set, except that
+// Range is a part of an index. At most one of State, Function, Key, Owner and Manual is set, except that
 // unfinished tasks have their Function with their State. Their range of a State alone is in no order.
 type Range struct {
 	Finished             bool
 	State                task.State
 	Function, Key, Owner string
+	Manual               bool
 	Order                task.ListOrder
 	// From is the first position, and Before the one after the last; empty: no limit.
 	From, Before string
@@ -56,6 +63,10 @@ type Source struct {
 func Plan(q *task.Query, indexed bool, functions Functions) ([]Source, error) {
 	if !indexed && q.Order != task.ByID {
 		return nil, task.ErrUnindexed
+	}
+	if q.Parent != "" {
+		q = new(*q)
+		q.Prefix = q.IDPrefix()
 	}
 	var sources []Source
 	for _, part := range [...]task.States{task.UnfinishedStates, task.FinishedStates} {
@@ -89,6 +100,9 @@ func failures(q *task.Query) (parts []Range) {
 
 func unfinishedSource(q *task.Query, functions Functions) (Source, error) {
 	var all Range
+	if q.Manual && q.Parent == "" && (functions == nil || q.Function+q.Key+q.Owner == "") {
+		return indexedSource(q, all, nil, []Range{{Manual: true}}), nil
+	}
 	if functions == nil {
 		return indexedSource(q, all, nil, nil), nil
 	}
@@ -144,8 +158,14 @@ func indexedSource(q *task.Query, all Range, parts, groups []Range) (s Source) {
 	return s
 }
 
-// groups returns the indexes of the query's key, and of its owner or function.
+// groups returns the indexes of manual tasks, of the query's key, and of its owner or function.
 func (r Range) groups(q *task.Query) (groups []Range) {
+	if q.Parent != "" { // the range of its children is narrow enough
+		return nil
+	}
+	if q.Manual {
+		groups = append(groups, Range{Finished: r.Finished, Manual: true})
+	}
 	if q.Key != "" {
 		groups = append(groups, Range{Finished: r.Finished, Key: q.Key})
 	}

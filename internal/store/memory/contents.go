@@ -23,3 +23,19 @@ func (s *Store) Contents(ctx context.Context, ids []string, maxBytes int) (found
 	}
 	return found, nil
 }
+
+// Previews returns the task.Preview of each stored task among ids.
+func (s *Store) Previews(ctx context.Context, ids []string) (map[string][]byte, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	found := make(map[string][]byte, len(ids))
+	for _, id := range ids {
+		if r := s.tasks[id]; r != nil {
+			found[id] = task.Preview(r.Payload)
+		}
+	}
+	return found, nil
+}

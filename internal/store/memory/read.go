@@ -87,9 +87,9 @@ func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, nex
 	ids := s.ids
 	position := func(id string) string { return q.Order.Position(s.tasks[id]) }
 	matches := func(id string) bool { return q.Matches(s.tasks[id]) && q.MatchesMetadata(s.tasks[id].Metadata) }
-	if q.Prefix != "" {
-		from, _ := slices.BinarySearch(ids, q.Prefix)
-		to, _ := slices.BinarySearch(ids, q.Prefix+"\xff")
+	if prefix := q.IDPrefix(); prefix != "" {
+		from, _ := slices.BinarySearch(ids, prefix)
+		to, _ := slices.BinarySearch(ids, prefix+"\xff")
 		ids = ids[from:to]
 	}
 	if q.Order != task.ByID {
@@ -112,7 +112,7 @@ func (s *Store) List(ctx context.Context, q task.Query) (page []task.Record, nex
 func listed(r *task.Record) task.Record {
 	c := *r
 	c.Payload, c.Metadata, c.Attempts, c.Outcome.Result = nil, nil, nil, nil
-	c.PayloadBytes = 0
+	c.PayloadBytes, c.ListedAttempt = 0, r.LastAttempt()
 	return c
 }
 

@@ -19,7 +19,14 @@ var taskIndexes = []struct{ name, definition string }{
 	{"task_by_state_enqueued", `((state + 0), function COLLATE "POSIX", (enqueued + 0), id COLLATE "POSIX")`},
 	{"task_by_key", `(reparto.record_key(record), (enqueued - 0), id COLLATE "POSIX") WHERE record >= '\x06'`},
 	{"task_by_owner", `(owner, (enqueued - 0), id COLLATE "POSIX") WHERE owner <> ''`},
+	{"task_manual", `((enqueued * 1), id COLLATE "POSIX") WHERE ` + isManual},
 }
+
+// isManual is the condition of the indexes of manual tasks. Tables of any version can check mayBeManual.
+const (
+	mayBeManual = `record >= '\x08' AND position('\x8300' IN record) > 0`
+	isManual    = mayBeManual + " AND reparto.record_has_tag(record, 131)"
+)
 
 // missingParts selects each index of the outcomes with each partition that lacks it.
 const missingParts = `SELECT x.indexrelid::regclass::text, replace(index.relname, 'outcome', part.relname), part.oid::regclass::text, pg_get_indexdef(index.oid)
@@ -29,15 +36,17 @@ AND NOT EXISTS (SELECT FROM pg_inherits i JOIN pg_index c ON c.indexrelid = i.in
 
 const withoutTime = "SELECT id FROM reparto.task WHERE enqueued IS NULL"
 
-// tables has the version of the tables, and whether they have all indexes of versions 3 and 5.
+// tables has the version of the tables, and whether they have all indexes of versions 3, 5 and 6.
 type tables struct {
-	version          int
-	indexed, grouped bool
+	version                         int
+	indexed, grouped, manualIndexed bool
 }
 
+func (t tables) complete() bool { return t.indexed && t.grouped && t.manualIndexed }
+
 func readTables(ctx context.Context, db querier) (t tables, err error) {
-	const meta = `SELECT version, to_jsonb(m) @> '{"indexed": true}', to_jsonb(m) @> '{"grouped": true}' FROM reparto.meta m`
-	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped)
+	const meta = `SELECT version, to_jsonb(m) @> '{"indexed": true}', to_jsonb(m) @> '{"grouped": true}', to_jsonb(m) @> '{"manual_indexed": true}' FROM reparto.meta m`
+	err = db.QueryRow(ctx, meta).Scan(&t.version, &t.indexed, &t.grouped, &t.manualIndexed)
 	return t, err
 }
 
@@ -48,7 +57,7 @@ var errAgain = errors.New("the indexes are not complete yet")
 // for transactions that are open. After an error, another call continues with the rest. It calls
 // checkSession before it changes the settings of the session.
 func buildIndexes(ctx context.Context, conn *pgx.Conn, checkSession func() error) error {
-	if t, err := readTables(ctx, conn); t.indexed && t.grouped || err != nil {
+	if t, err := readTables(ctx, conn); t.complete() || err != nil {
 		return err
 	}
 	if err := checkSession(); err != nil {
@@ -87,7 +96,7 @@ func addIndexes(ctx context.Context, conn *pgx.Conn) error {
 			return err
 		}
 	}
-	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true, grouped = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
+	tag, err := conn.Exec(ctx, "UPDATE reparto.meta SET indexed = true, grouped = true, manual_indexed = true WHERE NOT EXISTS ("+missingParts+") AND NOT EXISTS ("+withoutTime+")")
 	if err == nil && tag.RowsAffected() == 0 {
 		return errAgain
 	}

@@ -82,6 +82,7 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 			return nil, "", err
 		}
 		if q.Matches(&r) && q.MatchesMetadata(r.Metadata) {
+			r.ListedAttempt = r.LastAttempt()
 			r.Attempts, r.Metadata, r.PayloadBytes, r.CountedLost = nil, nil, 0, r.LostAttempts
 			found = append(found, candidate{&r, position})
 		}
@@ -92,7 +93,7 @@ func (s *Store) candidates(ctx context.Context, q *task.Query, list *listStateme
 // noticeUpgrade finds out whether the tables have got their last step and their indexes, which
 // another process may have added.
 func (s *Store) noticeUpgrade(ctx context.Context) error {
-	if s.indexed.Load() && s.grouped.Load() {
+	if s.indexed.Load() && s.grouped.Load() && s.manualIndexed.Load() {
 		return nil
 	}
 	t, err := readTables(ctx, s.reads)
@@ -100,6 +101,7 @@ func (s *Store) noticeUpgrade(ctx context.Context) error {
 	s.indexed.CompareAndSwap(false, t.indexed)
 	s.keepsNotes.CompareAndSwap(false, t.version >= 5)
 	s.grouped.CompareAndSwap(false, t.grouped)
+	s.manualIndexed.CompareAndSwap(false, t.manualIndexed)
 	return err
 }
 

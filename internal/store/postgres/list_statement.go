@@ -39,8 +39,9 @@ func (s *listStatement) arg(value any, sqlType string) string {
 
 // planList returns the statement for a page of q. It may first ask the server for the sizes of ranges.
 func (s *Store) planList(ctx context.Context, q *task.Query) (*listStatement, error) {
-	indexed := s.indexed.Load()
-	sources, err := listing.Plan(q, indexed, s.functions(ctx))
+	indexed, planned := s.indexed.Load(), *q
+	planned.Manual = q.Manual && s.manualIndexed.Load()
+	sources, err := listing.Plan(&planned, indexed, s.functions(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -99,8 +100,11 @@ func (s *listStatement) candidates(q *task.Query, r listing.Range, from string, 
 	wanted := max(q.Limit, 1)
 	looks := max(wanted, maxLooks)
 	timed := !q.EnqueuedFrom.IsZero() || !q.EnqueuedBefore.IsZero()
-	if q.Worker != "" || q.Reason != "" || q.ErrorType != "" || q.Waiting || len(q.Metadata) > 0 || timed && !indexed {
+	if q.Worker != "" || q.Reason != "" || q.ErrorType != "" || q.Waiting && !q.Manual || len(q.Metadata) > 0 || timed && !indexed {
 		wanted, looks = maxDecoding, maxDecoding
+	}
+	if q.NoParent {
+		looks = max(looks, maxLooks*listing.ChildrenPerLook)
 	}
 	time, order := "0::bigint", idOf(r)+" DESC"
 	if r.Order != task.ByID {
@@ -114,6 +118,9 @@ WHERE %[9]s OR n = %[1]s LIMIT %[3]s)`,
 		s.arg(looks, "int"), rows, s.arg(wanted, "int"), messages, metadata, time, from, order, s.matches(q, r.Finished, timed && indexed))
 }
 
+// isChild is task.IsChildID.
+const isChild = `(id LIKE '%@child-____________-________________' AND btrim(right(id, 29)::bytea, '0123456789abcdef-') = '')`
+
 // matches returns those conditions of q that the server can check.
 func (s *listStatement) matches(q *task.Query, finished, timed bool) string {
 	all := "(1 << state) & " + s.arg(int32(q.States()), "int") + " <> 0"
@@ -123,8 +130,14 @@ func (s *listStatement) matches(q *task.Query, finished, timed bool) string {
 	if q.Owner != "" {
 		all += " AND owner = " + s.arg([]byte(q.Owner), "bytea")
 	}
-	if q.Prefix != "" {
-		all += " AND starts_with(id, " + s.arg(q.Prefix, "text") + ")"
+	if prefix := q.IDPrefix(); prefix != "" {
+		all += " AND starts_with(id, " + s.arg(prefix, "text") + ")"
+	}
+	if q.NoParent {
+		all += " AND NOT " + isChild
+	}
+	if q.Manual {
+		all += " AND " + mayBeManual
 	}
 	if q.Key != "" { // quicker than record_key, and true for few other tasks
 		stored := append(binary.AppendUvarint(nil, uint64(len(q.Key))), q.Key...)
@@ -155,6 +168,9 @@ func (s *listStatement) from(r listing.Range) string {
 		table += `function COLLATE "C" = ` + s.arg(r.Function, "text") + " AND "
 	case r.Key != "":
 		table += "get_byte(record, 0) >= 6 AND reparto.record_key(record) = " + s.arg([]byte(r.Key), "bytea") + " AND "
+	}
+	if r.Manual {
+		table += isManual + " AND "
 	}
 	return table + s.bounds(r)
 }
@@ -205,6 +221,8 @@ func idOf(r listing.Range) string {
 // timeOf returns the indexed expression for the time of a range.
 func timeOf(r listing.Range) string {
 	switch {
+	case r.Manual:
+		return "(" + timeOf(listing.Range{Finished: r.Finished, Order: r.Order}) + " * 1)"
 	case !r.Finished && r.State != task.None:
 		return "(enqueued + 0)"
 	case !r.Finished && r.Key+r.Owner != "":

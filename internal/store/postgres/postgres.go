@@ -86,6 +86,7 @@ type Store struct {
 	// Neither is ever cleared; see noticeUpgrade.
 	upgraded, indexed   atomic.Bool
 	keepsNotes, grouped atomic.Bool // the same for version 5
+	manualIndexed       atomic.Bool // the tables have the indexes of version 6
 	linked              atomic.Bool // see hasEdges
 
 	writing chan struct{} // holds a value while a Write runs, which guards unsure and sorted

@@ -31,6 +31,7 @@ var steps = []step{
 	{file("3.sql"), 1},
 	{file("4.sql"), 1},
 	{file("5.sql"), 1},
+	{file("6.sql"), 1},
 }
 
 // oldestUsable is the oldest version of the tables that this balancer can work with.
@@ -110,7 +111,7 @@ func (s *Store) checkTables(ctx context.Context) error {
 func hasIndexes(ctx context.Context, db querier) bool {
 	tables, err := readTables(ctx, db)
 	linked, _ := edgesReady(ctx, db)
-	return tables.indexed && tables.grouped && linked && err == nil
+	return tables.complete() && linked && err == nil
 }
 
 func tooNew(version int) error {

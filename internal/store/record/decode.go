@@ -104,6 +104,8 @@ func (d *Decoder) Record(value []byte, r *task.Record, want Parts) (apart bool, 
 	}
 	if flags&hasAttempts != 0 && want == All {
 		r.Attempts = d.attempts()
+	} else if flags&hasAttempts != 0 {
+		r.ListedAttempt = d.lastAttempt()
 	}
 	if flags&hasPayloadBytes != 0 && want == All {
 		r.PayloadBytes = d.int()
@@ -201,6 +203,28 @@ func (d *Decoder) attempts() []task.Attempt {
 		}
 	}
 	return list
+}
+
+// lastAttempt steps over the attempts without allocating.
+func (d *Decoder) lastAttempt() (a task.AttemptStart) {
+	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
+		flags := d.byte()
+		a.Number = d.int()
+		d.fixed()           // the token
+		d.take(d.uvarint()) // the worker
+		if flags&attemptPrincipal != 0 {
+			d.take(d.uvarint())
+		}
+		a.Started = d.timeIf(uint64(flags & attemptStarted))
+		d.timeIf(uint64(flags & attemptEnded))
+		if flags&attemptFailed != 0 {
+			d.take(d.uvarint()) // the reason
+			d.take(d.uvarint()) // the message
+			d.byte()            // Retry
+			d.duration()
+		}
+	}
+	return a
 }
 
 func (d *Decoder) failure() *task.Failure {

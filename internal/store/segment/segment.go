@@ -144,3 +144,20 @@ func (r Ref) Read(f io.ReaderAt, key []byte) ([]byte, error) {
 	}
 	return e.Value(), nil
 }
+
+// ReadHead is like Read, but reads only the first size bytes of a longer value. It can't notice if
+// these have changed.
+func (r Ref) ReadHead(f io.ReaderAt, key []byte, size int64) ([]byte, error) {
+	start := int64(headerSize + len(key))
+	if r.Size-start <= size {
+		return r.Read(f, key)
+	}
+	head := make([]byte, start+size)
+	if err := fill(io.NewSectionReader(f, r.Offset, r.Size), head); err != nil {
+		return nil, err
+	}
+	if entrySize(head) != r.Size || !bytes.HasPrefix(head[headerSize:], key) {
+		return nil, fmt.Errorf("an entry is not that of %q: %w", key, record.ErrDamaged)
+	}
+	return head[start:], nil
+}

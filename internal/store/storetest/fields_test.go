@@ -24,6 +24,7 @@ var notStored = []string{
 	"TakesBlob", "AtMostOnce", "Foreign", "ForeignInputs", "Outcome.LossCounted", // only of submitted tasks
 	"Outcome.Metadata", "Outcome.Failure.Status", "Attempts.Failure.Status", // only for a caller that waits
 	"Outcome.Failure.Stack", // its attempt has it
+	"ListedAttempt",         // only in listings
 	"Journal",               // a shared store sets it
 	"Durable.FixedDeadline", // only until the task is accepted
 }

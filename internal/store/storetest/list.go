@@ -234,6 +234,7 @@ func listLeavesOut(t T, b Backend) {
 // listed returns the parts of a task that a listing contains.
 func listed(r *task.Record) *task.Record {
 	r = r.Clone()
+	r.ListedAttempt = r.LastAttempt()
 	r.Payload, r.Metadata, r.Attempts, r.Outcome.Result, r.PayloadBytes = nil, nil, nil, nil, 0
 	return r
 }

@@ -24,6 +24,15 @@ func Mixed(n int) []*task.Record {
 		r.Enqueued = Epoch.Add(time.Duration(random.IntN(10)))
 		if r.Durable != nil {
 			r.Durable.FailedRetention = time.Duration(random.IntN(2))
+			r.Durable.Manual = i%3 == 0
+			switch child := Child(id[:1], id, state); i % 8 {
+			case 0, 1:
+				r.ID, r.Durable.Run = child.ID, child.Durable.Run
+			case 2: // these two only look like children
+				r.ID = task.CallbackID(child.ID, "")
+			case 3:
+				r.ID = child.ID[:len(child.ID)-1] + "x"
+			}
 		}
 		if state.Terminal() {
 			r.Finished = Epoch.Add(time.Duration(random.IntN(10)) * time.Second)
@@ -40,6 +49,7 @@ func WantOrders(t T, s Store, all []*task.Record, limit int) {
 	filters := []task.Query{
 		{}, {State: task.Queued}, {State: task.Succeeded}, {State: task.Failed}, {Among: task.RetryableStates}, {Among: task.UnfinishedStates},
 		{Function: "f"}, {Function: "none"}, {Key: "k"}, {Key: "kñ", Function: "g"}, {Key: strings.Repeat("k", 128)}, {Key: "k", State: task.Expired},
+		{Parent: "a"}, {Parent: "b", Key: "k", Prefix: "b"}, {NoParent: true}, {Manual: true}, {Manual: true, Function: "f"}, {Manual: true, Waiting: true},
 		{Prefix: "a-"}, {Prefix: "b-0001", Function: "ff"}, {Reason: "X", Function: "g"},
 		{EnqueuedFrom: Epoch.Add(3), EnqueuedBefore: Epoch.Add(6)}, {EnqueuedFrom: Epoch.Add(9), Function: "f"},
 		{EnqueuedBefore: Epoch.Add(2), State: task.Failed}, {EnqueuedFrom: Epoch.Add(5), EnqueuedBefore: Epoch.Add(4)},
@@ -92,6 +102,9 @@ func changeOf(random *rand.Rand, id string, old *task.Record) task.Change {
 	switch {
 	case old == nil:
 		r.Enqueued = Epoch.Add(time.Duration(random.IntN(10)))
+		if task.IsChildID(id) {
+			r.Durable = Child(id[:1], id, r.State).Durable
+		}
 		return New(r)
 	case random.IntN(4) == 0:
 		return task.Change{Forget: id}

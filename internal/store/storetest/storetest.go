@@ -24,6 +24,7 @@ type Store interface {
 	Get(ctx context.Context, id string) (*task.Record, error)
 	GetMany(ctx context.Context, ids []string) ([]task.Record, error)
 	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
+	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 	Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error)
 	List(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 	Forgettable(ctx context.Context, at time.Time, p task.Page) (page []task.Record, next string, err error)
@@ -111,6 +112,8 @@ var Cases = []Case{
 	{"a listing leaves out what has reached the end of its retention", listKept},
 	{"a listing finds a rare task at once", listRare},
 	{"a listing finds the tasks behind a backlog at once", listBesideBacklog},
+	{"a listing finds the tasks behind a large run at once", listBesideRun},
+	{"previews of payloads", previews},
 	{"a short page has a next", listShort},
 	{"what may be forgotten", listForgettable},
 	{"a listing leaves out what is long", listLeavesOut},
@@ -273,7 +276,7 @@ func plain(r *task.Record) task.Record {
 		utc(&d.RunAt)
 		c.Durable = &d
 	}
-	utc(&c.Deadline, &c.Enqueued, &c.Due, &c.Finished, &c.ForgetAt)
+	utc(&c.Deadline, &c.Enqueued, &c.Due, &c.Finished, &c.ForgetAt, &c.ListedAttempt.Started)
 	if len(c.Attempts) == 0 {
 		c.Attempts = nil
 	}

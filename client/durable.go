@@ -56,7 +56,10 @@ func (c *Client) wait(ctx context.Context, id string) (*pb.Task, error) {
 // GetOption is an option of Get.
 type GetOption func(*getOptions)
 
-type getOptions struct{ view pb.TaskView }
+type getOptions struct {
+	view  pb.TaskView
+	steps bool
+}
 
 // WithPayload makes Get return the task's payload too. Payload and result together may be
 // twice as large as the balancer's payload limit.
@@ -74,7 +77,7 @@ func (c *Client) Get(ctx context.Context, id string, opts ...GetOption) (TaskInf
 	for _, set := range opts {
 		set(&o)
 	}
-	resp, err := callWithRetry(ctx, c, id, c.tasks.GetTask, &pb.GetTaskRequest{TaskId: id, View: o.view, Blobs: true})
+	resp, err := callWithRetry(ctx, c, id, c.tasks.GetTask, &pb.GetTaskRequest{TaskId: id, View: o.view, Steps: o.steps, Blobs: true})
 	return infoOf(resp.GetTask()), err
 }
 

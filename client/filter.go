@@ -32,8 +32,13 @@ type Filter struct {
 	From, Before time.Time
 	// After selects the dependents of the task with this ID.
 	After string
-	// Waiting selects the tasks that wait for dependencies.
+	// Waiting selects the tasks that wait for dependencies, children or an answer.
 	Waiting bool
+	// ParentID selects the children of the task with this ID, and NoParent the tasks that are no children.
+	ParentID string
+	NoParent bool
+	// Manual selects the manual tasks.
+	Manual bool
 	// Metadata are pairs that the task has among others. This is the slowest condition.
 	Metadata map[string]string
 }
@@ -45,7 +50,7 @@ func (f *Filter) wire() (*pb.TaskFilter, error) {
 	}
 	to := &pb.TaskFilter{
 		State: state, Function: f.Function, Owner: f.Owner, Key: f.Key, WorkerId: f.WorkerID, Reason: f.Reason, IdPrefix: f.IDPrefix, Metadata: f.Metadata, Waiting: f.Waiting,
-		ErrorType: f.ErrorType, After: f.After,
+		ErrorType: f.ErrorType, After: f.After, ParentId: f.ParentID, NoParent: f.NoParent, Manual: f.Manual,
 	}
 	if !f.From.IsZero() {
 		to.EnqueuedFrom = timestamppb.New(f.From)

@@ -18,7 +18,7 @@ type State string
 
 // The states. The last four are final.
 const (
-	Scheduled State = "SCHEDULED" // it waits for its RunAt, its dependencies or its backoff
+	Scheduled State = "SCHEDULED" // it waits for its RunAt, other tasks, an answer or its backoff, or sleeps
 	Queued    State = "QUEUED"    // it waits for a worker
 	Running   State = "RUNNING"
 	Succeeded State = "SUCCEEDED"
@@ -49,6 +49,18 @@ type TaskInfo struct {
 	AfterCount int      `json:"after_count,omitempty"`
 	Waiting    *Waiting `json:"waiting,omitempty"`
 	Cause      *Cause   `json:"cause,omitempty"`
+	// Manual is that of the DurableTask.
+	Manual bool `json:"manual,omitempty"`
+	// ParentID is the task whose handler has started this one, under ChildName. A Detached child
+	// continues after its parent has ended.
+	ParentID  string `json:"parent_id,omitempty"`
+	ChildName string `json:"child_name,omitempty"`
+	Detached  bool   `json:"detached,omitempty"`
+	// HasSaves means that the handler has saved a step, slept or started a child. Only Get returns
+	// Children, and with WithSteps the Steps, oldest first.
+	HasSaves bool         `json:"has_saves,omitempty"`
+	Children []StateCount `json:"children,omitempty"`
+	Steps    []Step       `json:"steps,omitempty"`
 	// Enqueued is when the balancer received the task, RunAt when it may run, and
 	// ExpireAt when it expires if it has no outcome.
 	Enqueued time.Time `json:"enqueue_time"`
@@ -62,7 +74,10 @@ type TaskInfo struct {
 	// was lost.
 	FailedAttempts int `json:"failed_attempts"`
 	LostAttempts   int `json:"lost_attempts"`
-	// Progress is the latest report of the last attempt, if there is one. Only Get returns it.
+	// Attempt is the number of the last attempt, and Started when it began.
+	Attempt int       `json:"attempt,omitempty"`
+	Started time.Time `json:"start_time,omitzero"`
+	// Progress is the latest report of the last attempt, if there is one. Get and List return it.
 	Progress *Progress `json:"progress,omitempty"`
 	// NoRetry is why no attempt followed the last one, if the task has failed or expired.
 	NoRetry NoRetry `json:"no_retry,omitempty"`
@@ -74,6 +89,8 @@ type TaskInfo struct {
 	// their response.
 	Payload []byte `json:"payload"`
 	Result  []byte `json:"result"`
+	// PayloadPreview has the first 128 bytes of the payload; see PageOptions.Previews.
+	PayloadPreview []byte `json:"payload_preview,omitempty"`
 	// PayloadBlob and ResultBlob are set if the payload or the result is in the blob store.
 	PayloadBlob *Blob `json:"payload_blob"`
 	ResultBlob  *Blob `json:"result_blob"`
@@ -103,6 +120,8 @@ type Attempt struct {
 	WorkerID string    `json:"worker_id"`
 	Started  time.Time `json:"start_time"`
 	Ended    time.Time `json:"end_time"` // zero while it runs
+	// AnsweredBy is the principal that has answered a manual task.
+	AnsweredBy string `json:"answered_by,omitempty"`
 	// Err is the *TaskError of an attempt that failed or was lost; nil otherwise.
 	Err error `json:"failure"`
 }
@@ -214,10 +233,12 @@ func infoOf(t *pb.Task) TaskInfo {
 		PayloadBlob: blobOf(t.GetPayloadBlob()), ResultBlob: blobOf(t.GetResultBlob()),
 		OnFinish: callbackOf(t.GetOnFinish()), CallbackID: t.GetCallbackTaskId(), NoRetry: noRetryOf(t.GetNoRetry()),
 		After: afterOf(t.GetAfter()), AfterCount: int(t.GetAfterCount()), Waiting: waitingOf(t.GetWaiting()), Cause: causeOf(t.GetCause()),
-		Progress: progressOf(t.GetProgress()),
+		Progress: progressOf(t.GetProgress()), Attempt: int(t.GetAttempt()), Started: convert.Time(t.GetStartTime()), PayloadPreview: t.GetPayloadPreview(),
+		Manual: t.GetManual(), ParentID: t.GetParentId(), ChildName: t.GetChildName(), Detached: t.GetDetached(),
+		HasSaves: t.GetHasSaves(), Children: countsOf(t.GetChildren()), Steps: stepsOf(t.GetSteps()),
 	}
 	for _, a := range t.GetAttempts() {
-		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}
+		to := Attempt{Number: int(a.GetAttempt()), WorkerID: a.GetWorkerId(), AnsweredBy: a.GetAnsweredBy(), Started: convert.Time(a.GetStartTime()), Ended: convert.Time(a.GetEndTime())}
 		if f := a.GetFailure(); f != nil {
 			to.Err = failureOf(t.GetTaskId(), f, to.Number, to.WorkerID)
 		}

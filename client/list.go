@@ -46,6 +46,8 @@ type PageOptions struct {
 	Size int
 	// Token is what the previous page has returned, in the same order. Empty: the first page.
 	Token string
+	// Previews asks for TaskInfo.PayloadPreview.
+	Previews bool
 }
 
 // ListPage returns one page of a listing, and the token of the next one, which is empty after the
@@ -56,7 +58,7 @@ func (c *Client) ListPage(ctx context.Context, f Filter, o PageOptions) (tasks [
 		return nil, "", err
 	}
 	// state and function are beside the filter for balancers that do not know it.
-	req := &pb.ListTasksRequest{State: filter.State, Function: filter.Function, Filter: filter, PageSize: convert.Int32(o.Size), PageToken: o.Token}
+	req := &pb.ListTasksRequest{State: filter.State, Function: filter.Function, Filter: filter, PageSize: convert.Int32(o.Size), PageToken: o.Token, Previews: o.Previews}
 	switch o.Order {
 	case "", ByID:
 	case ByEnqueued:

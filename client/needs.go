@@ -58,7 +58,8 @@ func durableNeeds(t *pb.EnqueueTask) feature.Set {
 }
 
 func filterNeeds(f *pb.TaskFilter) feature.Set {
-	return feature.Dependents.If(f.GetAfter() != "") | feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "") | feature.ErrorTypes.If(f.GetErrorType() != "")
+	return feature.Dependents.If(f.GetAfter() != "") | feature.After.If(f.GetWaiting()) | feature.KeyFilter.If(f.GetKey() != "") | feature.ErrorTypes.If(f.GetErrorType() != "") |
+		feature.Steps.If(f.GetParentId() != "" || f.GetNoParent()) | feature.Manual.If(f.GetManual())
 }
 
 func (t *Task) needs() feature.Set {

@@ -17,15 +17,15 @@ import (
 type filterFlags struct {
 	state                                        cli.Choice
 	function, key, owner, worker, reason, prefix string
-	after                                        string
+	after, parent                                string
 	errorType                                    string
 	newer, older                                 time.Duration
-	waiting                                      bool
+	waiting, noParent, manual                    bool
 	metadata                                     cli.Pairs
 }
 
 // filterNames are the names of the flags.
-var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "after", "metadata"}
+var filterNames = []string{"state", "function", "key", "owner", "worker", "reason", "error-type", "id-prefix", "newer-than", "older-than", "waiting", "after", "parent", "no-parent", "manual", "metadata"}
 
 // addTo adds the flags to a command, with state limited to some states.
 func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...client.State) {
@@ -44,10 +44,12 @@ func (f *filterFlags) addTo(cmd *cobra.Command, balancer *cli.Peer, states ...cl
 	s.StringVar(&f.prefix, "id-prefix", "", "only tasks whose id begins like this")
 	s.DurationVar(&f.newer, "newer-than", 0, "only tasks that were enqueued within this time")
 	s.DurationVar(&f.older, "older-than", 0, "only tasks that were enqueued before this time")
-	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks")
-	cli.NoVariable(s, "waiting")
+	s.BoolVar(&f.waiting, "waiting", false, "only tasks that wait for other tasks or for an answer")
 	s.StringVar(&f.after, "after", "", "only the dependents of the task with this id")
-	cli.NoVariable(s, "after")
+	s.StringVar(&f.parent, "parent", "", "only the children of the task with this id")
+	s.BoolVar(&f.noParent, "no-parent", false, "only tasks that are not children")
+	s.BoolVar(&f.manual, "manual", false, "only manual tasks")
+	withoutVariables(s, "waiting", "after", "parent", "no-parent", "manual")
 	s.Var(&f.metadata, "metadata", "only tasks with this metadata; may be given several times")
 	cli.NoVariable(s, "metadata")                                                     // REPARTO_METADATA is for new tasks
 	cli.NoVariable(s, "key")                                                          // and so is REPARTO_KEY
@@ -59,6 +61,7 @@ func (f *filterFlags) filter() client.Filter {
 	to := client.Filter{
 		State: client.State(strings.ToUpper(f.state.Value)), Function: f.function, Key: f.key, Owner: f.owner, WorkerID: f.worker, Reason: f.reason,
 		IDPrefix: f.prefix, Metadata: f.metadata, Waiting: f.waiting, ErrorType: f.errorType, After: f.after,
+		ParentID: f.parent, NoParent: f.noParent, Manual: f.manual,
 	}
 	if f.newer > 0 {
 		to.From = time.Now().Add(-f.newer)
@@ -69,10 +72,18 @@ func (f *filterFlags) filter() client.Filter {
 	return to
 }
 
-// check refuses --waiting=false, which would select the waiting tasks too.
+// check refuses the values that would select all tasks, although they seem to leave some out.
 func (f *filterFlags) check(flags *pflag.FlagSet) error {
 	if flags.Changed("waiting") && !f.waiting {
 		return cli.Usagef("--waiting=false can't leave out waiting tasks: select others by --state")
+	}
+	for _, name := range []string{"no-parent", "manual"} {
+		if flags.Changed(name) && flags.Lookup(name).Value.String() == "false" {
+			return cli.Usagef("--%s=false can't leave out any tasks: remove it", name)
+		}
+	}
+	if flags.Changed("parent") && f.parent == "" {
+		return cli.Usagef("--parent is empty: give the id of a task, or use --no-parent")
 	}
 	return nil
 }

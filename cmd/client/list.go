@@ -69,7 +69,7 @@ func (c *caller) list(ctx context.Context, s *search) error {
 		return nil
 	})
 	if !c.asJSON() && (err == nil || len(rows) > 0) {
-		err = cmp.Or(err, c.table(withoutEmptyKeys(taskColumns(s.filter), rows)))
+		err = cmp.Or(err, c.table(withoutEmptyColumns(taskColumns(s.filter), rows)))
 	}
 	switch {
 	case s.token == "" || c.out.failed() != nil:
@@ -85,16 +85,19 @@ func (c *caller) list(ctx context.Context, s *search) error {
 	return err
 }
 
-// withoutEmptyKeys removes the column KEY if no task has one.
-func withoutEmptyKeys(columns []column, rows [][]string) ([]column, [][]string) {
-	key := slices.IndexFunc(columns, func(c column) bool { return c.head == "KEY" })
-	if slices.ContainsFunc(rows, func(row []string) bool { return row[key] != "" }) {
-		return columns, rows
+// withoutEmptyColumns removes the columns KEY and CHILD if no task has a value there.
+func withoutEmptyColumns(columns []column, rows [][]string) ([]column, [][]string) {
+	for _, head := range []string{"KEY", "CHILD"} {
+		n := slices.IndexFunc(columns, func(c column) bool { return c.head == head })
+		if slices.ContainsFunc(rows, func(row []string) bool { return row[n] != "" }) {
+			continue
+		}
+		for i := range rows {
+			rows[i] = slices.Delete(rows[i], n, n+1)
+		}
+		columns = slices.Delete(columns, n, n+1)
 	}
-	for i := range rows {
-		rows[i] = slices.Delete(rows[i], key, key+1)
-	}
-	return slices.Delete(columns, key, key+1), rows
+	return columns, rows
 }
 
 // taskColumns returns the columns of list. A whole id has 36 characters if the balancer
@@ -103,7 +106,7 @@ func taskColumns(filter client.Filter) []column {
 	columns := []column{
 		{head: "ID", least: 36}, {head: "FUNCTION", least: 8}, {head: "STATE"}, {head: "PRIORITY", rank: 5}, {head: "FAILED", rank: 4},
 		{head: "LOST", rank: 6}, {head: "ENQUEUED", rank: 2}, {head: "FINISHED", rank: 3}, {head: "KEY", least: 8, rank: 4},
-		{head: "MESSAGE", least: 11, rank: 1},
+		{head: "CHILD", least: 8, rank: 2}, {head: "MESSAGE", least: 11, rank: 1},
 	}
 	if filter.State == client.Failed {
 		columns[len(columns)-1].least = 24
@@ -119,9 +122,11 @@ func (c *caller) taskRow(t client.TaskInfo) []string {
 	message := ""
 	if t.Err != nil {
 		message = c.short(t.Err.Error(), 60)
+	} else if t.Progress != nil && t.State == client.Running {
+		message = c.short(progressText(t.Progress), 60)
 	}
 	return []string{
-		clean(t.ID), clean(t.Function), stateOf(t.State, t.Waiting), strconv.Itoa(t.Priority),
-		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), age(t.Enqueued), age(t.Finished), clean(t.Key), message,
+		clean(t.ID), clean(t.Function), taskState(&t), strconv.Itoa(t.Priority),
+		fmt.Sprintf("%d/%d", t.FailedAttempts, t.MaxAttempts), strconv.Itoa(t.LostAttempts), age(t.Enqueued), age(t.Finished), clean(t.Key), clean(t.ChildName), message,
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -37,7 +38,7 @@ func aboutTasksOf(c *caller, use, about string, offered names, do func(c *caller
 
 func newGet() *cobra.Command {
 	return aboutTasks("get", "Show all details of enqueued tasks", taskIDsIn(), func(c *caller, ctx context.Context, id string) error {
-		t, err := c.client.Get(ctx, id, client.WithPayload())
+		t, err := c.client.Get(ctx, id, client.WithPayload(), client.WithSteps())
 		if err != nil {
 			return err
 		}
@@ -125,7 +126,7 @@ func (c *caller) show(t client.TaskInfo) error {
 	all := [][2]string{
 		{"id", clean(t.ID)},
 		{"function", clean(t.Function)},
-		{"state", stateOf(t.State, t.Waiting)},
+		{"state", taskState(&t)},
 		{"priority", strconv.Itoa(t.Priority)},
 		{"enqueued", at(t.Enqueued)},
 	}
@@ -135,6 +136,7 @@ func (c *caller) show(t client.TaskInfo) error {
 		}
 	}
 	add("key", clean(t.Key), t.Key != "")
+	add("manual", "yes", t.Manual)
 	add("progress", progressText(t.Progress), t.Progress != nil)
 	add("may run", at(t.RunAt), !t.RunAt.IsZero() && t.Finished.IsZero())
 	add("expires", at(t.ExpireAt), t.Finished.IsZero())
@@ -144,6 +146,7 @@ func (c *caller) show(t client.TaskInfo) error {
 	for _, k := range slices.Sorted(maps.Keys(t.Metadata)) {
 		add("metadata", c.short(k+"="+t.Metadata[k], 100), true)
 	}
+	all = append(all, runFields(&t)...)
 	all = append(all, c.graphFields(t)...)
 	add("on finish", clean(t.OnFinish.Function), t.OnFinish.Function != "")
 	add("callback", clean(t.CallbackID), t.CallbackID != "")
@@ -153,6 +156,9 @@ func (c *caller) show(t client.TaskInfo) error {
 		add("failure", c.failure(t.Err, 300), true)
 	}
 	c.fields(all)
+	if err := c.printSteps(&t); err != nil {
+		return err
+	}
 	if len(t.Attempts) == 0 {
 		return c.out.failed()
 	}
@@ -175,7 +181,7 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 		if a.Err != nil {
 			ended = c.failure(a.Err, 120)
 		}
-		rows = append(rows, []string{strconv.Itoa(a.Number), clean(a.WorkerID), moment(a.Started), took, ended})
+		rows = append(rows, []string{strconv.Itoa(a.Number), clean(cmp.Or(a.AnsweredBy, a.WorkerID, "-")), moment(a.Started), took, ended})
 	}
 	return rows
 }

@@ -30,6 +30,7 @@ type Backend interface {
 type TaskBackend interface {
 	Submitter
 	DurableTasks
+	Details
 	Graphs
 	Methods
 	Orders
@@ -95,9 +96,14 @@ type DurableTasks interface {
 	// before which every change has been passed on; see dispatch.Dispatcher.
 	Follow(f dispatch.Follower, which dispatch.Followed) (stop func())
 	Position() time.Time
-	// OpenOutput and LatestProgress read the output of a task; see output.Streams.
+	// OpenOutput reads the output of a task; see output.Streams.
 	OpenOutput(id string, req output.Request) output.Cursor
-	LatestProgress(ctx context.Context, r *task.Record) (_ output.Item, ok bool, _ error)
+}
+
+// Details reads what the records of tasks lack; see dispatch.Dispatcher.
+type Details interface {
+	LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]output.Item, error)
+	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 }
 
 // Limiter exposes the limits of functions and their use; see dispatch.Dispatcher.

@@ -34,6 +34,9 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 	if _, q.Before, err = taskPage(0, token, task.ByID); err != nil {
 		return "", err
 	}
+	if err := s.findParent(ctx, &q); err != nil {
+		return "", err
+	}
 	for start, found := time.Now(), 0; ; {
 		q.Limit = min(maxPage, maxBulk-found)
 		records, before, err := s.backend.ListTasks(ctx, q)

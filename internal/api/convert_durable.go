@@ -197,11 +197,13 @@ func moment(t time.Time) *timestamppb.Timestamp {
 }
 
 func recordToWire(r *task.Record) *pb.Task {
+	last := r.LastAttempt()
 	to := &pb.Task{
 		TaskId: r.ID, Function: r.Function, State: pb.TaskState(r.State), Priority: int32(r.Priority),
 		EnqueueTime: moment(r.Enqueued), RunAt: moment(mayRun(r)), ExpireTime: moment(r.Deadline),
 		MaxAttempts: int32(r.MaxAttempts), FailedAttempts: int32(r.FailedAttempts), LostAttempts: int32(r.LostAttempts),
 		Metadata: r.Metadata, Payload: r.Payload, Owner: r.Owner, Key: r.Key,
+		Manual: r.Manual(), Attempt: int32(last.Number), StartTime: moment(last.Started),
 	}
 	to.PayloadBlob = blobToWire(r.Blob)
 	if r.State.Terminal() {
@@ -217,6 +219,7 @@ func recordToWire(r *task.Record) *pb.Task {
 		}
 	}
 	describeAfter(to, r)
+	describeRun(to, r)
 	if len(r.Attempts) > 0 {
 		to.Attempts = make([]*pb.Attempt, len(r.Attempts))
 	}
@@ -224,6 +227,9 @@ func recordToWire(r *task.Record) *pb.Task {
 		to.Attempts[i] = &pb.Attempt{
 			Attempt: int32(a.Number), WorkerId: a.WorkerID, StartTime: moment(a.Started), EndTime: moment(a.Ended),
 			Failure: failureToWire(a.Failure),
+		}
+		if to.Manual {
+			to.Attempts[i].AnsweredBy = a.Principal
 		}
 	}
 	return to

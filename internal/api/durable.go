@@ -82,7 +82,12 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 	if !hasPayload(view, t, 0) {
 		t.Payload = nil
 	}
-	if err := s.addProgress(ctx, t, r); err != nil {
+	progress, err := s.progress(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	t.Progress = progress[r.ID]
+	if err := s.addChildren(ctx, t, r); err != nil {
 		return nil, err
 	}
 	if err = s.completeAfter(ctx, t, r, view); err == nil && !req.GetBlobs() {

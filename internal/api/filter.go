@@ -63,6 +63,10 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 	q = task.Query{
 		State: task.State(f.GetState()), Function: f.GetFunction(), Owner: f.GetOwner(), Key: f.GetKey(), Worker: f.GetWorkerId(),
 		Reason: f.GetReason(), ErrorType: f.GetErrorType(), Prefix: f.GetIdPrefix(), After: f.GetAfter(), Metadata: f.GetMetadata(),
+		Parent: f.GetParentId(), NoParent: f.GetNoParent(), Manual: f.GetManual(),
+	}
+	if q.Parent != "" && q.NoParent {
+		return q, Invalid("filter", "has a parent and no_parent, so no task could match; give one of them")
 	}
 	if n := f.GetState(); n < 0 || n > pb.TaskState(task.Expired) {
 		return q, Invalid("state", fmt.Sprintf("is %d, which is none; give 1 to %d, or 0 for all", n, task.Expired))
@@ -81,11 +85,10 @@ func filterFromWire(f *pb.TaskFilter) (q task.Query, err error) {
 			return q, Refuse(err)
 		}
 	}
-	if q.Prefix != "" {
-		err = task.CheckID(q.Prefix)
-	}
-	if q.After != "" && err == nil {
-		err = task.CheckID(q.After)
+	for _, id := range []string{q.Prefix, q.After, q.Parent} {
+		if id != "" && err == nil {
+			err = task.CheckID(id)
+		}
 	}
 	for _, err := range []error{
 		err, task.CheckText("owner", q.Owner, maxOwner), task.CheckText("reason", q.Reason, task.MaxFailureReason),

@@ -6,12 +6,16 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 )
 
 // ListTasks implements TaskService.
 func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
 	q, err := listQuery(ctx, req)
+	if err == nil {
+		err = s.findParent(ctx, &q)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -19,11 +23,16 @@ func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.Li
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
+	progress, previews, err := s.listDetails(ctx, found, req.GetPreviews())
+	if err != nil {
+		return nil, err
+	}
 	resp, room := &pb.ListTasksResponse{Tasks: make([]*pb.Task, 0, len(found))}, newPageRoom()
 	for i := range found {
 		t := recordToWire(&found[i])
 		t.Payload, t.Result, t.Attempts, t.Metadata = nil, nil, nil, nil // listings omit these
 		t.PayloadBlob, t.ResultBlob = nil, nil                           // and a hash tells what others' payloads are
+		t.Progress, t.PayloadPreview = progress[t.TaskId], previews[t.TaskId]
 		if !room.take(t) {
 			next = q.Order.Position(&found[i-1])
 			break
@@ -34,6 +43,24 @@ func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.Li
 		resp.NextPageToken = pageToken(orderMark(q.Order) + next)
 	}
 	return resp, nil
+}
+
+// listDetails reads the progress and the previews of a page, as far as the caller may see them.
+func (s *Tasks) listDetails(ctx context.Context, page []task.Record, preview bool) (progress map[string]*pb.TaskProgress, previews map[string][]byte, err error) {
+	who, tasks := admission.From(ctx), make([]*task.Record, len(page))
+	var ids []string
+	for i := range page {
+		if tasks[i] = &page[i]; preview && who.SeesContent(page[i].Owner) {
+			ids = append(ids, page[i].ID)
+		}
+	}
+	if len(ids) > 0 {
+		if previews, err = s.backend.Previews(ctx, ids); err != nil {
+			return nil, nil, failed(ctx, s.log.log, err)
+		}
+	}
+	progress, err = s.progress(ctx, tasks...)
+	return progress, previews, err
 }
 
 func listQuery(ctx context.Context, req *pb.ListTasksRequest) (q task.Query, err error) {

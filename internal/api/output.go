@@ -251,19 +251,26 @@ func (o *outputStream) put(m *pb.ReadOutputResponse) error {
 	return o.send(m)
 }
 
-// addProgress sets the latest progress of a task, unless the caller may not see it.
-func (s *Tasks) addProgress(ctx context.Context, t *pb.Task, r *task.Record) error {
-	if !r.HasOutput || t.GetContentWithheld() {
-		return nil
+// progress returns, by ID, the latest progress of the tasks whose content the caller may see.
+func (s *Tasks) progress(ctx context.Context, tasks ...*task.Record) (map[string]*pb.TaskProgress, error) {
+	var asked []*task.Record
+	for _, r := range tasks {
+		if r.HasOutput && admission.From(ctx).SeesContent(r.Owner) {
+			asked = append(asked, r)
+		}
 	}
-	it, ok, err := s.backend.LatestProgress(ctx, r)
-	if ok {
-		t.Progress = progressToWire(&it)
+	if len(asked) == 0 {
+		return nil, nil
 	}
-	if _, store := errors.AsType[*dispatch.StoreError](err); store {
-		return failed(ctx, s.log.log, err)
+	items, err := s.backend.LatestProgress(ctx, asked)
+	if err != nil {
+		return nil, failed(ctx, s.log.log, err)
 	}
-	return nil // a damaged note must not hide the task
+	all := make(map[string]*pb.TaskProgress, len(items))
+	for id, it := range items {
+		all[id] = progressToWire(&it)
+	}
+	return all, nil
 }
 
 func progressToWire(it *output.Item) *pb.TaskProgress {

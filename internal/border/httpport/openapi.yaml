@@ -61,11 +61,16 @@ paths:
         - {name: error_type, in: query, schema: {type: string}, description: "The type of the handler's error; - for failures without one."}
         - {name: id_prefix, in: query, schema: {type: string}, description: "The beginning of the ID."}
         - {name: after, in: query, schema: {type: string}, description: "Only the dependents of the task with this ID."}
-        - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks. false is refused."}
+        - {name: waiting, in: query, schema: {type: boolean}, description: "Only tasks that wait for other tasks or for an answer. false is refused."}
+        - {name: manual, in: query, schema: {type: boolean}, description: "Only manual tasks. false is refused."}
+        - {name: parent, in: query, schema: {type: string}, description: "Only the children of the task with this ID."}
+        - {name: parent_id, in: query, schema: {type: string}, description: "The same as parent."}
+        - {name: no_parent, in: query, schema: {type: boolean}, description: "Only tasks that are not children. false is refused."}
         - {name: enqueued_from, in: query, schema: {type: string, format: date-time}, description: "Enqueued at this time or later."}
         - {name: enqueued_before, in: query, schema: {type: string, format: date-time}, description: "Enqueued before this time."}
         - {name: metadata, in: query, schema: {type: array, items: {type: string}}, description: "KEY=VALUE among the metadata."}
         - {name: order, in: query, schema: {type: string, enum: [id, enqueued, finished], default: id}, description: "The highest or latest comes first. finished lists only finished tasks."}
+        - {name: previews, in: query, schema: {type: boolean}, description: "Include payload_preview."}
         - {name: page_size, in: query, schema: {type: integer}}
         - {name: page_token, in: query, schema: {type: string}, description: next_page_token of the previous page.}
       responses:
@@ -83,7 +88,9 @@ paths:
     parameters: [{$ref: "#/components/parameters/ID"}]
     get:
       summary: Get a durable task.
-      parameters: [{$ref: "#/components/parameters/Wait"}]
+      parameters:
+        - {$ref: "#/components/parameters/Wait"}
+        - {name: steps, in: query, schema: {type: boolean}, description: "Include what its handler has saved."}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}
@@ -205,6 +212,32 @@ components:
         state: {type: string, examples: [TASK_STATE_SUCCEEDED]}
         result: {type: string, contentEncoding: base64}
         failure: {type: object, properties: {reason: {type: string}, message: {type: string}, error_type: {type: string}}}
+        attempt: {type: integer, description: The number of the last attempt.}
+        start_time: {type: string, format: date-time, description: When that began.}
+        progress: {type: object, properties: {percent: {type: number}, message: {type: string}}}
+        payload_preview: {type: string, contentEncoding: base64, description: The first 128 bytes of the payload.}
+        manual: {type: boolean}
+        parent_id: {type: string, description: The task whose handler has started this one.}
+        child_name: {type: string}
+        detached: {type: boolean}
+        has_saves: {type: boolean, description: "Its handler has saved a step, slept or started a child."}
+        children:
+          type: array
+          description: How many children are in each state. Listings have none.
+          items: {type: object, properties: {state: {type: string}, tasks: {type: integer}}}
+        steps:
+          type: array
+          description: Oldest first.
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              kind: {type: string, enum: [STEP_KIND_STEP, STEP_KIND_CHECKPOINT, STEP_KIND_SLEEP]}
+              attempt: {type: integer}
+              start_time: {type: string, format: date-time}
+              end_time: {type: string, format: date-time}
+              value: {type: string, contentEncoding: base64, description: Needs the right payloads.}
+              value_bytes: {type: string, format: int64}
         no_retry:
           type: string
           description: Why no attempt followed the last one, if the task has failed or expired.
@@ -217,6 +250,7 @@ components:
             properties:
               attempt: {type: integer}
               worker_id: {type: string}
+              answered_by: {type: string, description: The principal that has answered a manual task.}
               failure:
                 type: object
                 properties:

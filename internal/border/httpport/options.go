@@ -90,6 +90,11 @@ var waitParameter = option[time.Duration]{"wait", func(to *time.Duration, v stri
 	return err
 }}
 
+var stepsParameter = option[bool]{"steps", func(to *bool, v string) (err error) {
+	*to, err = parse.Bool(v)
+	return err
+}}
+
 // listParameters have the names of the fields of ListTasksRequest and of its filter.
 var listParameters = []option[pb.ListTasksRequest]{
 	{"state", func(l *pb.ListTasksRequest, v string) error { return setState(&l.Filter.State, v) }},
@@ -100,7 +105,11 @@ var listParameters = []option[pb.ListTasksRequest]{
 	{"reason", func(l *pb.ListTasksRequest, v string) error { l.Filter.Reason = v; return nil }},
 	{"error_type", func(l *pb.ListTasksRequest, v string) error { l.Filter.ErrorType = v; return nil }},
 	{"id_prefix", func(l *pb.ListTasksRequest, v string) error { l.Filter.IdPrefix = v; return nil }},
-	{"waiting", setWaiting},
+	{"waiting", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Waiting, v) }},
+	{"manual", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.Manual, v) }},
+	{"no_parent", func(l *pb.ListTasksRequest, v string) error { return setTrue(&l.Filter.NoParent, v) }},
+	{"parent", setParent},
+	{"parent_id", setParent},
 	{"after", func(l *pb.ListTasksRequest, v string) error { l.Filter.After = v; return nil }},
 	{"enqueued_from", func(l *pb.ListTasksRequest, v string) error {
 		return taskheader.SetTime(&l.Filter.EnqueuedFrom, withPlus(v))
@@ -109,13 +118,22 @@ var listParameters = []option[pb.ListTasksRequest]{
 		return taskheader.SetTime(&l.Filter.EnqueuedBefore, withPlus(v))
 	}},
 	{"order", func(l *pb.ListTasksRequest, v string) error { return setOrder(&l.Order, v) }},
+	{"previews", func(l *pb.ListTasksRequest, v string) (err error) { l.Previews, err = parse.Bool(v); return err }},
 	{"page_size", func(l *pb.ListTasksRequest, v string) error { return taskheader.SetInt(&l.PageSize, v) }},
 	{"page_token", func(l *pb.ListTasksRequest, v string) error { l.PageToken = v; return nil }},
 }
 
-// setWaiting refuses false, which would select the waiting tasks too.
-func setWaiting(l *pb.ListTasksRequest, value string) (err error) {
-	if l.Filter.Waiting, err = parse.Bool(value); err == nil && !l.Filter.Waiting {
+func setParent(l *pb.ListTasksRequest, id string) error {
+	if l.Filter.ParentId != "" && l.Filter.ParentId != id {
+		return errors.New("differs from parent; give one of them")
+	}
+	l.Filter.ParentId = id
+	return nil
+}
+
+// setTrue refuses false, which would not leave out the tasks that meet the condition.
+func setTrue(condition *bool, value string) (err error) {
+	if *condition, err = parse.Bool(value); err == nil && !*condition {
 		return errors.New("want true, or leave it out")
 	}
 	return err

@@ -32,7 +32,7 @@ func (b *Border) plain() map[string]route {
 	return map[string]route{
 		"POST /v1/functions/{function...}": {b.runFunction, names{headers: functionHeaders, misplaced: []string{waitParameter.name, "async", "idempotency_key"}}},
 		"GET /v1/tasks":                    {b.listTasks, names{query: append(namesOf(listParameters), "metadata"), misplaced: []string{"status"}}},
-		"GET /v1/tasks/{id}":               {b.getTask, waits},
+		"GET /v1/tasks/{id}":               {b.getTask, names{query: []string{waitParameter.name, stepsParameter.name}}},
 		"GET /v1/tasks/{id}/result":        {b.getResult, waits},
 		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
 		"GET /v1/tasks/{id}/output":        {b.sendOutput, names{query: outputParameters}},
@@ -148,14 +148,26 @@ func (b *Border) waitFor(r *http.Request, id string, wait time.Duration) (*pb.Ta
 }
 
 func (b *Border) getTask(w http.ResponseWriter, r *http.Request) error {
+	var steps bool
+	if _, err := stepsParameter.apply(&steps, r.URL.Query()[stepsParameter.name]); err != nil {
+		return badParameter(stepsParameter.name, err.Error())
+	}
 	t, err := b.waited(r)
 	if err != nil {
 		return err
 	}
-	if t.GetFailedAttempts() > 0 && r.URL.Query().Has(waitParameter.name) { // WaitTask returns no stacks
+	if (t.GetFailedAttempts() > 0 || t.GetHasSaves()) && r.URL.Query().Has(waitParameter.name) { // WaitTask returns neither stacks nor children
 		if whole, _ := b.taskNow(r, t.GetTaskId()); whole.GetState() == t.GetState() {
 			t = whole
 		}
+	}
+	if steps && t.GetHasSaves() {
+		req := &pb.GetTaskRequest{TaskId: t.GetTaskId(), View: pb.TaskView_TASK_VIEW_FULL, Blobs: true, Steps: true}
+		resp, err := do[*pb.GetTaskResponse](r.Context(), b, r, pb.TaskService_GetTask_FullMethodName, req)
+		if err != nil {
+			return err
+		}
+		t.Steps = resp.GetTask().GetSteps()
 	}
 	return writeTask(w, http.StatusOK, t)
 }

@@ -38,8 +38,8 @@ func (d *Dispatcher) OpenOutput(id string, req output.Request) output.Cursor {
 }
 
 // LatestProgress returns the last progress of a task's last attempt, if it has any.
-func (d *Dispatcher) LatestProgress(ctx context.Context, r *task.Record) (_ output.Item, ok bool, _ error) {
-	return d.Outputs().LatestProgress(ctx, r)
+func (d *Dispatcher) LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]output.Item, error) {
+	return d.Outputs().LatestProgress(ctx, tasks)
 }
 
 func (s *session) Output(all []Output) {

@@ -60,6 +60,9 @@ type StoredTasks interface {
 	// names. Those of one task are as of one moment.
 	Notes(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error)
 
+	// Previews returns the task.Preview of each stored task among ids. It may leave out damaged ones.
+	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
+
 	// Dependents returns the selected edges in the order of Edge.Compare, which the store derives from
 	// the notes of new tasks; see also Edge.Of. The error may be task.ErrNoEdges.
 	Dependents(ctx context.Context, q task.EdgeQuery) ([]task.Edge, error)

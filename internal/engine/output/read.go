@@ -194,38 +194,48 @@ func (r *Reader) fill(ctx context.Context) (more bool, err error) {
 
 // read returns notes of one task.
 func (s *Streams) read(ctx context.Context, q task.NoteQuery) ([]task.Note, error) {
+	found, err := s.readMany(ctx, q)
+	return found[q.TaskIDs[0]], err
+}
+
+func (s *Streams) readMany(ctx context.Context, q task.NoteQuery) (map[string][]task.Note, error) {
 	select {
 	case s.reads <- struct{}{}:
 		defer func() { <-s.reads }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	found, err := s.holder.Notes(ctx, q)
-	return found[q.TaskIDs[0]], err
+	return s.holder.Notes(ctx, q)
 }
 
-// LatestProgress returns the latest progress of a task's last attempt, or false if there is none. It
-// may block for the store.
-func (s *Streams) LatestProgress(ctx context.Context, r *task.Record) (Item, bool, error) {
-	if !r.HasOutput || len(r.Attempts) == 0 {
-		return Item{}, false, nil
-	}
-	var latest Item
+// LatestProgress returns, by ID, the latest progress of the last attempt of each task that has one. It
+// may block for one call of the store. A damaged note counts as none.
+func (s *Streams) LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]Item, error) {
+	latest, q := map[string]Item{}, task.NoteQuery{From: progressNote, Before: progressNote + "!"}
 	s.mu.Lock()
-	if st := s.tasks[r.ID]; st != nil && st.w != nil {
-		latest = st.w.progress
+	for _, r := range tasks {
+		if st := s.tasks[r.ID]; st != nil && st.w != nil && st.w.progress.Kind == Progress {
+			latest[r.ID] = st.w.progress
+		} else {
+			q.TaskIDs = append(q.TaskIDs, r.ID)
+		}
 	}
 	s.mu.Unlock()
-	if latest.Kind != Progress {
-		notes, err := s.read(ctx, task.NoteQuery{TaskIDs: []string{r.ID}, From: progressNote, Before: progressNote + "!"})
-		if err != nil || len(notes) == 0 {
-			return Item{}, false, err
+	if len(q.TaskIDs) > 0 {
+		found, err := s.readMany(ctx, q)
+		if err != nil {
+			return nil, err
 		}
-		items, err := decode(nil, notes[0].Body)
-		if err != nil || len(items) == 0 {
-			return Item{}, false, err
+		for id, notes := range found {
+			if items, err := decode(nil, notes[0].Body); err == nil && len(items) > 0 {
+				latest[id] = items[0]
+			}
 		}
-		latest = items[0]
 	}
-	return latest, int(latest.Attempt) == r.Attempts[len(r.Attempts)-1].Number, nil
+	for _, r := range tasks {
+		if int(latest[r.ID].Attempt) != r.LastAttempt().Number {
+			delete(latest, r.ID)
+		}
+	}
+	return latest, nil
 }

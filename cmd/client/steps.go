@@ -1,0 +1,63 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"reparto/client"
+)
+
+// maxShownSteps is how many steps get prints without --wide.
+const maxShownSteps = 50
+
+// taskState returns the state of a task for people, with what a scheduled one waits for.
+func taskState(t *client.TaskInfo) string {
+	if t.Manual && t.State == client.Scheduled && t.Waiting == nil {
+		return string(t.State) + " (manual)"
+	}
+	return stateOf(t.State, t.Waiting)
+}
+
+// runFields returns the lines of get about a task's parent and children.
+func runFields(t *client.TaskInfo) (all [][2]string) {
+	if t.ParentID != "" {
+		parent := clean(t.ParentID + ", as " + t.ChildName)
+		if t.Detached {
+			parent += " (detached)"
+		}
+		all = append(all, [2]string{"parent", parent})
+	}
+	var counts []string
+	for _, c := range t.Children {
+		counts = append(counts, fmt.Sprintf("%d %s", c.Tasks, strings.ToLower(string(c.State))))
+	}
+	if len(counts) > 0 {
+		all = append(all, [2]string{"children", strings.Join(counts, ", ")})
+	}
+	return all
+}
+
+var stepColumns = []column{{head: "STEP", least: 12}, {head: "KIND"}, {head: "ATTEMPT", rank: 2}, {head: "STARTED", rank: 1}, {head: "TOOK"}, {head: "VALUE", least: 12}}
+
+// printSteps prints the latest steps of a task.
+func (c *caller) printSteps(t *client.TaskInfo) error {
+	steps := t.Steps
+	if len(steps) == 0 {
+		return nil
+	}
+	c.printf("\n")
+	if earlier := len(steps) - maxShownSteps; earlier > 0 && !c.wide {
+		c.printf("%s left out; --wide shows all\n", count(earlier, "earlier step is", "earlier steps are"))
+		steps = steps[earlier:]
+	}
+	var rows [][]string
+	for _, s := range steps {
+		value := c.data(s.Value, nil, int64(len(s.Value)) < s.Size)
+		if s.Kind == client.KindSleep {
+			value = "until " + at(s.Ended)
+		}
+		rows = append(rows, []string{clean(s.Name), strings.ToLower(string(s.Kind)), strconv.Itoa(s.Attempt), moment(s.Started), span(s.Ended.Sub(s.Started)), value})
+	}
+	return c.table(stepColumns, rows)
+}

@@ -76,6 +76,7 @@ func TestSubmit_LogClassicAndInterrupt_PrintsWhatTheOldClientDid(t *testing.T) {
 }
 
 func TestSubmit_LogClassicAndLostBalancer_PrintsWhatTheOldClientDid(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ flag, reason string }{
 		{"--idempotent", `\[Errno 111\] Connection refused`}, // while it submits the task again
 		{"--idempotent=false", `\[Errno 1\d\d\] Connection re(set by peer|fused)`},

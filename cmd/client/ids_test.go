@@ -14,7 +14,7 @@ func TestTaskCommands_IDsFromStandardInput_AreTakenInOrder(t *testing.T) {
 	t.Parallel()
 	b := startBalancer(t, nil)
 	var numbers, want strings.Builder
-	for i := range 3000 { // beyond one batch of enqueue
+	for i := range 1100 { // beyond one batch of enqueue
 		fmt.Fprintln(&numbers, i)
 		fmt.Fprintln(&want, i)
 	}

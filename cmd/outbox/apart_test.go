@@ -34,6 +34,7 @@ func (h silentHome) Enqueue(ctx context.Context, req *pb.EnqueueRequest) (*pb.En
 }
 
 func TestRelay_HomeDoesNotAnswer_OtherFunctionsContinue(t *testing.T) {
+	t.Parallel()
 	s, home, server := newShop(t), silentHome{answers: make(chan struct{})}, grpc.NewServer()
 	pb.RegisterTaskServiceServer(server, home)
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
@@ -51,6 +52,7 @@ func TestRelay_HomeDoesNotAnswer_OtherFunctionsContinue(t *testing.T) {
 }
 
 func TestRelay_KeepFirst_DropsTheLaterRow(t *testing.T) {
+	t.Parallel()
 	s := newShop(t).startBalancer()
 	must(0, admin.New(s.client).SetFunctionLimits(t.Context(), "f", admin.FunctionLimits{OnLimit: admin.KeepFirst}))(t)
 	s.enqueue("f", `{"task_id":"a","key":"k"}`)

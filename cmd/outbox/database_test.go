@@ -47,6 +47,7 @@ func TestInstall_FirstVersion_IsUpgradedWithRowsAndGrants(t *testing.T) {
 }
 
 func TestRelay_UnusualDatabase_MovesAndRefusesRows(t *testing.T) {
+	t.Parallel()
 	first := emptyShop(t)
 	for _, encoding := range []string{"WIN1252", "SQL_ASCII"} {
 		t.Run(encoding, func(t *testing.T) {

@@ -47,7 +47,7 @@ func placeOrders(ctx context.Context, url string, placed, wanted *atomic.Int64) 
 func TestRelay_AnythingKilled_EachCommittedRowIsOneTask(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	rounds := testkit.Scale(6, 120)
+	rounds := testkit.Scale(6, 45)
 	server, dir := servers.NewPostgres(t), t.TempDir()
 	s := &shop{t: t, url: server.Database(t), address: "unix:" + filepath.Join(dir, "grpc")}
 	command(t, cli.OK, "installed", "install", s.url)

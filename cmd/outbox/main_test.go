@@ -22,6 +22,7 @@ import (
 var binaries = testkit.Binaries{Programs: []string{"balancer", "outbox"}}
 
 func TestMain(m *testing.M) {
+	testkit.Overlap(4)
 	code := m.Run()
 	binaries.Remove()
 	os.Exit(code)

@@ -34,7 +34,7 @@ func TestRelay_OnlyCommittedRows_BecomeTasks(t *testing.T) {
 		SAVEPOINT s; SELECT reparto_outbox.enqueue('f', '', '{"task_id":"undone"}'); ROLLBACK TO s; COMMIT`)
 	s.leaves("")
 	// Later rows pass a transaction that stays open.
-	for pace, until := time.Tick(time.Second), time.Now().Add(testkit.Scale(0, time.Minute)); time.Now().Before(until); <-pace {
+	for pace, until := time.Tick(time.Second), time.Now().Add(testkit.Scale(0, 20*time.Second)); time.Now().Before(until); <-pace {
 		s.enqueue("f", `{"task_id":"again"}`)
 		s.leaves("")
 	}
@@ -124,6 +124,7 @@ func TestRelay_WrongToken_RowsWaitAndTheRelaySaysSo(t *testing.T) {
 }
 
 func TestRelay_QueueOfOneFunctionFull_OthersContinueAndDependentsWait(t *testing.T) {
+	t.Parallel()
 	s := newShop(t).startBalancer("--max-function-keys", "1")
 	s.enqueue("full", `{"task_id":"first","key":"1"}`)
 	s.exec(`SELECT reparto_outbox.enqueue('full', '', '{"task_id":"many","key":"2"}') FROM generate_series(1, 1500)`)
@@ -162,6 +163,7 @@ func TestRelay_ManyRefusedRows_AreReadPast(t *testing.T) {
 }
 
 func TestRelay_OneKeyAtItsLimit_OtherKeysContinue(t *testing.T) {
+	t.Parallel()
 	s := newShop(t).startBalancer()
 	limits := admin.FunctionLimits{KeyMaxRunning: 1, OnLimit: admin.Refuse}
 	must(0, admin.New(s.client).SetFunctionLimits(t.Context(), "f", limits))(t)

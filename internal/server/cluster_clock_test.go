@@ -8,6 +8,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/store/postgres"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 	"reparto/worker"
 )
@@ -15,6 +16,7 @@ import (
 // The test writes the records of a balancer whose clock is an hour ahead or behind. That is
 // all that others see of a balancer's clock.
 func TestCluster_ClocksAnHourApart_AdoptedTasksRunAtOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	b := namedBalancer(t, "b", Options{Store: url})

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -39,16 +40,28 @@ func calls(ctx context.Context, s *Store) map[string]error {
 	key := blob.NewKey(time.Now(), "task")
 	large, _ := blob.Describe(strings.NewReader(""))
 	large.Key, large.Size, large.Parts = key, blob.PartSize+1, make([][32]byte, 2)
-	errs := map[string]error{"Delete": s.Delete(ctx, key), "Complete": s.Complete(ctx, large, "")}
-	_, errs["Upload"] = s.Upload(ctx, large, "", time.Minute)
-	_, errs["Stat"] = s.Stat(ctx, key)
-	_, errs["Read"] = s.Read(ctx, large)
-	for _, err := range s.List(ctx, "") {
-		errs["List"] = err
+	errs := map[string]error{}
+	var mu sync.Mutex
+	set := func(call string, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		errs[call] = err
 	}
+	var calling sync.WaitGroup // each call waits between its retries
+	calling.Go(func() { set("Delete", s.Delete(ctx, key)) })
+	calling.Go(func() { set("Complete", s.Complete(ctx, large, "")) })
+	calling.Go(func() { _, err := s.Upload(ctx, large, "", time.Minute); set("Upload", err) })
+	calling.Go(func() { _, err := s.Stat(ctx, key); set("Stat", err) })
+	calling.Go(func() { _, err := s.Read(ctx, large); set("Read", err) })
+	calling.Go(func() {
+		for _, err := range s.List(ctx, "") {
+			set("List", err)
+		}
+	})
 	for _, err := range s.Unfinished(ctx) {
-		errs["Unfinished"] = err
+		set("Unfinished", err)
 	}
+	calling.Wait()
 	return errs
 }
 

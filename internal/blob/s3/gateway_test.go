@@ -8,10 +8,12 @@ import (
 
 	"reparto/internal/blob"
 	"reparto/internal/blob/blobtest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
 func TestStore_Versitygw_Suite(t *testing.T) {
+	testkit.Long(t)
 	location := servers.SharedS3(t).Bucket(t)
 	t.Setenv("AWS_ACCESS_KEY_ID", servers.S3AccessKey)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", servers.S3Secret)

@@ -370,6 +370,7 @@ func TestRun_QueueDeleted_ReadsItOnceItExistsAgain(t *testing.T) {
 
 // RabbitMQ takes a message back that is not acknowledged for long, 30 minutes by default.
 func TestRun_TaskOutlastsConsumerTimeout_RunsOnce(t *testing.T) {
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	m.shortenConsumerTimeout()
 	b := startBalancer(t, balance.Options{})

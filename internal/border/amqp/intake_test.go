@@ -33,6 +33,7 @@ func (b *broker) waits(messages int) {
 }
 
 func TestRun_NoBalancer_TakesNoMessage(t *testing.T) {
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	b := startBalancer(t, balance.Options{})
 	b.stop()

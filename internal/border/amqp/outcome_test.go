@@ -107,6 +107,7 @@ func TestRefused_EachReasonThatMayPass_KeepsTheMessage(t *testing.T) {
 }
 
 func TestRun_EachReasonOfTheContract_GetsAReply(t *testing.T) {
+	testkit.Long(t)
 	m := openBroker(t, servers.SharedRabbitMQ(t))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

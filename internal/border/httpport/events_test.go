@@ -139,13 +139,13 @@ func TestEvents_TokenRevoked_EndsWithinASecond(t *testing.T) {
 // TestEvents_ManyViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded also checks the size of
 // an event: a large result would be in memory once for each viewer.
 func TestEvents_ManyViewersAndOneThatDoesNotRead_OnlyThatOneIsEnded(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	p := open(t, api.Options{}, Options{WriteLimit: 2 * time.Second})
 	p.Client().Transport.(*http.Transport).MaxConnsPerHost = 0
 	if got := p.do("POST", "/v1/functions/hang", "1", "Idempotency-Key: watched", "Prefer: respond-async"); got.code != 202 {
 		t.Fatal(got)
 	}
-	viewers := make([]*reader, testkit.Scale(200, 2000))
+	viewers := make([]*reader, 2000)
 	before := memoryInUse()
 	for i := range viewers {
 		viewers[i] = p.events("watched")

@@ -21,7 +21,7 @@ import (
 // TestExec_WithoutSupervisors_PassesSameTests repeats the tests of Exec without supervisors, as on other
 // systems.
 func TestExec_WithoutSupervisors_PassesSameTests(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	if os.Getenv(plainVariable) != "" {
 		t.Skip("this is them")

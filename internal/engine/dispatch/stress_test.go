@@ -16,7 +16,7 @@ import (
 // was not abandoned has exactly one outcome, and nothing is left at the end.
 func TestDispatcher_ManyGoroutines_OneOutcomePerTask(t *testing.T) {
 	d := open(t, Options{Heartbeat: 10 * time.Millisecond, Balance: balance.Options{
-		MaxFunctionQueuedTasks: 200, Backoff: time.Millisecond, MaxLost: 1000, KeepFor: time.Millisecond}})
+		MaxFunctionQueuedTasks: 200, Backoff: time.Millisecond, MaxBackoff: 10 * time.Millisecond, MaxLost: 1000, KeepFor: time.Millisecond}})
 	stop := make(chan struct{})
 	var workers, clients sync.WaitGroup
 	for i := range 6 {

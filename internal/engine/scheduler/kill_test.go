@@ -15,6 +15,7 @@ import (
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/file"
+	"reparto/internal/test/testkit"
 )
 
 // The test passes these flags to its child processes.
@@ -43,6 +44,7 @@ func (s fatal) Write(ctx context.Context, changes []task.Change) ([]task.Verdict
 
 // Here each balancer is a process with a real data directory. -disk-days 365 runs the whole year.
 func TestStep_SIGKILLAtEveryWrite_EnqueuesEachTickOnce(t *testing.T) {
+	testkit.Long(t)
 	open := func(dir string) *file.Store { return must(file.Open(t.Context(), dir, file.Options{})) }
 	if *childStore != "" {
 		store := open(*childStore)

@@ -28,6 +28,10 @@ func serve(t *testing.T, creds credentials.TransportCredentials, options ...grpc
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveOn(t, l, creds, options...)
+}
+
+func serveOn(t *testing.T, l net.Listener, creds credentials.TransportCredentials, options ...grpc.ServerOption) string {
 	if creds != nil {
 		options = append(options, grpc.Creds(creds))
 	}
@@ -40,9 +44,9 @@ func serve(t *testing.T, creds credentials.TransportCredentials, options ...grpc
 }
 
 // checkHealth makes a call over a new connection.
-func checkHealth(t *testing.T, c *Client, target string) error {
+func checkHealth(t *testing.T, c *Client, target string, options ...grpc.DialOption) error {
 	t.Helper()
-	conn, err := grpc.NewClient(target, grpc.WithTransportCredentials(c.Credentials()))
+	conn, err := grpc.NewClient(target, append(options, grpc.WithTransportCredentials(c.Credentials()))...)
 	if err != nil {
 		t.Fatal(err)
 	}

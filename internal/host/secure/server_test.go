@@ -10,10 +10,12 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/test/bufconn"
 
 	"reparto/internal/host/secure/securetest"
 	"reparto/internal/test/testkit"
@@ -112,31 +114,33 @@ func handshake(target string, config *tls.Config) (resumed bool, err error) {
 }
 
 func TestServer_UnfinishedHandshake_TimesOut(t *testing.T) {
-	h := newFixture(t)
-	const limit = 2 * time.Second // applies to the well-behaved peer too
-	target := serve(t, h.server(Options{}).Credentials(), grpc.ConnectionTimeout(limit))
-	began := time.Now()
-	var idle []net.Conn
-	for range 20 {
-		conn, err := net.Dial("tcp", target)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		h, l := newFixture(t), bufconn.Listen(1<<16)
+		const limit = 2 * time.Second
+		serveOn(t, l, h.server(Options{}).Credentials(), grpc.ConnectionTimeout(limit))
+		began := time.Now()
+		var idle []net.Conn
+		for range 20 {
+			conn, err := l.Dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			idle = append(idle, conn)
 		}
-		defer conn.Close()
-		idle = append(idle, conn)
-	}
-	if err := checkHealth(t, h.client(ClientOptions{CA: h.file("ca.pem")}), target); err != nil {
-		t.Errorf("another peer: %v", err)
-	}
-	for _, conn := range idle {
-		_ = conn.SetReadDeadline(began.Add(testkit.Patience))
-		if n, err := io.Copy(io.Discard, conn); n > 0 || err != nil {
-			t.Fatalf("it got %d bytes, %v", n, err)
+		dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) })
+		if err := checkHealth(t, h.client(ClientOptions{CA: h.file("ca.pem")}), "passthrough:///localhost", dialer); err != nil {
+			t.Errorf("another peer: %v", err)
 		}
-	}
-	if took := time.Since(began); took < limit {
-		t.Errorf("dropped after %v, before the limit", took)
-	}
+		for _, conn := range idle {
+			if n, err := io.Copy(io.Discard, conn); n > 0 || err != nil {
+				t.Fatalf("it got %d bytes, %v", n, err)
+			}
+			if took := time.Since(began); took < limit || took > limit+time.Second { // the server lingers before it closes
+				t.Errorf("dropped after %v, want %v", took, limit)
+			}
+		}
+	})
 }
 
 func TestServer_ManyFailedHandshakes_LogsFew(t *testing.T) {

@@ -40,6 +40,7 @@ func TestDeploy_MetricsUsed_AreDocumented(t *testing.T) {
 
 // TestAlerts_Promtool_Passes runs promtool to check the rules and their tests.
 func TestAlerts_Promtool_Passes(t *testing.T) {
+	testkit.Long(t)
 	promtool := testkit.Program(t, "promtool")
 	for _, args := range [][]string{{"check", "config", "prometheus.yml"}, {"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
 		cmd := exec.Command(promtool, args...)

@@ -25,6 +25,7 @@ func writeNew(t testing.TB, s *Store, records []*task.Record) {
 
 // The old store uses the statements of the release 2fe0fd13, before and after the migration.
 func TestMigrate_LargeTablesAndAnOlderBalancer_AllTasksAreListedInOrder(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url, old := versionOne(t)
 	all := append(storetest.Mixed(800), storetest.Full("failed", task.Failed))
@@ -66,6 +67,7 @@ func TestMigrate_LargeTablesAndAnOlderBalancer_AllTasksAreListedInOrder(t *testi
 }
 
 func TestList_LongHistory_ReadsOnlyTheRowsOfItsPage(t *testing.T) {
+	testkit.Long(t)
 	url := database(t)
 	s := open(t, url, "a")
 	queries := append(storetest.LongHistory(t, s), task.Query{EnqueuedFrom: time.Now(), Limit: 10})

@@ -15,6 +15,7 @@ import (
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
@@ -56,6 +57,7 @@ func plans(t *testing.T, url string, s *Store, f func()) (all []string) {
 // would read the whole table or index for each task. The indexes are large, since an
 // old snapshot keeps vacuum from removing rows.
 func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
+	testkit.Long(t)
 	const n = 500
 	url := database(t)
 	s := open(t, url, "a")

@@ -16,6 +16,7 @@ import (
 // TestStore_ServerBecomesAReader_LeavesItWithAllConnections: the old writer keeps its
 // connections, and the name leads to it for a while longer.
 func TestStore_ServerBecomesAReader_LeavesItWithAllConnections(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	old := servers.NewPostgres(t)
 	name, url := relayed(t, old, old.URL("postgres"))
@@ -69,6 +70,7 @@ func TestStore_ServerBecomesAReader_LeavesItWithAllConnections(t *testing.T) {
 }
 
 func TestStore_PasswordAndCertificatesRotated_NewConnectionsUseThem(t *testing.T) {
+	testkit.Long(t)
 	p := servers.NewPostgres(t)
 	dir := t.TempDir()
 	// install lets the server write a file, which must belong to its user.

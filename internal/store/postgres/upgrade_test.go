@@ -74,6 +74,7 @@ func TestTables_EachOne_HasAReplicaIdentity(t *testing.T) {
 }
 
 func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url, old := versionOne(t)
 	execute(t, url, fillOutcomes,

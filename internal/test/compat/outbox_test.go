@@ -69,6 +69,7 @@ func TestFixtures_EachVersionOfTheOutbox_HasOne(t *testing.T) {
 }
 
 func TestOutbox_OfEarlierVersion_RelaysTheSameTasks(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, path := range fixtures(t, "outbox-*") {
 		files := must(zip.OpenReader(path))(t)

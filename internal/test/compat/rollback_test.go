@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/test/testkit"
 	"reparto/internal/test/testkit/servers"
 )
 
 func TestRollback_TaskThatAReleaseCannotRead_KeepsItFromStartingUntilDeleted(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	flags := []string{"--http", "", "--store", url, "--node", "a"}

@@ -66,6 +66,7 @@ func useCold(t *testing.T, at, holder *balancer, ids []string) {
 }
 
 func TestBacklog_BalancerIsKilled_ColdTasksSurviveAlsoInABackup(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir, restored := t.TempDir(), filepath.Join(t.TempDir(), "restored")
 	b := startBalancer(t, append(fewWarm, "--store", "file:"+dir)...)

@@ -57,7 +57,7 @@ func (m *mass) check() {
 // TestBalancer_SuspendedForThreeHeartbeats_NothingRunsTwice: only the balancer is
 // suspended, its workers are not.
 func TestBalancer_SuspendedForThreeHeartbeats_NothingRunsTwice(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t, "--heartbeat", "1s", "--reconnect-window", "20s")
 	for i := range 6 {

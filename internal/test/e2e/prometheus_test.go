@@ -416,7 +416,7 @@ func TestPrometheus_DamagedStore_StoreDamagedFires(t *testing.T) {
 // TestPrometheus_BalancerWithAuth_ScrapesWithToken: the shipped configuration contains
 // a line for the token. watchWith fails if there are no scrapes.
 func TestPrometheus_BalancerWithAuth_ScrapesWithToken(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Long(t)
 	t.Parallel()
 	testkit.Program(t, "prometheus")
 	var made struct{ Token, Line string }

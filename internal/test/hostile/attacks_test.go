@@ -42,7 +42,8 @@ func (w *town) letGo(all []net.Conn) {
 // On the gRPC port, a silent connection is closed after the time limit for handshakes.
 // On the text ports, old programs may be silent for any time.
 func TestBalancer_SilentConnections_AreClosed(t *testing.T) {
-	n := testkit.Scale(200, 1000)
+	testkit.Long(t)
+	const n = 1000
 	t.Run("gRPC", func(t *testing.T) { attack(t, func(w *town) { w.wantClosed(w.crowd(w.s.Addr(), n/2, "")) }) })
 	t.Run("text clients", func(t *testing.T) {
 		attack(t, func(w *town) { w.letGo(w.crowd(w.s.Legacy().ClientAddr(), n, "")) })
@@ -129,6 +130,7 @@ func TestBalancer_StreamsLeftOpen_StillServes(t *testing.T) {
 
 // TestBalancer_PingFlood_StillServes sends 100,000 pings and as many SETTINGS frames.
 func TestBalancer_PingFlood_StillServes(t *testing.T) {
+	testkit.Long(t)
 	attack(t, func(w *town) {
 		p := w.peer()
 		for range 100_000 {

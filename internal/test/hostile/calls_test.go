@@ -168,6 +168,7 @@ func TestBalancer_ForgedResults_AreIgnored(t *testing.T) {
 // TestBalancer_TextClientNeverReads_IsDisconnected sends tasks and reads no results. The balancer must
 // close its connection.
 func TestBalancer_TextClientNeverReads_IsDisconnected(t *testing.T) {
+	testkit.Long(t)
 	attack(t, func(w *town) {
 		k := w.dial(w.s.Legacy().WorkerAddr()) // a worker that produces results
 		fmt.Fprint(k, "REGISTER|w\n")

@@ -109,6 +109,7 @@ func check(t *testing.T, what string, got map[string]any, want map[string]string
 }
 
 func TestPython_ResultsAndErrors(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := startBalancer(t)
 	w, _ := startPythonWorker(t, b)

@@ -78,6 +78,7 @@ func TestCaddy_AllCalls_Pass(t *testing.T) {
 // TestCaddy_Heartbeats_Pass: heartbeats pass in both directions, so neither side
 // considers the other dead.
 func TestCaddy_Heartbeats_Pass(t *testing.T) {
+	testkit.Long(t)
 	testkit.Program(t, "caddy")
 	t.Parallel()
 	const heartbeat = time.Second

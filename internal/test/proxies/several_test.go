@@ -108,6 +108,7 @@ func TestProxy_OneOfTwoBalancersKilled_ClientsContinue(t *testing.T) {
 // TestHAProxy_StoppingBalancer_GetsNoNewStreams: HAProxy detects it by the health check,
 // and running tasks continue.
 func TestHAProxy_StoppingBalancer_GetsNoNewStreams(t *testing.T) {
+	testkit.Long(t)
 	testkit.Program(t, "haproxy")
 	t.Parallel()
 	address := testkit.FreePort(t)

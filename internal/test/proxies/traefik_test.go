@@ -58,6 +58,7 @@ func TestTraefik_AllCalls_Pass(t *testing.T) {
 }
 
 func TestTraefik_OneBalancerIsDown_ClientsReachTheOther(t *testing.T) {
+	testkit.Long(t)
 	testkit.Program(t, "traefik")
 	t.Parallel()
 	clients, workers := startTraefik(t, startBalancer(t, dispatch.Options{}), testkit.FreePort(t), strings.Clone)
@@ -66,6 +67,7 @@ func TestTraefik_OneBalancerIsDown_ClientsReachTheOther(t *testing.T) {
 
 // This is why the configuration turns readTimeout off.
 func TestTraefik_ReadTimeout_CutsAWorkerDespiteHeartbeats(t *testing.T) {
+	testkit.Long(t)
 	testkit.Program(t, "traefik")
 	t.Parallel()
 	b := startBalancer(t, dispatch.Options{Heartbeat: time.Second})

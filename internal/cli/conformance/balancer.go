@@ -38,6 +38,7 @@ type balancer struct {
 	clients     []*stream[pb.SubmitStreamRequest, pb.SubmitStreamResponse]
 	enqueues    []*unary[pb.EnqueueRequest, pb.EnqueueResponse]
 	waits       []*unary[pb.WaitTaskRequest, pb.WaitTaskResponse]
+	answers     []*unary[pb.AnswerTaskRequest, pb.AnswerTaskResponse]
 	uploads     []*unary[pb.PrepareUploadRequest, pb.PrepareUploadResponse]
 	completions []*unary[pb.CompleteUploadRequest, pb.CompleteUploadResponse]
 	watches     []*watch

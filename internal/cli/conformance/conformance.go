@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"reparto/internal/cli/conformance/script"
 )
 
 // Row is one behaviour of an SDK, with the scenario that checks it.
@@ -38,6 +40,9 @@ const (
 	// timed: the row involves a timer of the SDK, which a busy machine can make it miss.
 	// After a failure the row is played again with longer times; see scene.millis.
 	timed
+	// announced: the row runs only if the driver's hello has its group among the features. So a
+	// driver that is older than the row still passes.
+	announced
 )
 
 func (r Row) level() string {
@@ -47,7 +52,15 @@ func (r Row) level() string {
 	return "must"
 }
 
-var allRows = slices.Concat(registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows, cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows, waitRows, hungRows, outputRows, readRows)
+// skippedBy returns why a driver skips the row; empty if it does not.
+func (r Row) skippedBy(hello *script.Event) string {
+	if group := path.Dir(r.Name); r.traits&announced != 0 && !slices.Contains(hello.Features, group) {
+		return "the driver does not announce the feature " + group
+	}
+	return hello.Skips[r.Name]
+}
+
+var allRows = slices.Concat(registerRows, handlerRows, failureRows, cancelRows, reconnectRows, heartbeatRows, startRows, drainRows, cutShortRows, restartRows, blobRows, accessRows, submitRows, durableRows, graphRows, outboxRows, waitRows, hungRows, outputRows, readRows, stepRows, manualRows)
 
 // Select returns the rows whose names match one of the patterns, as in path.Match; without
 // patterns, all rows. A pattern that matches no row is an error.
@@ -86,11 +99,11 @@ func Run(ctx context.Context, command []string, rows []Row, o Options) (Report, 
 	}
 	o.Timeout = cmp.Or(o.Timeout, time.Minute)
 	var all Report
-	var skips map[string]string
+	var hello *script.Event
 	err := newScene(ctx, o.Timeout, 1).play(command, func(x *scene) {
-		all.SDK, skips = x.driver.hello.SDK, x.driver.hello.Skips
+		all.SDK, hello = x.driver.hello.SDK, x.driver.hello
 		x.check(all.SDK != "", "hello has no sdk")
-		for name, why := range skips {
+		for name, why := range hello.Skips {
 			optional := slices.ContainsFunc(allRows, func(r Row) bool { return r.Name == name && r.traits&may != 0 })
 			x.check(optional && why != "", "hello skips %q: only a may row can be skipped, and it needs a reason", name)
 		}
@@ -102,7 +115,7 @@ func Run(ctx context.Context, command []string, rows []Row, o Options) (Report, 
 	var running errgroup.Group
 	running.SetLimit(cmp.Or(o.Parallel, 4))
 	for i, r := range rows {
-		if why, skipped := skips[r.Name]; skipped {
+		if why := r.skippedBy(hello); why != "" {
 			all.Results[i] = Result{Name: r.Name, Level: r.level(), Rule: r.Rule, Verdict: Skipped, Detail: why}
 			continue
 		}

@@ -70,13 +70,14 @@ func TestRun_EachKindOfRow_GetsItsVerdict(t *testing.T) {
 	rows := []Row{
 		{"waits", "", must, waits}, {"timed", "", must | timed, slow}, {"untimed", "", must, slow},
 		{"enqueue/batch", "", may, waits}, {"known", "", must, waits}, {"mended", "", must, func(*scene) {}},
+		{"steps/new", "", may | announced, waits}, {"manual/new", "", may | announced, waits},
 	}
-	driver := printing(`{"ev":"hello","sdk":"X","skips":{"enqueue/batch":"one per call"}}`)
-	exam, err := Run(t.Context(), driver, rows, Options{Known: rows[4:]})
+	driver := printing(`{"ev":"hello","sdk":"X","features":["manual"],"skips":{"enqueue/batch":"one per call"}}`)
+	exam, err := Run(t.Context(), driver, rows, Options{Known: rows[4:6]})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []Verdict{Failed, Passed, Failed, Skipped, Known, Failed} {
+	for i, want := range []Verdict{Failed, Passed, Failed, Skipped, Known, Failed, Skipped, Failed} {
 		if got := exam.Results[i]; got.Verdict != want {
 			t.Errorf("%s: got %s, want %s", got.Name, got.Verdict, want)
 		}

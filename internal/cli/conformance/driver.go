@@ -22,6 +22,7 @@ type driver struct {
 	order        []string                 // the tasks, as they began
 	done         map[int]*script.Event    // by call
 	emitted      map[string]int           // by task: how many calls of emit have returned
+	steps        map[string][]string      // by task: the steps whose functions have begun
 	items        []script.Event           // of all output calls
 	calls        int
 	slots        int
@@ -46,7 +47,7 @@ func (x *scene) launch(command []string) {
 	x.ok(cmd.Start())
 	x.cleanup(func() { _ = stdin.Close() }) // Wait may have closed it
 	x.driver = driver{
-		process: cmd.Process, ops: make(chan []byte, queued), programs: map[string]*script.Event{},
+		process: cmd.Process, ops: make(chan []byte, queued), programs: map[string]*script.Event{}, steps: map[string][]string{},
 		begun: map[string]*script.Event{}, ended: map[string]*script.Event{}, done: map[int]*script.Event{}, emitted: map[string]int{},
 	}
 	x.cleanup(func() { close(x.driver.ops) })
@@ -90,6 +91,8 @@ func (x *scene) handleEvent(line string) {
 		d.programs[e.Task] = e
 	case "emitted":
 		d.emitted[e.Task] = int(e.N)
+	case "step":
+		d.steps[e.Task] = append(d.steps[e.Task], e.Text)
 	case "item":
 		d.items = append(d.items, *e)
 	case "exit":

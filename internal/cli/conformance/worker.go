@@ -99,6 +99,7 @@ type session struct {
 	results    map[uint64]*pb.TaskResult
 	progress   []*pb.Progress
 	output     map[uint64][]*pb.OutputItem // by token
+	saves      []*pb.Save                  // that the row has not taken yet
 	heartbeats int
 	draining   bool
 	lastFrame  time.Time
@@ -134,6 +135,8 @@ func (s *session) record(f *pb.WorkRequest) {
 		x.check(s.results[r.Token] == nil, "%s was answered twice on one stream", r.TaskId)
 		s.results[r.Token] = r
 	}
+	x.check(len(f.Saves) == 0 || s.ack.Saves, "the worker sent a save without ack.saves")
+	s.saves = append(s.saves, f.Saves...)
 	s.progress = append(s.progress, f.Progress...)
 	s.draining = s.draining || f.Drain != nil
 	if f.Heartbeat != nil {

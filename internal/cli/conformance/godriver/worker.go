@@ -96,6 +96,8 @@ func (d *driver) act(ctx context.Context, t worker.Task, released <-chan struct{
 		return hang(ctx, a, released)
 	case "hang":
 		return hang(ctx, a, released)
+	case "run":
+		return d.runCalls(ctx, t.ID, a.Calls)
 	case "program":
 		return nil, d.runProgram(ctx, t.ID)
 	case "ignore_cancel":

@@ -48,6 +48,8 @@ type Call struct {
 	After       string            `json:"after,omitempty"`
 	Kinds       []string          `json:"kinds,omitempty"`
 	Follow      bool              `json:"follow,omitempty"`
+	Manual      bool              `json:"manual,omitempty"`
+	Reason      string            `json:"reason,omitempty"`
 }
 
 // Action is a task's payload: what the handler does.
@@ -61,12 +63,17 @@ type Action struct {
 	File    string `json:"file,omitempty"`
 	Size    int    `json:"size,omitempty"`
 	Hang    bool   `json:"hang,omitempty"`
+	// Calls are those of the action run. Only they have Name and Swallow.
+	Calls   []Action `json:"calls,omitempty"`
+	Name    string   `json:"name,omitempty"`
+	Swallow bool     `json:"swallow,omitempty"`
 }
 
 // Event is a report from the driver to the runner.
 type Event struct {
 	Ev           string            `json:"ev"`
 	SDK          string            `json:"sdk,omitempty"`
+	Features     []string          `json:"features,omitempty"`
 	Skips        map[string]string `json:"skips,omitempty"`
 	Task         string            `json:"task,omitempty"`
 	Attempt      int               `json:"attempt,omitempty"`

@@ -4,6 +4,9 @@
 //	result, err := resize(ctx, worker.Task{ID: "t", Attempt: 1, Payload: p})
 //	percent, _ := out.Progress()
 //
+// Steps and checkpoints work with that context. To test a handler that waits, or continues after a
+// failure, use a Run.
+//
 // client.FromContext returns nil for such a context: test a handler that enqueues with repartotest.
 package workertest
 
@@ -19,7 +22,7 @@ type Output struct{ recorder output.Recorder }
 // Context returns a context for a handler, which ends with parent, and the handler's output.
 func Context(parent context.Context) (context.Context, *Output) {
 	o := &Output{}
-	return o.recorder.In(parent), o
+	return new(Run).begin("task").In(o.recorder.In(parent)), o
 }
 
 // Data returns all data of worker.Emit, joined.

@@ -6,6 +6,9 @@ import "errors"
 // interpret it. The first letter of a name says what the note is for:
 //
 //	a   a dependency; see DependencyNote
+//	c   the outcome of a child; see Saves
+//	d   a step, a sleep or the start of a child
+//	e   the children for which the task is suspended
 //	o   items of the output; see package output
 //	p   the latest progress
 type Note struct {

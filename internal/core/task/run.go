@@ -6,6 +6,15 @@ import "time"
 // descendants. Like Durable, it must not be modified.
 type Run struct {
 	Parent Parent
+
+	// Origin is Record.Enqueued as of the first save. It stays if the clock is set.
+	Origin time.Time
+	// The other fields sum up the task's Saves. Bytes is what they add to an assignment.
+	Names, Bytes int
+	// Open counts the children without an outcome, and Awaited those of them for which the task is suspended.
+	Open, Awaited int
+	// Retried says that the task was retried by hand, and Step.Restart is yet to be set.
+	Retried bool
 }
 
 // Parent names the task whose handler has started a child. It is zero for all other tasks.
@@ -23,7 +32,21 @@ type Parent struct {
 
 // Is reports whether r is the parent.
 func (p *Parent) Is(r *Record) bool {
-	return p.ID == r.ID && p.Enqueued.UnixNano() == r.Enqueued.UnixNano()
+	return p.ID == r.ID && p.Enqueued.UnixNano() == r.Origin().UnixNano()
+}
+
+// Origin returns the Parent.Enqueued of the task's children.
+func (r *Record) Origin() time.Time {
+	if at := r.Run().Origin; !at.IsZero() {
+		return at
+	}
+	return r.Enqueued
+}
+
+// EndsWithParent reports whether the task is a child that is not detached.
+func (t *Task) EndsWithParent() bool {
+	p := t.Parent()
+	return p != nil && !p.Detached
 }
 
 // Run returns the task's part in a run, which is zero if it has none.
@@ -60,4 +83,4 @@ func (t *Task) ParentID() string {
 }
 
 // runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
-const runOverhead = 256
+const runOverhead = 288

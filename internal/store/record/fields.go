@@ -36,6 +36,12 @@ func runFields(c *coder, run *task.Run) {
 	text(c, 7|mustKnow, &run.Parent.Name)
 	number(c, 8|mustKnow, &run.Parent.Depth)
 	flag(c, 9|mustKnow, &run.Parent.Detached)
+	instant(c, 10|mustKnow, &run.Origin)
+	number(c, 11|mustKnow, &run.Names)
+	number(c, 12|mustKnow, &run.Bytes)
+	number(c, 13|mustKnow, &run.Open)
+	number(c, 14|mustKnow, &run.Awaited)
+	flag(c, 15|mustKnow, &run.Retried)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

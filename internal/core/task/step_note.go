@@ -1,0 +1,150 @@
+package task
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// Saves is the content of the notes that a handler has caused. The index of a name is its place in Steps.
+type Saves struct {
+	Steps []Step // oldest first
+	// Outcomes has those of the children that have one, by index.
+	Outcomes map[int]Input
+	// Waits are those of the last suspension for children.
+	Waits []Wait
+}
+
+// Wait is a Suspend for children, with the indices of their names.
+type Wait struct {
+	Children []int
+	Any      bool
+}
+
+// SaveNotes returns the query for all of Saves.
+func SaveNotes(taskIDs ...string) NoteQuery {
+	return NoteQuery{TaskIDs: taskIDs, From: "c", Before: "f"}
+}
+
+// StepNotes returns the query for Saves.Steps.
+func StepNotes(taskID string) NoteQuery {
+	return NoteQuery{TaskIDs: []string{taskID}, From: "d", Before: "e"}
+}
+
+// OutcomeNotes returns the query for Saves.Outcomes from one index to another.
+func OutcomeNotes(taskID string, first, last int) NoteQuery {
+	return NoteQuery{TaskIDs: []string{taskID}, From: OutcomeNote(first), Before: OutcomeNote(last) + "0"}
+}
+
+// OutcomeNote returns the name of the note for a child's Ending.
+func OutcomeNote(index int) string { return fmt.Sprintf("c%04d", index) }
+
+// restartBit is Step.Restart, beside the kind.
+const restartBit = 1 << 7
+
+// Note returns the note of the step: seven varints, the name and the value. A new format needs new kinds.
+func (s *Step) Note(index int) Note {
+	kind := int64(s.Kind)
+	if s.Restart {
+		kind |= restartBit
+	}
+	b := make([]byte, 0, 32+len(s.Name)+len(s.Value))
+	for _, n := range [...]int64{kind, int64(s.Attempt), int64(s.Number), int64(s.Seen), s.Ended.UnixNano(), s.Took.Milliseconds(), int64(len(s.Name))} {
+		b = binary.AppendVarint(b, n)
+	}
+	return Note{fmt.Sprintf("d%04d", index), append(append(b, s.Name...), s.Value...)}
+}
+
+func (s *Step) decode(b []byte) bool {
+	var n [7]int64
+	for i := range n {
+		v, size := binary.Varint(b)
+		if size <= 0 {
+			return false
+		}
+		n[i], b = v, b[size:]
+	}
+	kind, name := n[0]&^restartBit, n[6]
+	if kind < int64(PlainStep) || kind > int64(ChildStep) || name < 0 || name > int64(len(b)) {
+		return false
+	}
+	*s = Step{
+		Name: string(b[:name]), Value: b[name:], Kind: StepKind(kind), Restart: n[0] != kind, Attempt: int32(n[1]), Number: uint32(n[2]),
+		Seen: int32(n[3]), Ended: time.Unix(0, n[4]), Took: time.Duration(n[5]) * time.Millisecond,
+	}
+	return true
+}
+
+// In the note of the waits, each begins with one of these varints, and its indices follow.
+const waitForAll, waitForAny = -1, -2
+
+// WaitsNote returns the note for Saves.Waits.
+func WaitsNote(waits []Wait) Note {
+	var b []byte
+	for _, w := range waits {
+		mark := int64(waitForAll)
+		if w.Any {
+			mark = waitForAny
+		}
+		b = binary.AppendVarint(b, mark)
+		for _, i := range w.Children {
+			b = binary.AppendVarint(b, int64(i))
+		}
+	}
+	return Note{"e", b}
+}
+
+func (s *Saves) decodeWaits(b []byte) bool {
+	for len(b) > 0 {
+		n, size := binary.Varint(b)
+		switch last := len(s.Waits) - 1; {
+		case n == waitForAll || n == waitForAny:
+			s.Waits = append(s.Waits, Wait{Any: n == waitForAny})
+		case size <= 0 || last < 0 || n < 0 || n >= int64(len(s.Steps)):
+			return false
+		default:
+			s.Waits[last].Children = append(s.Waits[last].Children, int(n))
+		}
+		b = b[size:]
+	}
+	return true
+}
+
+// ParseSaves reads the notes that one of the queries above has selected. Values and results refer to
+// the memory of the notes.
+func ParseSaves(notes []Note) (*Saves, error) {
+	s := &Saves{Outcomes: map[int]Input{}}
+	for _, n := range notes {
+		index, err := strconv.Atoi(n.Name[1:])
+		ok := false
+		switch n.Name[0] {
+		case 'c':
+			var in Input
+			ok = err == nil && in.decode(n.Body)
+			s.Outcomes[index] = in
+		case 'd':
+			s.Steps = append(s.Steps, Step{})
+			ok = err == nil && index == len(s.Steps)-1 && s.Steps[index].decode(n.Body)
+		case 'e':
+			ok = s.decodeWaits(n.Body)
+		}
+		if !ok {
+			return nil, fmt.Errorf("note %s: %w", n.Name, errDamagedNote)
+		}
+	}
+	return s, nil
+}
+
+// Awaited returns the IDs of the children in Waits that have no outcome.
+func (s *Saves) Awaited() (ids []string) {
+	listed := map[int]bool{}
+	for _, w := range s.Waits {
+		for _, i := range w.Children {
+			if s.Outcomes[i].State == None && !listed[i] {
+				listed[i], ids = true, append(ids, string(s.Steps[i].Value))
+			}
+		}
+	}
+	return ids
+}

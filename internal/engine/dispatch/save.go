@@ -1,0 +1,71 @@
+package dispatch
+
+import "reparto/internal/core/task"
+
+// Save is one request of a running handler; see STEPS in worker.proto.
+type Save struct {
+	Token  uint64
+	Number uint32
+	// Steps have Name, Value, Took, and the Kind PlainStep or Checkpoint.
+	Steps    []task.Step
+	Children []Child
+	Wait     *task.Suspend
+}
+
+// Child is a task that a handler starts.
+type Child struct {
+	Name   string
+	Detach bool
+	// Enqueuing has a valid durable task, without ID, owner and what it inherits. If the border has
+	// refused it, Err is set; that counts unless the name has a child already.
+	Enqueuing
+}
+
+// Saved answers a Save.
+type Saved struct {
+	Token  uint64
+	Number uint32
+	// Children has a result for each child of the save. Its Task has only the ID.
+	Children []Enqueuing
+	// Err is a *task.StepError, a *QueueFullError or an *account.FullError.
+	Err error
+	// Ready says that the wait is over. Inputs are then the awaited children that have outcomes.
+	Ready  bool
+	Inputs []Input
+}
+
+// enqueuedBytes is the size of a child's result in a frame, and refusalBytes that of an error, at most.
+const enqueuedBytes, refusalBytes = 256, 2048
+
+// size returns about what the answer adds to a frame.
+func (s *Saved) size() int {
+	n := refusalBytes + len(s.Children)*enqueuedBytes + InputBytes(s.Inputs)
+	for i := range s.Children {
+		if s.Children[i].Err != nil {
+			n += refusalBytes
+		}
+	}
+	return n
+}
+
+// memory returns what the save takes until it is answered: its values are also in their notes.
+func (s *Save) memory() int {
+	n := 512 + 2*StepBytes(s.Steps) + 128*len(s.Steps)
+	for i := range s.Children {
+		n += 512 + s.Children[i].Task.Bytes()
+	}
+	if s.Wait != nil {
+		for _, name := range s.Wait.Children {
+			n += 32 + len(name)
+		}
+	}
+	return n
+}
+
+// StepBytes returns about what steps add to an assignment.
+func StepBytes(steps []task.Step) (n int) {
+	for i := range steps {
+		n += steps[i].Bytes()
+	}
+	return n
+}

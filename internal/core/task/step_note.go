@@ -13,11 +13,11 @@ type Saves struct {
 	// Outcomes has those of the children that have one, by index.
 	Outcomes map[int]Input
 	// Waits are those of the last suspension for children.
-	Waits []Wait
+	Waits []ChildWait
 }
 
-// Wait is a Suspend for children, with the indices of their names.
-type Wait struct {
+// ChildWait is a Suspend for children, with the indices of their names.
+type ChildWait struct {
 	Children []int
 	Any      bool
 }
@@ -80,7 +80,7 @@ func (s *Step) decode(b []byte) bool {
 const waitForAll, waitForAny = -1, -2
 
 // WaitsNote returns the note for Saves.Waits.
-func WaitsNote(waits []Wait) Note {
+func WaitsNote(waits []ChildWait) Note {
 	var b []byte
 	for _, w := range waits {
 		mark := int64(waitForAll)
@@ -100,7 +100,7 @@ func (s *Saves) decodeWaits(b []byte) bool {
 		n, size := binary.Varint(b)
 		switch last := len(s.Waits) - 1; {
 		case n == waitForAll || n == waitForAny:
-			s.Waits = append(s.Waits, Wait{Any: n == waitForAny})
+			s.Waits = append(s.Waits, ChildWait{Any: n == waitForAny})
 		case size <= 0 || last < 0 || n < 0 || n >= int64(len(s.Steps)):
 			return false
 		default:

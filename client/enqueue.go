@@ -62,6 +62,9 @@ type DurableTask struct {
 	OnFinish Callback
 	// After names the tasks that must finish first. The zero After: none.
 	After After
+	// Manual gives the task to no worker: it waits for Client.Answer or Client.Reject until it
+	// expires. Its payload is the question.
+	Manual bool
 }
 
 // Backoff is the wait between a failed attempt and the next one. For each zero field the

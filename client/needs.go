@@ -25,6 +25,8 @@ func needs(request any) (s feature.Set) {
 		beside := &pb.TaskFilter{State: r.GetState(), Function: r.GetFunction()}
 		return feature.TaskFilters.If(proto.Size(r.GetFilter()) > 0 && !proto.Equal(r.GetFilter(), beside)) | filterNeeds(r.GetFilter()) |
 			feature.TaskOrder.If(r.GetOrder() == pb.TaskOrder_TASK_ORDER_ENQUEUED || r.GetOrder() == pb.TaskOrder_TASK_ORDER_FINISHED)
+	case *pb.AnswerTaskRequest:
+		return feature.Manual
 	case *pb.RetryTaskRequest:
 		return feature.Dependents.If(r.GetIncludeDependents())
 	case *pb.RetryTasksRequest:
@@ -54,7 +56,7 @@ func needs(request any) (s feature.Set) {
 
 func durableNeeds(t *pb.EnqueueTask) feature.Set {
 	return feature.Keys.If(t.GetKey() != "") | feature.Callbacks.If(t.GetOnFinish() != nil) | feature.Blobs.If(t.GetPayloadRef() != "") |
-		feature.After.If(t.GetAfter() != nil) | feature.FailedRetention.If(t.GetFailedRetention().AsDuration() != 0)
+		feature.After.If(t.GetAfter() != nil) | feature.FailedRetention.If(t.GetFailedRetention().AsDuration() != 0) | feature.Manual.If(t.GetManual())
 }
 
 func filterNeeds(f *pb.TaskFilter) feature.Set {

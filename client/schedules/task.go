@@ -23,12 +23,14 @@ type Task struct {
 	Retention       time.Duration     `json:"retention"`
 	FailedRetention time.Duration     `json:"failed_retention,omitzero"`
 	OnFinish        client.Callback   `json:"on_finish,omitzero"`
+	Manual          bool              `json:"manual,omitzero"`
 }
 
 func (t *Task) wire() *pb.EnqueueTask {
 	durable := convert.Durable[client.Backoff, client.Callback, client.After]{
 		Function: t.Function, Payload: t.Payload, Key: t.Key, Metadata: t.Metadata, Priority: t.Priority, MaxAttempts: t.MaxAttempts,
 		Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
+		Manual: t.Manual,
 	}
 	w := &pb.EnqueueTask{}
 	durable.Enqueue(w)
@@ -42,6 +44,7 @@ func taskOf(w *pb.EnqueueTask) Task {
 		Backoff:        client.Backoff{Initial: b.GetInitial().AsDuration(), Multiplier: b.GetMultiplier(), Maximum: b.GetMaximum().AsDuration(), Jitter: b.GetJitter()},
 		AttemptTimeout: w.GetAttemptTimeout().AsDuration(), TTL: w.GetTimeToLive().AsDuration(), Retention: w.GetRetention().AsDuration(),
 		FailedRetention: w.GetFailedRetention().AsDuration(),
+		Manual:          w.GetManual(),
 		OnFinish:        client.Callback{Function: w.GetOnFinish().GetFunction(), Metadata: w.GetOnFinish().GetMetadata()},
 	}
 }

@@ -102,6 +102,7 @@ func scheduleFields(s schedules.Info) (all [][2]string) {
 	add(s.Task.AttemptTimeout > 0, "attempt timeout", cli.FormatDuration(s.Task.AttemptTimeout))
 	add(s.Task.TTL > 0, "ttl", cli.FormatDuration(s.Task.TTL))
 	add(s.Task.Retention > 0, "retention", cli.FormatDuration(s.Task.Retention))
+	add(s.Task.Manual, "manual", "yes")
 	add(s.Task.FailedRetention > 0, "failed retention", cli.FormatDuration(s.Task.FailedRetention))
 	add(s.Task.OnFinish.Function != "", "on finish", s.Task.OnFinish.Function)
 	add(true, "overlap", flagName(s.Overlap))

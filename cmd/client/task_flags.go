@@ -47,6 +47,8 @@ func (f *taskFlags) addTemplate(s *pflag.FlagSet) {
 	s.DurationVar(&t.TTL, "ttl", 0, "how long the task may take in all, from when it may run (default the balancer's, 168h)")
 	s.DurationVar(&t.Retention, "retention", 0, "how long the outcome is kept (default the function's, or the balancer's, 24h)")
 	s.DurationVar(&t.FailedRetention, "failed-retention", 0, "replaces --retention if the task fails or expires (default the longer of that and the balancer's --failed-retention)")
+	s.BoolVar(&t.Manual, "manual", false, "give the task to no worker: it waits for \"client answer\" until it expires")
+	cli.NoVariable(s, "manual")
 	s.StringVar(&t.OnFinish.Function, "on-finish", "", "enqueue a task for this `FUNCTION` with each outcome; its payload is the result")
 	s.Var((*cli.Pairs)(&t.OnFinish.Metadata), "on-finish-metadata", "sent to the worker of --on-finish; may be repeated")
 }
@@ -78,7 +80,7 @@ func (f *taskFlags) template(function string) schedules.Task {
 	t := &f.task
 	return schedules.Task{
 		Function: function, AttemptTimeout: t.AttemptTimeout, MaxAttempts: t.MaxAttempts, Priority: t.Priority, Key: t.Key, Metadata: t.Metadata,
-		Backoff: t.Backoff, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
+		Backoff: t.Backoff, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
 	}
 }
 

@@ -330,6 +330,8 @@ const (
 	TaskFinished Reason = "TASK_FINISHED"
 	// The task still waits for other tasks, or for its time.
 	TaskWaiting Reason = "TASK_WAITING"
+	// PERMISSION_DENIED: the principal lacks the right `answer` for the function.
+	MayNotAnswer Reason = "MAY_NOT_ANSWER"
 	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
 	NotDurable Reason = "NOT_DURABLE"
 	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
@@ -550,6 +552,7 @@ func (r Reason) Known() bool {
 		TaskNotManual,
 		TaskFinished,
 		TaskWaiting,
+		MayNotAnswer,
 		NotDurable,
 		InvalidStep,
 		StepNameReused,

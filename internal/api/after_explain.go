@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/admission"
 	"reparto/internal/core/task"
 )
 
@@ -45,7 +46,7 @@ func (s *Tasks) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r 
 func (s *Tasks) explainObstacle(ctx context.Context, owner, id string) (says string) {
 	for range maxExplainedDepth {
 		x, err := s.backend.ExplainTask(ctx, id)
-		if err != nil || x.Record.Owner != owner {
+		if err != nil || x.Record.Owner != owner || !seesTask(admission.From(ctx), x.Record) {
 			break
 		}
 		if !x.Record.Waiting() {

@@ -77,7 +77,7 @@ type Schedules struct {
 type Payloads struct {
 	pb.UnimplementedPayloadServiceServer
 	*shared
-	backend TaskReader
+	backend TaskBackend
 	copies  chan struct{} // holds a token for each result that is copied from the blob store
 }
 

@@ -89,6 +89,7 @@ type DurableTasks interface {
 	ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error)
 	ExplainTask(ctx context.Context, id string) (*dispatch.Explanation, error)
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
+	AnswerTask(ctx context.Context, a *task.Answer) (*task.Record, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
 	// DeleteTask deletes a finished task that ListTasks has returned, unless it has changed.
 	DeleteTask(ctx context.Context, listed *task.Record) error

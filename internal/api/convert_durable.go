@@ -37,13 +37,13 @@ type enqueuing struct {
 // task validates a durable task from the wire and writes it to t, which must be empty except
 // for Blob. The error is a *refusal.
 func (in *enqueuing) task(t *task.Task, f *pb.EnqueueTask) (err error) {
-	d := task.Durable{After: afterFromWire(f.GetAfter())}
+	d := task.Durable{After: afterFromWire(f.GetAfter()), Manual: f.GetManual()}
 	if f.OnFinish != nil {
 		if d.OnFinish, err = callbackFromWire(f); err != nil {
 			return err
 		}
 	}
-	if d.OnFinish != nil || d.After != nil {
+	if d.OnFinish != nil || d.After != nil || d.Manual {
 		t.Durable = new(d) // for the fingerprint
 	}
 	defaults := in.limits.Functions.Of(f.GetFunction())
@@ -240,7 +240,7 @@ func recordToWire(r *task.Record) *pb.Task {
 // requested start time: then the task was queued earlier.
 func mayRun(r *task.Record) time.Time {
 	switch {
-	case r.State == task.Scheduled && !r.Waiting():
+	case r.State == task.Scheduled && !r.Waiting() && !r.AwaitsAnswer():
 		return r.Due
 	case r.Durable == nil || r.Due.Before(r.Durable.RunAt) && !r.Due.IsZero():
 		return time.Time{}
@@ -255,6 +255,9 @@ func whyNot(r *task.Record) *pb.Failure {
 	}
 	if r.State == task.Expired && r.Open() > 0 {
 		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it waited for its dependencies"}
+	}
+	if r.State == task.Expired && r.Manual() {
+		return &pb.Failure{Reason: task.ReasonTaskExpired, Message: "the time limit passed while it waited for an answer"}
 	}
 	o := r.Outcome
 	o.State = r.State

@@ -142,7 +142,7 @@ func (s *Schedules) scheduledTask(d *schedule.Definition, r schedule.Run) (task.
 	if d.FileHash == "" {
 		err = owner.MaySchedule(d.ID)
 	}
-	return t, cmp.Or(err, mayCause(owner, &t))
+	return t, cmp.Or(err, mayCause(owner, &t), s.mayBeManual(t.Manual()))
 }
 
 // SetScheduleFile validates the schedules of the balancer's file, and passes them to

@@ -33,7 +33,7 @@ func (s *Tasks) about(
 		return nil, err
 	}
 	r, err := ask(ctx, id)
-	if err == nil && !sees(admission.From(ctx), r.Owner) { // the right may have ended during a wait
+	if err == nil && !seesTask(admission.From(ctx), r) { // the right may have ended during a wait
 		err = dispatch.ErrTaskNotFound
 	}
 	if err != nil {
@@ -56,10 +56,15 @@ func (s *Tasks) mayKnow(ctx context.Context, id string) error {
 // sees reports whether a caller may know of the tasks of an owner.
 func sees(who *admission.Caller, owner string) bool { return who.SeesAll() || owner == who.Owner() }
 
+// seesTask reports whether a caller may know of a task: by its owner, or because it may answer it.
+func seesTask(who *admission.Caller, r *task.Record) bool {
+	return sees(who, r.Owner) || answers(who, r)
+}
+
 // seen returns a task if its caller may see it, and ErrTaskNotFound otherwise.
 func seen(ctx context.Context, tasks TaskReader, id string) (*task.Record, error) {
 	r, err := tasks.Task(ctx, id)
-	if err == nil && !sees(admission.From(ctx), r.Owner) {
+	if err == nil && !seesTask(admission.From(ctx), r) {
 		return nil, dispatch.ErrTaskNotFound
 	}
 	return r, err
@@ -74,6 +79,9 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 		return nil, err
 	}
 	r, err := seen(ctx, s.backend, req.GetTaskId())
+	if err == nil {
+		r, err = withQuestion(ctx, s.backend, r)
+	}
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}

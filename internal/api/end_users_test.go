@@ -40,8 +40,11 @@ func endUsers(t *testing.T) (*auth.Directory, func(context.Context, string) cont
 principals:
   - name: app
     subjects: [{issuer: https://id.example.com, any: true}]
-    submit: [f]
+    submit: [f, ask]
+    answer: [ask]
     per_subject: {tasks_in_flight: 2, tasks_per_second: 0.001, burst: 4}
+  - {name: approver, subjects: [approver], answer: [f]}
+  - {name: shop, subjects: [shop], submit: ["*"], answer: [ask]}
 issuers:
   - {issuer: https://id.example.com, audience: reparto, jwks_file: keys.json}
 `} {

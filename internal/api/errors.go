@@ -168,6 +168,9 @@ func Refuse(err error) error {
 	if first, ok := errors.AsType[*dispatch.KeyInUseError](err); ok {
 		return &refusal{code: codes.AlreadyExists, reason: string(reason.KeyInUse), message: first.Error(), metadata: map[string]string{"first_task_id": first.TaskID}}
 	}
+	if early, ok := errors.AsType[*task.EarlyAnswerError](err); ok {
+		return NewRefusal(codes.FailedPrecondition, reason.TaskWaiting, early.Error())
+	}
 	if earlier, ok := errors.AsType[*dispatch.EarlierRefusedError](err); ok {
 		return earlierRefused(earlier)
 	}

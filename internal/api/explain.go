@@ -55,7 +55,7 @@ func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
 		to.BehindTaskId, to.Position = x.Line.ID, int64(x.Line.Ahead)
 	} else if r.Waiting() {
 		to.RunAt = moment(r.Durable.RunAt)
-	} else if r.State == task.Scheduled || x.Awaited {
+	} else if r.State == task.Scheduled && !r.AwaitsAnswer() || x.Awaited {
 		to.RunAt = moment(r.Due)
 	}
 	if r.State == task.Running && !x.Awaited {
@@ -104,6 +104,8 @@ func explain(x *dispatch.Explanation) string {
 		say("%s", explainLine(x))
 	case r.Waiting(): // explainAfter names its dependencies
 		say("It expires at %s.", clock(r.Deadline))
+	case r.AwaitsAnswer():
+		say("It waits for an answer until %s.", clock(r.Deadline))
 	case r.State == task.Scheduled && len(r.Attempts) == 0:
 		say("It is delayed until %s.", clock(r.Due))
 	case r.State == task.Scheduled:
@@ -115,6 +117,10 @@ func explain(x *dispatch.Explanation) string {
 	}
 	if x.Line.Debounced {
 		say("Until it starts, a newer task of its key replaces it.")
+	}
+	if r.Manual() {
+		say("It is manual and goes to no worker: answer it with \"client answer %s\".", r.ID)
+		return strings.Join(says, " ")
 	}
 	if x.Suspect && r.State != task.Running {
 		say("It was on a worker that was lost, so it goes to one that runs no other such task.")
@@ -167,7 +173,9 @@ func explainEnd(r *task.Record) string {
 		b.WriteString("It expired")
 	}
 	fmt.Fprintf(&b, " at %s", clock(r.Finished))
-	if o := &r.Outcome; o.Attempt > 0 {
+	if o := &r.Outcome; r.Manual() {
+		b.WriteString(explainAnswer(r))
+	} else if o.Attempt > 0 {
 		fmt.Fprintf(&b, " on attempt %d", o.Attempt)
 		if o.WorkerID != "" {
 			fmt.Fprintf(&b, " by worker %s", o.WorkerID)

@@ -31,7 +31,14 @@ func listFilter(req *pb.ListTasksRequest) (*pb.TaskFilter, error) {
 
 // readable converts a filter to a query for the tasks that the caller may read.
 func readable(ctx context.Context, f *pb.TaskFilter) (task.Query, error) {
-	return owned(ctx, f, admission.From(ctx).SeesAll())
+	who := admission.From(ctx)
+	if !listsQuestions(who, f) {
+		return owned(ctx, f, who.SeesAll())
+	}
+	q, err := filterFromWire(f)
+	q.Manual = q.Manual || !who.Rights().MaySubmitAny()
+	q.Visible = func(r *task.Record) bool { return seesTask(who, r) }
+	return q, err
 }
 
 // changeable converts a filter to a query for the tasks that the caller may change. The

@@ -50,7 +50,7 @@ func (s *Tasks) listDetails(ctx context.Context, page []task.Record, preview boo
 	who, tasks := admission.From(ctx), make([]*task.Record, len(page))
 	var ids []string
 	for i := range page {
-		if tasks[i] = &page[i]; preview && who.SeesContent(page[i].Owner) {
+		if tasks[i] = &page[i]; preview && (who.SeesContent(page[i].Owner) || answers(who, &page[i])) {
 			ids = append(ids, page[i].ID)
 		}
 	}

@@ -110,10 +110,13 @@ func (s *Payloads) PrepareDownload(ctx context.Context, req *pb.PrepareDownloadR
 		return nil, Refuse(err)
 	}
 	r, err := seen(ctx, s.backend, req.GetTaskId())
+	if err == nil {
+		r, err = withQuestion(ctx, s.backend, r)
+	}
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	if !admission.From(ctx).SeesContent(r.Owner) {
+	if who := admission.From(ctx); !who.SeesContent(r.Owner) && !answers(who, r) {
 		return nil, NewRefusal(codes.PermissionDenied, reason.MayNotAdminister, "the caller may not see payloads and results of others: give its principal payloads: true")
 	}
 	b := r.Outcome.Blob

@@ -17,6 +17,7 @@ var rightNamed = map[string]admission.Right{
 	"submit":         admission.Submit,
 	"read":           admission.Read,
 	"manage":         admission.Manage,
+	"answer":         admission.Answer,
 	"work":           admission.Work,
 	"adapt":          admission.Adapt,
 	"schedule":       admission.Schedule,

@@ -44,7 +44,7 @@ func callerToWire(who *admission.Caller) *pb.Principal {
 
 func principalToWire(p *auth.Principal) *pb.Principal {
 	return &pb.Principal{
-		Name: p.Name, Submit: p.SubmitPatterns(), Work: p.WorkPatterns(), Schedule: p.SchedulePatterns(),
+		Name: p.Name, Submit: p.SubmitPatterns(), Work: p.WorkPatterns(), Schedule: p.SchedulePatterns(), Answer: p.AnswerPatterns(),
 		Administer: p.Administers(), Monitor: p.Monitors(), Observe: p.Observes(), Payloads: p.SeesPayloads(),
 	}
 }

@@ -48,7 +48,7 @@ func hasPayload(view pb.TaskView, t *pb.Task, more int64) bool {
 
 // withhold removes payload and result if the caller may not see them.
 func withhold(who *admission.Caller, t *pb.Task) {
-	if !who.SeesContent(t.GetOwner()) {
+	if !who.SeesContent(t.GetOwner()) && (!t.GetManual() || !who.Answers(t.GetFunction(), t.GetOwner())) {
 		t.Payload, t.Result, t.ContentWithheld = nil, nil, true
 		t.PayloadBlob, t.ResultBlob = nil, nil
 	}

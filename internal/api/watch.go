@@ -134,7 +134,7 @@ func stageOf(r *task.Record) (s stage) {
 
 func (w *watch) run(ctx context.Context, req *pb.WatchTasksRequest) error {
 	which := dispatch.Followed{IDs: req.GetTaskIds()}
-	if !w.who.SeesAll() {
+	if !w.who.SeesAll() && (req.GetAll() || !w.who.AnswersOthers()) {
 		which.Owner = w.who.Owner()
 	}
 	w.seq = seqOf(w.s.backend.Position()) // read before Follow, which passes on all later changes
@@ -196,7 +196,7 @@ func (w *watch) follow(ctx context.Context) error {
 
 // changed sends the new state of a task, unless the client has it or may not see it.
 func (w *watch) changed(r *task.Record) error {
-	if !w.who.SeesAll() && r.Owner != w.who.Owner() {
+	if !seesTask(w.who, r) {
 		if w.named[r.ID].finished() {
 			return nil
 		}

@@ -3590,7 +3590,9 @@ type Principal struct {
 	// With `observe`: it may also see payloads and results.
 	Payloads bool `protobuf:"varint,7,opt,name=payloads,proto3" json:"payloads,omitempty"`
 	// The ids of the schedules that it may manage; * stands for any characters.
-	Schedule      []string `protobuf:"bytes,43,rep,name=schedule,proto3" json:"schedule,omitempty"`
+	Schedule []string `protobuf:"bytes,43,rep,name=schedule,proto3" json:"schedule,omitempty"`
+	// The functions whose manual tasks it may list, read and answer; * stands for any characters.
+	Answer        []string `protobuf:"bytes,8,rep,name=answer,proto3" json:"answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3677,6 +3679,13 @@ func (x *Principal) GetPayloads() bool {
 func (x *Principal) GetSchedule() []string {
 	if x != nil {
 		return x.Schedule
+	}
+	return nil
+}
+
+func (x *Principal) GetAnswer() []string {
+	if x != nil {
+		return x.Answer
 	}
 	return nil
 }
@@ -4359,7 +4368,7 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xd7\x01\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xef\x01\n" +
 	"\tPrincipal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06submit\x18\x02 \x03(\tR\x06submit\x12\x12\n" +
@@ -4370,7 +4379,8 @@ const file_reparto_v1_admin_proto_rawDesc = "" +
 	"\amonitor\x18\x05 \x01(\bR\amonitor\x12\x18\n" +
 	"\aobserve\x18\x06 \x01(\bR\aobserve\x12\x1a\n" +
 	"\bpayloads\x18\a \x01(\bR\bpayloads\x12\x1a\n" +
-	"\bschedule\x18+ \x03(\tR\bschedule\"\x12\n" +
+	"\bschedule\x18+ \x03(\tR\bschedule\x12\x16\n" +
+	"\x06answer\x18\b \x03(\tR\x06answer\"\x12\n" +
 	"\x10ListNodesRequest\"Z\n" +
 	"\x11ListNodesResponse\x12&\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x10.reparto.v1.NodeR\x05nodes\x12\x1d\n" +

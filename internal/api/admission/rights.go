@@ -21,9 +21,9 @@ func Submit(p *auth.Principal) error {
 }
 
 // Read is the right to read tasks. Callers without the right to observe see only their own
-// tasks; see Caller.SeesAll.
+// tasks and those that they may answer; see Caller.SeesAll.
 func Read(p *auth.Principal) error {
-	if p.Observes() {
+	if p.Observes() || p.MayAnswerAny() {
 		return nil
 	}
 	return Submit(p)

@@ -66,7 +66,7 @@ func (p *Principal) checkEndUsers(n node, f map[string]node) error {
 		return limits.errorf("has no effect; it is for a principal with subjects: [{issuer: ..., any: true}]")
 	}
 	if p.endUsers && (p.administer || p.monitor || p.observe || p.payloads || len(p.work) > 0 || len(p.schedule) > 0) {
-		return n.errorf("stands for all subjects of an issuer, so it may only submit; give its other rights to another principal")
+		return n.errorf("stands for all subjects of an issuer, so it may only submit and answer; give its other rights to another principal")
 	}
 	return nil
 }

@@ -144,7 +144,7 @@ func each(list node, do func(node) error) error {
 var principalName = regexp.MustCompile(`^[A-Za-z0-9._@:/-]{1,128}$`)
 
 func (r *reader) principal(n node) error {
-	f, err := n.fields("name", "tokens", "certificates", "subjects", "submit", "work", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
+	f, err := n.fields("name", "tokens", "certificates", "subjects", "submit", "work", "answer", "schedule", "administer", "monitor", "observe", "payloads", "limits", "per_subject")
 	if err != nil {
 		return err
 	}
@@ -172,6 +172,7 @@ func (r *reader) principal(n node) error {
 		{"subjects", func(n node) error { return each(n, func(n node) error { return r.subject(p, n) }) }},
 		{"submit", func(n node) (err error) { p.submit, err = patterns(n); return err }},
 		{"work", func(n node) (err error) { p.work, err = patterns(n); return err }},
+		{"answer", func(n node) (err error) { p.answer, err = patterns(n); return err }},
 		{"schedule", p.readSchedules},
 		{"administer", func(n node) (err error) { p.administer, err = n.yes(); return err }},
 		{"monitor", func(n node) (err error) { p.monitor, err = n.yes(); return err }},

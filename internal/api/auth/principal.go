@@ -14,6 +14,7 @@ type Principal struct {
 
 	submit, work []pattern
 	schedule     []pattern
+	answer       []pattern
 	administer   bool
 	monitor      bool
 	observe      bool
@@ -89,6 +90,17 @@ func (p *Principal) MayWorkAny() bool { return len(p.work) > 0 }
 // submit tasks, and run them. * stands for any characters.
 func (p *Principal) SubmitPatterns() []string { return texts(p.submit) }
 func (p *Principal) WorkPatterns() []string   { return texts(p.work) }
+
+// MayAnswer reports whether the principal may answer manual tasks of the function.
+func (p *Principal) MayAnswer(function string) bool {
+	return p.administer || anyMatches(p.answer, function)
+}
+
+// MayAnswerAny reports whether the principal may answer manual tasks of any function at all.
+func (p *Principal) MayAnswerAny() bool { return p.administer || len(p.answer) > 0 }
+
+// AnswerPatterns returns the patterns of the right answer.
+func (p *Principal) AnswerPatterns() []string { return texts(p.answer) }
 
 // Administers reports whether the principal may see all tasks and use administrative
 // actions.

@@ -84,6 +84,10 @@ var table = []Header{
 	{"Expire-At", Durable, func(t *Task, v string) error { return SetTime(&t.ExpireTime, v) }},
 	{"After", Durable, setAfter},
 	{"After-Options", Durable, setAfterOptions},
+	{"Manual", Durable, func(t *Task, v string) (err error) {
+		t.Manual, err = parse.Bool(v)
+		return orAdvise(err, "give 1 or 0")
+	}},
 	{"Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.Retention, v) }},
 	{"Failed-Retention", Durable, func(t *Task, v string) error { return SetDuration(&t.FailedRetention, v) }},
 }

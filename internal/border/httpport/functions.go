@@ -35,7 +35,7 @@ func (b *Border) runFunction(w http.ResponseWriter, r *http.Request) error {
 	}
 	req := t.Submit()
 	req.FailFast = t.Timeout == nil // a mistyped function would keep the client waiting for minutes
-	resp, err := doWithBody[*pb.SubmitResponse](b, w, r, pb.TaskService_Submit_FullMethodName, req, &req.Payload)
+	resp, err := doWithBody[*pb.SubmitResponse](b, w, r, pb.TaskService_Submit_FullMethodName, req, func(body []byte) { req.Payload = body })
 	if err != nil {
 		return err
 	}
@@ -69,9 +69,9 @@ func preference(r *http.Request) (wait time.Duration, durable bool, err error) {
 	return wait, durable, nil
 }
 
-// doWithBody is do for a request that contains the body as its payload. It reads the body after
+// doWithBody is do for a request into which set puts the body. It reads the body after
 // the caller is admitted.
-func doWithBody[Resp proto.Message](b *Border, w http.ResponseWriter, r *http.Request, method string, req proto.Message, payload *[]byte) (resp Resp, err error) {
+func doWithBody[Resp proto.Message](b *Border, w http.ResponseWriter, r *http.Request, method string, req proto.Message, set func(body []byte)) (resp Resp, err error) {
 	ctx, caller, err := b.admit(r.Context(), CallerOf(r), method)
 	if err != nil {
 		return resp, err
@@ -81,9 +81,11 @@ func doWithBody[Resp proto.Message](b *Border, w http.ResponseWriter, r *http.Re
 		return resp, badHeader("Content-Encoding", fmt.Sprintf("is %q; send the payload without one", coding))
 	}
 	b.receive(w.(*response), r, b.maxPayload)
-	if *payload, err = io.ReadAll(r.Body); err != nil {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
 		return resp, err
 	}
+	set(body)
 	m, err := b.run(ctx, method, req)
 	resp, _ = m.(Resp)
 	return resp, err

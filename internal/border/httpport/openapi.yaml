@@ -36,6 +36,7 @@ paths:
         - {name: Reparto-Backoff-Jitter, in: header, schema: {type: number, minimum: 0, maximum: 1}, description: "The random part of each wait. Needs Prefer."}
         - {name: Reparto-TTL, in: header, schema: {type: string}, description: "How long the task may take in all, from when it may run; instead of Reparto-Timeout. Needs Prefer."}
         - {name: Reparto-Expire-At, in: header, schema: {type: string}, description: "When the task expires; instead of Reparto-TTL. Needs Prefer."}
+        - {name: Reparto-Manual, in: header, schema: {type: boolean}, description: "The task goes to no worker, and waits for an answer. Needs Prefer."}
         - {name: Reparto-Retention, in: header, schema: {type: string}, description: "How long the outcome is kept. Needs Prefer."}
         - {name: Reparto-Failed-Retention, in: header, schema: {type: string}, description: "How long it is kept if the task fails or expires. Needs Prefer."}
       requestBody:
@@ -139,6 +140,20 @@ paths:
     parameters: [{$ref: "#/components/parameters/ID"}]
     post:
       summary: Cancel a durable task.
+      responses:
+        "200": {$ref: "#/components/responses/TaskState"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/tasks/{id}/answer:
+    parameters: [{$ref: "#/components/parameters/ID"}]
+    post:
+      summary: Give a manual task its outcome.
+      description: The first answer wins. A repeat of it succeeds, and another one gets TASK_FINISHED.
+      parameters:
+        - {name: fail, in: query, schema: {type: string}, description: "The task fails with this reason, such as REJECTED."}
+      requestBody:
+        description: The result, or with `fail` the message of the failure.
+        content:
+          application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         "200": {$ref: "#/components/responses/TaskState"}
         default: {$ref: "#/components/responses/Error"}

@@ -71,14 +71,14 @@ func TestTaskOf_EachHeader_SetsItsField(t *testing.T) {
 	r := httptest.NewRequest("POST", "/", nil)
 	for name, value := range map[string]string{
 		"Priority": "02", "Key": "k", "Max-Attempts": "010", "Attempt-Timeout": "1m 30s", "Delay": "1d", "Run-At": "1970-01-02", "Backoff": "5",
-		"Backoff-Multiplier": "1.5", "Backoff-Max": "1 min", "Backoff-Jitter": "0.5", "TTL": "2h", "Expire-At": "1970-01-01 01:00:07+01:00", "Retention": "1w", "Failed-Retention": "2w",
+		"Backoff-Multiplier": "1.5", "Backoff-Max": "1 min", "Backoff-Jitter": "0.5", "TTL": "2h", "Expire-At": "1970-01-01 01:00:07+01:00", "Retention": "1w", "Failed-Retention": "2w", "Manual": "true",
 	} {
 		r.Header.Set(headerPrefix+name, value)
 	}
 	want := &pb.EnqueueTask{}
 	if err := prototext.Unmarshal([]byte(`priority: 2 key: "k" max_attempts: 10 attempt_timeout {seconds: 90} delay {seconds: 86400} run_at {seconds: 86400}
 		backoff {initial {seconds: 5} multiplier: 1.5 maximum {seconds: 60} jitter: 0.5} time_to_live {seconds: 7200} expire_time {seconds: 7}
-		retention {seconds: 604800} failed_retention {seconds: 1209600}`), want); err != nil {
+		retention {seconds: 604800} failed_retention {seconds: 1209600} manual: true`), want); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := taskOf(r, true); err != nil || !proto.Equal(&got.EnqueueTask, want) {

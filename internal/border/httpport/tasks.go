@@ -37,6 +37,7 @@ func (b *Border) plain() map[string]route {
 		"GET /v1/tasks/{id}/events":        {handle: b.sendEvents},
 		"GET /v1/tasks/{id}/output":        {b.sendOutput, names{query: outputParameters}},
 		"POST /v1/tasks/{id}/cancel":       {handle: b.cancelTask},
+		"POST /v1/tasks/{id}/answer":       {b.answerTask, answerNames},
 		"POST /v1/tasks/{id}/retry":        {b.retryTask, names{query: []string{dependentsParameter.name}}},
 		"POST /v1/tasks/{id}/delete":       {handle: b.deleteTask},
 		"GET /v1/openapi.yaml":             {handle: describe},
@@ -77,7 +78,7 @@ func (b *Border) runDurable(w http.ResponseWriter, r *http.Request, t *pb.Enqueu
 	var now *pb.Task
 	resp, err := doWithBody[*pb.RunTaskResponse](b, w, r, pb.TaskService_RunTask_FullMethodName, &pb.RunTaskRequest{
 		Task: t, Wait: durationpb.New(max(wait, time.Millisecond)), // 0 would be the default
-	}, &t.Payload)
+	}, func(body []byte) { t.Payload = body })
 	if err == nil {
 		now = resp.GetTask()
 	} else if first := api.FrameError(err).GetMetadata()["first_task_id"]; first != "" && unnamed {

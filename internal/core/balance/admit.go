@@ -35,7 +35,7 @@ func (s *State) admit(now time.Time, t *task.Task, f *function, free *Session) e
 		if !t.Deadline.After(now) {
 			return nil // it expires at once
 		}
-		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) || f.debounces(t) || t.Open() > 0 {
+		if at := t.Durable.RunAt.Add(-s.wall.ahead()); at.After(now) || f.debounces(t) || t.Open() > 0 || t.Manual() {
 			return s.admitDelayed(max(at.Sub(now), 0), t, f)
 		}
 	}

@@ -86,7 +86,7 @@ type Progress struct {
 // enqueue puts e at the end of its queue, unless it is behind another task in its line. Its rank
 // must be that of a task that may run from now on.
 func (s *State) enqueue(e *entry) {
-	if s.holdInLine(e) {
+	if s.awaitAnswer(e) || s.holdInLine(e) {
 		return
 	}
 	s.becomeQueued(e)

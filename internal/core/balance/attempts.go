@@ -74,14 +74,18 @@ func (s *State) becomeScheduled(e *entry, at time.Time) {
 // began and ended update the attempts of a durable task, in wall-clock times. They copy
 // the list where necessary, because Changes may have returned it.
 func (e *entry) began(wall time.Time, a *assignment) {
-	list := e.d.attempts
+	e.d.addAttempt(task.Attempt{
+		Number: int(a.attempt), Token: a.token, WorkerID: a.session.WorkerID, Principal: a.session.Principal, Started: wall,
+	})
+}
+
+func (d *durable) addAttempt(a task.Attempt) {
+	list := d.attempts
 	if over := len(list) + 1 - task.MaxAttemptsKept; over > 0 {
 		list = list[over:]
 	}
-	e.d.unsaved.add(attemptRange{from: a.attempt})
-	e.d.attempts = append(slices.Clip(list), task.Attempt{
-		Number: int(a.attempt), Token: a.token, WorkerID: a.session.WorkerID, Principal: a.session.Principal, Started: wall,
-	})
+	d.unsaved.add(attemptRange{from: int32(a.Number)})
+	d.attempts = append(slices.Clip(list), a)
 }
 
 func (e *entry) ended(wall time.Time, token uint64, f *task.Failure) {

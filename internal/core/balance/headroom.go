@@ -38,7 +38,7 @@ func (s *State) checkDurableLimits(t *task.Task, f *function) error {
 
 // staysWarm reports whether a task of f is likely to stay in memory while it waits. f may be nil.
 func staysWarm(t *task.Task, f *function) bool {
-	return t.After() != nil || f != nil && f.lined() && f.lineShelf(t.Owner, t.Key) == nil
+	return t.After() != nil || f != nil && (f.lined() && f.lineShelf(t.Owner, t.Key) == nil || t.Manual() && f.keepsLatest())
 }
 
 // fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any
@@ -68,7 +68,7 @@ func (s *State) hasFew(t *task.Task, f *function, headroom int) bool {
 
 // keyHasFew reports whether the key of a new task has fewer tasks than share, and its owner fewer keys.
 func (s *State) keyHasFew(t *task.Task, f *function, share int) bool {
-	if !f.lined() && (t.Open() > 0 || t.Durable.Delayed) { // its key would not count it
+	if !f.lined() && (t.Open() > 0 || t.Durable.Delayed || t.Manual()) { // its key would not count it
 		return false
 	}
 	h, k := f.queue.find(t.Owner), f.queue.findKey(t.Owner, t.Key)

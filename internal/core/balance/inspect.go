@@ -45,6 +45,8 @@ func (s *State) Where(ref Ref) (state task.State, due time.Time) {
 		return task.Running, time.Time{}
 	case e.waitsForTasks():
 		return e.state, e.task.Durable.RunAt
+	case e.awaitsAnswer():
+		return e.state, time.Time{}
 	case e.state == task.Scheduled && e.held():
 		return task.Queued, time.Time{}
 	case e.state == task.Scheduled:

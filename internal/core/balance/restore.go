@@ -38,7 +38,9 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 			e.d.unsaved.from = int32(r.Attempts[0].Number)
 		}
 		e.attempt = max(e.attempt, int32(a.Number))
-		s.tasks.addPast(e, pastAttempt{token: a.Token, attempt: a.Number, worker: a.WorkerID, principal: a.Principal})
+		if !r.Manual() { // no worker may deliver a late result for an answer
+			s.tasks.addPast(e, pastAttempt{token: a.Token, attempt: a.Number, worker: a.WorkerID, principal: a.Principal})
+		}
 	}
 	s.tasks.index(e)
 	s.counts.durables++

@@ -302,7 +302,8 @@ func (f *function) mustQueue(t *task.Task) bool {
 		return len(f.shelves) > 0
 	}
 	oldest := of.lists[attended].oldest
-	return of.lists[acknowledged].oldest != nil || of.lists[reporting].oldest != nil || oldest != nil && oldest.entry.d != nil
+	return of.lists[acknowledged].oldest != nil || of.lists[reporting].oldest != nil || of.lists[asking].oldest != nil ||
+		oldest != nil && oldest.entry.d != nil
 }
 
 // releaseIfFree queues a held task again, unless it must still wait. If it waits for cold tasks, it

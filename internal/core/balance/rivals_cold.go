@@ -97,5 +97,5 @@ func (s *State) releaseRead() {
 // hidesItsAge reports whether the place that e would have in the index is later than that of a newer
 // rival may be.
 func (e *entry) hidesItsAge() bool {
-	return e.fn.keepsLatest() && (e.attempt > 0 || e.held()) || e.replaced
+	return e.fn.keepsLatest() && (e.attempt > 0 || e.held() || e.awaitsAnswer()) || e.replaced
 }

@@ -19,6 +19,8 @@ const (
 	attended
 	// reporting tasks are callbacks. Each reports another outcome, so they replace none.
 	reporting
+	// asking tasks are manual. They may never be answered, so they replace only each other.
+	asking
 	standings
 )
 
@@ -28,6 +30,8 @@ func (e *entry) standing() standing {
 		return attended
 	case task.IsCallbackID(e.task.ID):
 		return reporting
+	case e.task.Manual():
+		return asking
 	}
 	return acknowledged
 }
@@ -46,7 +50,7 @@ func (s *State) acknowledge(e *entry) {
 
 // covers reports whether a task of this standing may replace one of the other.
 func (s standing) covers(old standing) bool {
-	return s == acknowledged || s == attended && old == attended
+	return s == acknowledged || s == old && s != reporting
 }
 
 // waiting reports whether no worker has e, whatever it waits for.
@@ -63,7 +67,7 @@ func (e *entry) mayReplace(old *entry, starts bool) bool {
 		return false
 	case starts:
 		return true
-	case e.state == task.Scheduled && !e.due.Before(e.task.Deadline): // it can't run, or waits for other tasks
+	case e.state == task.Scheduled && !e.due.Before(e.task.Deadline) && !e.awaitsAnswer(): // it can't run, or waits for other tasks
 		return false
 	}
 	// Concurrent calls may be accepted in another order than that of their deadlines.

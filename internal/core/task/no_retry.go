@@ -18,6 +18,8 @@ const (
 func (r *Record) NoRetry() NoRetry {
 	f := r.Outcome.Failure
 	switch {
+	case r.Manual():
+		return 0
 	case r.State == Expired && r.Outcome.Attempt > 0:
 		return TimeToLiveEnded
 	case r.State != Failed || f == nil || endsWithoutAttempt(f.Reason):

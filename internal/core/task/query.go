@@ -39,6 +39,8 @@ type Query struct {
 	ParentTask *Record
 	// Manual selects manual tasks.
 	Manual bool
+	// Visible selects by the caller's rights where Owner can't. No index serves it.
+	Visible func(*Record) bool
 	// Metadata are pairs that the task must have; it may have others.
 	Metadata map[string]string
 	// KeptAt leaves out the finished tasks whose ForgetAt is not after it, which a store may still have.
@@ -65,6 +67,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Parent == "" || q.Parent == r.ParentID() && (q.ParentTask == nil || r.Parent().Is(q.ParentTask))) &&
 		(!q.NoParent || r.Parent() == nil) &&
 		(!q.Manual || r.Manual()) &&
+		(q.Visible == nil || q.Visible(r)) &&
 		strings.HasPrefix(r.ID, q.Prefix) &&
 		(q.EnqueuedFrom.IsZero() || !r.Enqueued.Before(q.EnqueuedFrom)) &&
 		(q.EnqueuedBefore.IsZero() || r.Enqueued.Before(q.EnqueuedBefore))

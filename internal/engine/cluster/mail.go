@@ -30,6 +30,7 @@ func (c *Cluster) Mail() *mail.Box { return c.mail }
 // serveMail sets the handlers of all messages of this package.
 func (c *Cluster) serveMail() {
 	holdTasks.Serve(c.mail, c.holdForPeer)
+	answerTask.Serve(c.mail, c.answerForPeer)
 	tellWorkers.Serve(c.mail, c.ranks.receive)
 	changesOf.Serve(c.mail, func(_ context.Context, q feed.Question) (feed.Batch, error) { return c.feed.Answer(q), nil })
 

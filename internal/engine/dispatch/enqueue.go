@@ -147,7 +147,7 @@ func (b *Enqueuing) join(r *task.Record) {
 	b.Err, b.Existed, b.State, b.RunAt = nil, true, r.State, time.Time{}
 	if r.Waiting() {
 		b.RunAt = r.Durable.RunAt
-	} else if r.State == task.Scheduled {
+	} else if r.State == task.Scheduled && !r.AwaitsAnswer() {
 		b.RunAt = r.Due
 	}
 }

@@ -124,6 +124,33 @@ func (d *Dispatcher) cancelTask(ctx context.Context, id string, evenRunning bool
 		}
 	}
 	d.state.Cancel(d.now(), ref, task.ReasonCancelled)
+	return d.storeOutcome(ctx, id)
+}
+
+// AnswerTask ends a manual task and returns it once that is on disk, or a *task.EarlyAnswerError. A
+// task that can't get the answer is returned unchanged: compare it with Answer.IsOutcomeOf.
+func (d *Dispatcher) AnswerTask(ctx context.Context, a *task.Answer) (*task.Record, error) {
+	ref, ok, err := d.lockTask(ctx, a.TaskID)
+	if err != nil {
+		return nil, err
+	}
+	if !ok {
+		d.mu.Unlock()
+		return d.stored(ctx, a.TaskID)
+	}
+	if d.health.err != nil {
+		defer d.mu.Unlock()
+		return nil, &StoreError{d.health.err}
+	}
+	if err := d.state.Answer(d.now(), ref, a); err != nil {
+		d.mu.Unlock()
+		return nil, err
+	}
+	return d.storeOutcome(ctx, a.TaskID)
+}
+
+// storeOutcome returns a task that the caller has ended, once that is on disk. It unlocks d.mu.
+func (d *Dispatcher) storeOutcome(ctx context.Context, id string) (*task.Record, error) {
 	d.settle()
 	g := d.committer.join()
 	d.mu.Unlock()

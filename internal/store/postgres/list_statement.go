@@ -100,7 +100,7 @@ func (s *listStatement) candidates(q *task.Query, r listing.Range, from string, 
 	wanted := max(q.Limit, 1)
 	looks := max(wanted, maxLooks)
 	timed := !q.EnqueuedFrom.IsZero() || !q.EnqueuedBefore.IsZero()
-	if q.Worker != "" || q.Reason != "" || q.ErrorType != "" || q.Waiting && !q.Manual || len(q.Metadata) > 0 || timed && !indexed {
+	if q.Worker != "" || q.Reason != "" || q.ErrorType != "" || q.Waiting && !q.Manual || q.Visible != nil || len(q.Metadata) > 0 || timed && !indexed {
 		wanted, looks = maxDecoding, maxDecoding
 	}
 	if q.NoParent {

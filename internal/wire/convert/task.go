@@ -59,6 +59,7 @@ type Durable[B ~backoff, C ~callback, A ~after] struct {
 	FailedRetention time.Duration
 	OnFinish        C
 	After           A
+	Manual          bool
 }
 
 // PlainDurable is a Durable for callers that have none of the client's types.
@@ -89,6 +90,7 @@ func (t *Durable[B, C, A]) Enqueue(to *pb.EnqueueTask) {
 	to.RunAt, to.Delay, to.ExpireTime, to.TimeToLive = Timestamp(t.RunAt), Duration(t.Delay), Timestamp(t.ExpireAt), Duration(t.TTL)
 	to.MaxAttempts, to.Priority, to.Key = Int32(t.MaxAttempts), Int32(t.Priority), t.Key
 	to.AttemptTimeout, to.Retention, to.FailedRetention = Duration(t.AttemptTimeout), Duration(t.Retention), Duration(t.FailedRetention)
+	to.Manual = t.Manual
 	if b := backoff(t.Backoff); b != (backoff{}) {
 		to.Backoff = &pb.Backoff{Initial: Duration(b.Initial), Multiplier: b.Multiplier, Maximum: Duration(b.Maximum), Jitter: b.Jitter}
 	}

@@ -23,7 +23,8 @@ import (
 var repeatable = sync.OnceValue(func() map[string]bool {
 	methods := map[string]bool{
 		pb.TaskService_Enqueue_FullMethodName: true, pb.TaskService_RunTask_FullMethodName: true,
-		pb.TaskService_CancelTask_FullMethodName: true, healthpb.Health_Check_FullMethodName: true,
+		pb.TaskService_CancelTask_FullMethodName: true, pb.TaskService_AnswerTask_FullMethodName: true,
+		healthpb.Health_Check_FullMethodName: true,
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage("reparto.v1", func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {

@@ -1,0 +1,57 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/internal/core/task"
+)
+
+// Where another task would be queued, a manual one is SCHEDULED until its deadline. It may be cold
+// like a delayed task, and has its place in a line and among rivals. An answer is an attempt that
+// begins and ends at once, and uses neither a slot nor a rate.
+
+// awaitAnswer makes e wait if it is manual, and reports whether it is. Call it between leaveState
+// and the queueing of e.
+func (s *State) awaitAnswer(e *entry) bool {
+	if !e.task.Manual() {
+		return false
+	}
+	s.becomeScheduled(e, e.task.Deadline)
+	return true
+}
+
+// awaitsAnswer is task.Record.AwaitsAnswer for a task in the tables.
+func (e *entry) awaitsAnswer() bool {
+	return e.task.Manual() && e.state == task.Scheduled && !e.waitsForTasks() && !e.due.Before(e.task.Deadline)
+}
+
+// Answer ends a manual task, or returns a *task.EarlyAnswerError. It does nothing if the task has
+// finished, or is not the one that the answer describes.
+func (s *State) Answer(now time.Time, ref Ref, a *task.Answer) error {
+	e := s.tasks.get(ref)
+	if e == nil || e.state.Terminal() || !e.task.Manual() || e.task.Function != a.Function || int(e.attempt)+1 != a.Attempt {
+		return nil
+	}
+	defer s.assignReopened(now)
+	switch {
+	case s.overdue(now, e):
+		return nil
+	case e.waitsForTasks():
+		return &task.EarlyAnswerError{WaitsFor: "its dependencies"}
+	case e.behind():
+		return &task.EarlyAnswerError{WaitsFor: "an earlier task of its key"}
+	case e.due.After(now) && !e.awaitsAnswer():
+		return &task.EarlyAnswerError{WaitsFor: "its time, " + e.due.Add(s.wall.ahead()).UTC().Format(time.RFC3339)}
+	}
+	s.joinRivals(now, e)
+	s.outdateRivals(now, e)
+	e.attempt++
+	e.d.addAttempt(task.Attempt{Number: a.Attempt, Principal: a.Principal, Started: s.Wall(now), Ended: s.Wall(now), Failure: a.Failure})
+	o := task.Outcome{State: task.Succeeded, Attempt: a.Attempt, Result: a.Result, Failure: a.Failure}
+	if a.Failure != nil {
+		o.State = task.Failed
+		e.failed++
+	}
+	s.finish(now, e, o, "")
+	return nil
+}

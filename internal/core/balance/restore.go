@@ -57,8 +57,13 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 		}
 		e.rank = s.rankOf(&e.task, s.mayRunSince(now, e)) // it was at the head of its queue
 		last := &past[len(past)-1]
+		for _, a := range r.Attempts { // a worker may have reclaimed an earlier one
+			if a.Ended.IsZero() {
+				last = cmp.Or(e.findPast(a.Token, a.Number), last)
+			}
+		}
 		last.lost = true
-		e.awaitedAttempt = int32(len(past))
+		e.awaitedAttempt = e.pastIndex(last)
 		s.sessions.disconnected.add(last.worker, e.ref, claimUntil)
 		s.schedule(e, claimUntil)
 	default:

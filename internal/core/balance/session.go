@@ -281,7 +281,7 @@ func (s *State) claim(now time.Time, ses *Session) {
 		switch {
 		case past == nil || e.state.Terminal() || !ses.mayHaveRun(e, past):
 			s.sendCancel(now, a, task.CancelSuperseded)
-		case past.lost && !c.Unwanted && (e.state == task.Queued || e.state == task.Scheduled):
+		case past.lost && !c.Unwanted && !e.awaitsOtherThan(past) && (e.state == task.Queued || e.state == task.Scheduled):
 			a.key = e.countEarlier()
 			s.resume(now, e, a, past)
 		default: // a later attempt waits or runs; this one may still finish first
@@ -290,6 +290,11 @@ func (s *State) claim(now time.Time, ses *Session) {
 			s.sendCancel(now, a, task.CancelSuperseded)
 		}
 	}
+}
+
+// awaitsOtherThan reports whether e waits for the worker of another attempt, which may still run.
+func (e *entry) awaitsOtherThan(p *pastAttempt) bool {
+	return e.awaitedAttempt != 0 && e.awaitedAttempt != e.pastIndex(p)
 }
 
 // findPast returns the past attempt of e with this token and number, or nil.

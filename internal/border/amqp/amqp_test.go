@@ -102,7 +102,12 @@ func (b *broker) connect() {
 
 func (b *broker) declare(name string, args amqp.Table) {
 	b.t.Helper()
-	if _, err := b.ch.QueueDeclare(name, true, false, false, false, args); err != nil {
+	_, err := b.ch.QueueDeclare(name, true, false, false, false, args)
+	if e, ok := errors.AsType[*amqp.Error](err); ok && e.Code == amqp.InternalError { // RabbitMQ's own, on a busy machine
+		b.connect()
+		_, err = b.ch.QueueDeclare(name, true, false, false, false, args)
+	}
+	if err != nil {
 		b.t.Fatal(err)
 	}
 }

@@ -77,6 +77,9 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
                 ctx.log(message)
             if order.get("hang"):
                 await released.wait()
+        case "run":
+            children: dict[str, reparto.Child[str]] = {}
+            return ",".join([await attempt_call(ctx, call, children) for call in order["calls"]])
         case "caused":
             raise RuntimeError(message) from OSError(order["value"])
         case "fail":
@@ -112,6 +115,43 @@ async def obey(ctx: reparto.Context, order: Op, released: asyncio.Event) -> str:
             while not os.path.exists(order["file"]):
                 time.sleep(0.01)
     return str(order.get("value", ""))
+
+
+async def attempt_call(
+    ctx: reparto.Context, call: Op, children: dict[str, reparto.Child[str]]
+) -> str:
+    try:
+        return await make_call(ctx, call, children)
+    except (Exception, asyncio.CancelledError, reparto.Suspended):
+        if call.get("swallow"):
+            return "swallowed"
+        raise
+
+
+async def make_call(ctx: reparto.Context, call: Op, children: dict[str, reparto.Child[str]]) -> str:
+    name, value = call.get("name", ""), str(call.get("value", ""))
+
+    def step() -> str:
+        emit("step", task=ctx.task_id, text=name)
+        return value
+
+    match call["do"]:
+        case "step":
+            return await ctx.step(name, step)
+        case "checkpoint":
+            await ctx.checkpoint(name, value)
+        case "saved":
+            return ctx.saved(name, "-", returns=str)
+        case "sleep":
+            await ctx.sleep_durably(name, call.get("after_ms", 0) / 1000)
+        case "start":
+            children[name] = await ctx.start(name, "exam.child", value, returns=str)
+            return children[name].id
+        case "result":
+            return await children[name].result()
+        case "wait_any":
+            return (await ctx.wait_any(name, children.values())).id
+    return "-"
 
 
 def run_worker(start: Op) -> None:
@@ -150,6 +190,9 @@ async def perform(client: reparto.Client, op: Op) -> Op:
         return await read_output(client, op)
     if op["op"] == "wait":
         return {"result": await client.wait(op["id"], returns=str)}
+    if op["op"] == "answer":
+        await client.answer(op["id"], op.get("payload") or None, fail=op.get("reason") or None)
+        return {}
     function, payload = op["function"], op.get("payload", "")
     if op["op"] == "chain":
         steps = [reparto.Step(function, payload), *[function] * (op["steps"] - 1)]
@@ -157,7 +200,7 @@ async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "map_join":
         items = [payload] * op["steps"]
         return {"task": await client.map_join(function, items, function, id=op["id"])}
-    given = options(op, "id", "metadata", "priority", "max_attempts")
+    given = options(op, "id", "metadata", "priority", "max_attempts", "manual")
     if op["op"] == "outbox_row":
         row = reparto.outbox_row(function, payload, **given, **options(op, "delay"))
         return {"result": row.args[2]}
@@ -209,7 +252,7 @@ async def run_client(connect: Op) -> None:
 
 if __name__ == "__main__":
     logging.basicConfig()
-    emit("hello", sdk="Python")
+    emit("hello", sdk="Python", features=["steps", "manual"])
     match json.loads(sys.stdin.readline() or "{}"):
         case {"op": "start"} as first:
             run_worker(first)

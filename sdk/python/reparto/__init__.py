@@ -33,6 +33,7 @@ from ._errors import (
     RepartoError,
     Retry,
     Snooze,
+    Suspended,
     TaskFailed,
     TaskFateUnknown,
     WorkerError,
@@ -41,7 +42,7 @@ from ._filters import TaskFilter
 from ._function import Function, TaskId
 from ._graphs import Step
 from ._hooks import Next, PlainNext
-from ._info import Attempt, NoRetry, Progress, State, TaskInfo
+from ._info import Attempt, NoRetry, Progress, State, StepInfo, TaskInfo
 from ._inputs import Input
 from ._options import Callback, ClientOptions, EnqueueOptions, SubmitOptions, TaskOptions
 from ._outbox import (
@@ -61,6 +62,7 @@ from ._results import Outcome
 from ._schedule_info import ScheduleInfo, ScheduleOptions, ScheduleRun, Timing
 from ._schedules import Schedules
 from ._services import Services
+from ._steps.children import Child, ChildFailed, ChildOptions
 from ._sync import SyncClient
 from ._sync_schedules import SyncSchedules
 from ._time import Duration
@@ -76,6 +78,9 @@ __all__ = [
     "BulkResult",
     "Callback",
     "Change",
+    "Child",
+    "ChildFailed",
+    "ChildOptions",
     "Client",
     "ClientOptions",
     "Code",
@@ -112,7 +117,9 @@ __all__ = [
     "Snooze",
     "State",
     "Step",
+    "StepInfo",
     "SubmitOptions",
+    "Suspended",
     "SyncClient",
     "SyncSchedules",
     "TLS",

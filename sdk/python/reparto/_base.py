@@ -77,9 +77,7 @@ class _Base:
             self._abandon()
 
     def _prepare(self, function: str, options: TaskOptions) -> None:
-        if self._middleware:
-            given = options.get("key") or "", options.get("priority") or 0, options.get("metadata")
-            options.update(_outgoing.apply(self._middleware, function, *given))
+        _outgoing.prepare(self._middleware, function, options)
 
     def _span(self, verb: str, function: str, options: TaskOptions) -> AbstractContextManager[None]:
         return self._tracing.send(verb, function, options) if self._tracing else nullcontext()

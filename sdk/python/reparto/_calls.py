@@ -191,8 +191,8 @@ class _Calls(_Results, _Queries):
         Args:
             function, payload: As in `submit`.
             **options: id, delay, run_at, time_to_live, expire_at, retention, failed_retention,
-                backoff, metadata, key, priority, max_attempts, attempt_timeout, on_finish, after;
-                see `EnqueueOptions`.
+                backoff, metadata, key, priority, max_attempts, attempt_timeout, on_finish, after,
+                manual; see `EnqueueOptions`.
 
         Raises:
             TaskFateUnknown: The connection broke and did not return within the connect timeout.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import functools
 import hashlib
 import threading
 import time
@@ -15,10 +16,14 @@ from typing import Any, Awaitable, Callable, Generator, Protocol, TypeVar
 from . import _codecs
 from ._client import Client
 from ._codecs import Codec
+from ._errors import Fail, Suspended
 from ._function import Function
 from ._handler_clients import HandlerClients
 from ._inputs import Input
 from ._standing import Standing
+from ._steps.calls import _Steps
+from ._steps.run import Run
+from ._steps.saves import TOO_OLD, Answer
 from ._sync import SyncClient
 from ._text import clip, quote
 from .v1 import worker_pb2 as pb
@@ -27,13 +32,19 @@ T = TypeVar("T")
 
 current: contextvars.ContextVar[Context] = contextvars.ContextVar("reparto.context")
 
-_wakeup_lock = threading.Lock()
+_lazy_lock = threading.Lock()  # for the fields of a context that few handlers need
 
 _ITEM_BYTES = 16 << 10
 
 
 class Sink(Protocol):
-    """Takes the output of handlers, from any thread."""
+    """Takes the output and the saves of handlers, from any thread."""
+
+    #: The balancer knows steps.
+    knows_saves: bool
+
+    def save(self, ctx: Context, save: pb.Save) -> Answer:
+        """Send a save, after the output so far."""
 
     def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
         """Take an item, or return a future that is done once it has been taken."""
@@ -65,8 +76,16 @@ def current_context() -> Context | None:
     return current.get(None)
 
 
-class Context:
-    """One attempt at a task. A handler gets it as its first argument; any thread may use it."""
+class Context(_Steps):
+    """One attempt at a task. A handler gets it as its first argument; any thread may use it.
+
+    The handler of an enqueued task can save values with `step`, `start` children, and wait for them
+    or `sleep_durably`. After a wait or a crash it runs again from the top, and these calls return
+    what is saved under their names. So put effects and changing values inside steps.
+
+    In an `async def`, await these calls; in a plain `def` they block. They may run concurrently. A
+    wait raises `Suspended` once no step runs, which also ends what other branches do outside steps.
+    """
 
     __slots__ = (
         "_assignment",
@@ -83,6 +102,7 @@ class Context:
         "_sink",
         "_input_files",
         "_standing",
+        "_run",
     )
 
     def __init__(
@@ -101,6 +121,7 @@ class Context:
         self._sink = sink
         self._input_files: dict[int, Path] | None = None  # by position
         self._standing: Standing | None = None  # of its session, until the handler begins
+        self._run: Run | None = None
         self._reason: str | None = None
         self._exit: BaseException | None = None  # of a task or callback that the handler started
         self._task: asyncio.Task[None] | None = None
@@ -125,13 +146,14 @@ class Context:
 
     @property
     def attempt(self) -> int:
-        """The number of this attempt, from 1."""
+        """The number of this attempt, from 1. A new one also begins after each suspension."""
         return self._assignment.attempt
 
     @property
     def last_attempt(self) -> bool:
         """Whether a failure now uses up `max_attempts`. An older balancer never says so."""
-        return self._assignment.last_attempt
+        reset = self._run and self._run.advanced and self._tries() > 1
+        return self._assignment.last_attempt and not reset
 
     @property
     def key(self) -> str:
@@ -152,7 +174,8 @@ class Context:
     def inputs(self) -> list[Input]:
         """The outcomes of the tasks that this one has waited for, in the order of its `after`."""
         files = self._input_files or {}
-        return [Input(input, files.get(i)) for i, input in enumerate(self._assignment.inputs)]
+        inputs = enumerate(self._assignment.inputs)
+        return [Input(input, files.get(i)) for i, input in inputs if not input.name]
 
     def results(self, returns: type[T] | Codec[T] | Function[Any, T]) -> list[T]:
         """Return the result of each input as that type; see `Input.result`."""
@@ -163,8 +186,8 @@ class Context:
         """A client for an `async def`, with the worker's address and credentials.
 
         The worker's principal needs the right to submit, and owns the tasks. A handler must not
-        wait for them: once such handlers fill the slots, those tasks never run. Enqueue a task
-        that comes `after` them; see `Client.map_join` and `child_id`.
+        wait for them: once such handlers fill the slots, those tasks never run. Use `call` or
+        `start` for that.
 
         All handlers share it, so closing it does nothing.
         """
@@ -222,7 +245,7 @@ class Context:
 
         Use it only in a plain `def`.
         """
-        with _wakeup_lock:
+        with _lazy_lock:
             self._wakeup = self._wakeup or threading.Event()
         self.raise_if_cancelled()
         self._wakeup.wait(seconds)
@@ -282,8 +305,39 @@ class Context:
             raise RuntimeError("this context has no client: pass client= to reparto.testing.call")
         return self._clients
 
+    def _durable(self) -> Run:
+        if not self._run:
+            if self._sink and not self._sink.knows_saves:
+                raise Fail(TOO_OLD.message, reason=TOO_OLD.reason)
+            if not self._sink or not self._assignment.takes_saves:
+                message = "only a stored task can have steps and children: use enqueue or run"
+                raise Fail(message, reason="NOT_DURABLE")
+            send = functools.partial(self._sink.save, self)
+            tracing = self._clients.tracing if self._clients else None
+            run = Run(self._assignment, self._input_files or {}, send, tracing)
+            with _lazy_lock:
+                self._run = self._run or run
+        self.raise_if_cancelled()
+        return self._run
+
+    def _suspension(self) -> list[pb.Suspend]:
+        """Return what the task waits for, if its handler is suspended."""
+        return self._run.activity.suspension if self._run and not self.cancelled else []
+
+    def _raise_if_suspended(self) -> None:
+        if self._suspension():
+            raise Suspended from None
+
+    def _tries(self) -> int:
+        """Return the number of this attempt, without those that may have ended in a wait."""
+        task = self._assignment
+        waits = sum(step.slept for step in task.steps) + sum(bool(i.name) for i in task.inputs)
+        return max(1, self.attempt - int(waits))
+
     def _cancel(self, reason: str) -> None:
         self._reason = reason
+        if self._run:
+            self._run.activity.end()
         if self._wakeup:
             self._wakeup.set()
         if self._on_cancel:

@@ -191,6 +191,14 @@ class Snooze(Exception):
         super().__init__(self.after)
 
 
+class Suspended(BaseException):
+    """Unwinds a handler that waits for children or sleeps. It runs again after the wait.
+
+    It is no error, and `except Exception` does not catch it. If a handler does catch it, the task
+    is suspended all the same: further steps raise it again, and the result is void.
+    """
+
+
 class ProcessDied(RepartoError):
     """The process of a handler has crashed, or was ended because it used too much memory.
 

@@ -72,11 +72,15 @@ class Executor:
                 await ctx._standing.wait()
             if handler.is_async:  # a plain one may still have to wait for a thread
                 ctx._standing = None
-            if self._settings.hooks.middleware:
-                call = self._settings.hooks.wrap(functools.partial(self._call, handler))
-                result = await call(ctx, payload)
-            else:
-                result = await self._call(handler, ctx, payload)
+            try:
+                if self._settings.hooks.middleware:
+                    call = self._settings.hooks.wrap(functools.partial(self._call, handler))
+                    result = await call(ctx, payload)
+                else:
+                    result = await self._call(handler, ctx, payload)
+            finally:
+                if ctx._run:
+                    await ctx._run.finish(ctx.cancelled)
             if ctx.cancelled and hasattr(result, "read") and hasattr(result, "close"):
                 result.close()
             ctx.raise_if_cancelled()  # what a handler returns then may be half of its work

@@ -10,6 +10,7 @@ from ._errors import Fail, ProcessDied, Retry, Snooze
 from ._exits import from_signal
 from ._handler import Handler
 from ._stack import stack_of, user_frames
+from ._steps.children import ChildFailed
 from ._text import clip, shorten
 from ._time import milliseconds
 from .v1.task_pb2 import Failure
@@ -21,6 +22,7 @@ STOPPING = "WORKER_STOPPING"
 #: How each line of the log about a failed attempt begins.
 FAILED = "task %s of %s failed"
 
+_INTENDED = Fail, Retry, ChildFailed
 _MESSAGE_BYTES = 8192
 _MOST_ERRORS = 32  # in one message
 
@@ -40,6 +42,8 @@ def failure_of(
     if ctx._exit is not None:
         message, stack = describe(ctx._exit), stack_of(ctx._exit)
         return Failure(reason="PANIC", message=message, stack=stack, error_type=_name(ctx._exit))
+    if ctx._suspension():
+        return Failure(reason="CANCELLED", retry=True, message="suspended")
     # A handler that passes on `time_remaining` as a timeout may fail before it is cancelled.
     if reason := ctx.cancel_reason or (not ctx.time_remaining and ctx._timeout_reason()):
         return cancellation(reason)
@@ -53,13 +57,14 @@ def failure_of(
         after = max(each.after for each in _leaves(error) if isinstance(each, Snooze))
         wait, message = max(1, milliseconds(after)), f"snoozed for {after:g}s"
         return Failure(reason="CANCELLED", retry=True, retry_after_ms=wait, message=message)
+    errors = [Fail(reason="DEPENDENCY_FAILED") if isinstance(e, ChildFailed) else e for e in errors]
     unexpected = [each for each in errors if not isinstance(each, (Fail, Retry))]
     if not unexpected or handler and all(map(handler.policy.matches, unexpected)):
         failure = _intended(
             [each if isinstance(each, (Fail, Retry)) else Retry() for each in errors]
         )
         if handler and failure.retry and not failure.retry_after_ms:
-            failure.retry_after_ms = milliseconds(handler.policy.wait(ctx.attempt))
+            failure.retry_after_ms = milliseconds(handler.policy.wait(ctx._tries()))
     else:
         # A program that ends abruptly interrupts all its asyncio tasks, through no fault of theirs.
         interrupted = isinstance(error, asyncio.CancelledError) or from_signal(error)
@@ -78,7 +83,7 @@ def failure_of(
 def ends_task(failure: Failure, ctx: Context) -> bool:
     """Report whether no attempt will follow, as far as a worker can tell."""
     if failure.reason == "CANCELLED":
-        return ctx.cancel_reason in ("TASK_CANCELLED", "DEADLINE")
+        return ctx.cancel_reason in ("TASK_CANCELLED", "PARENT_FINISHED", "DEADLINE")
     return not failure.retry or ctx.last_attempt
 
 
@@ -119,7 +124,9 @@ def log_error(error: BaseException, message: str, *args: object) -> None:
 def _death(error: ProcessDied, ctx: Context, handler: Handler | None) -> Failure:
     failure = Failure(reason=error.reason, message=str(error), stack=error.stack)
     if handler and handler.policy.matches(error):
-        failure.retry, failure.retry_after_ms = True, milliseconds(handler.policy.wait(ctx.attempt))
+        failure.retry, failure.retry_after_ms = True, milliseconds(
+            handler.policy.wait(ctx._tries())
+        )
     return failure
 
 
@@ -156,11 +163,11 @@ def _parts(
     """Yield the pieces of a message. `seen` gets the text of each exception."""
     if id(error) in seen or len(seen) >= _MOST_ERRORS:
         return
-    text, intended = _text(error), isinstance(error, (Fail, Retry))
+    text, intended = _text(error), isinstance(error, _INTENDED)
     repeats = before == ": " and text and any(text in other for other in seen.values())
     seen[id(error)] = text
     if members := _members(error):
-        if not all(isinstance(each, (Fail, Retry)) for each in _leaves(error)):
+        if not all(isinstance(each, _INTENDED) for each in _leaves(error)):
             yield f"{before}{_name(error)}: {text}"
             before = ": "
         for member in members:

@@ -17,7 +17,9 @@ _OPTIONS = {
     "keep-paused": "the option keep_paused",
     "key-filter": "the condition key",
     "keys": "the option key",
+    "manual": "manual tasks",
     "output": "the output of tasks",
+    "steps": "the conditions parent_id and no_parent",
     "task-filters": "conditions other than state and function",
     "task-order": "an order by time",
 }
@@ -30,6 +32,7 @@ def needed_by(task: pb.EnqueueTask | pb.SubmitRequest) -> tuple[str, ...]:
     callback = isinstance(task, pb.EnqueueTask) and task.HasField("on_finish")
     used = {"blobs": task.payload_ref, "callbacks": callback, "keys": task.key}
     used["after"] = isinstance(task, pb.EnqueueTask) and task.HasField("after")
+    used["manual"] = isinstance(task, pb.EnqueueTask) and task.manual
     used["failed-retention"] = isinstance(task, pb.EnqueueTask) and task.failed_retention.ByteSize()
     return tuple(feature for feature, value in used.items() if value)
 
@@ -43,6 +46,8 @@ def needed_by_request(request: object) -> tuple[str, ...]:
         used |= {"after": conditions.waiting, "key-filter": conditions.key}
         used["error-types"] = conditions.error_type
         used["dependents"] = conditions.after
+        used["manual"] = conditions.manual
+        used["steps"] = conditions.parent_id or conditions.no_parent
     if getattr(request, "include_dependents", False):
         used["dependents"] = True
     if isinstance(request, pb.ListTasksRequest):

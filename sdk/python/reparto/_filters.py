@@ -14,6 +14,7 @@ from .v1 import task_pb2 as pb
 
 Order = Literal["id", "enqueued", "finished"]
 
+_FLAGS = "waiting", "no_parent", "manual"
 _ORDERS = {
     "id": pb.TASK_ORDER_UNSPECIFIED,
     "enqueued": pb.TASK_ORDER_ENQUEUED,
@@ -45,7 +46,13 @@ class TaskFilter(TypedDict, total=False):
     after: str | None
     """Only the dependents of the task with this ID."""
     waiting: Literal[True] | None
-    """Only tasks that wait for dependencies."""
+    """Only tasks that wait for dependencies, children or an answer."""
+    parent_id: str | None
+    """Only the children of the task with this ID."""
+    no_parent: Literal[True] | None
+    """Only tasks that are not children."""
+    manual: Literal[True] | None
+    """Only manual tasks."""
 
 
 def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
@@ -55,8 +62,8 @@ def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
     for name, value in fields.items():
         if value == "":  # the balancer would take it for no condition, also to delete tasks
             raise ValueError(f"the condition {name} is empty: give a value, or leave it out")
-        if name == "waiting" and value is not True:  # the same holds for False
-            raise ValueError(f"invalid waiting {quote(value)}: give True, or leave it out")
+        if name in _FLAGS and value is not True:  # the same holds for False
+            raise ValueError(f"invalid {name} {quote(value)}: give True, or leave it out")
         if name == "state":
             fields[name] = _state(value).value
         elif name == "function":
@@ -65,7 +72,7 @@ def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
             fields[name] = _options.timestamp(name, value)
         elif name == "metadata":
             fields[name] = dict(value)
-        elif name != "waiting" and not isinstance(value, str):
+        elif name not in _FLAGS and not isinstance(value, str):
             raise TypeError(f"invalid {name} {quote(value)}: give a string")
     return pb.TaskFilter(**fields)
 
@@ -73,7 +80,7 @@ def message(filter: TaskFilter, *others: str) -> pb.TaskFilter:
 def list_request(filter: TaskFilter, order: Order, page_size: int) -> pb.ListTasksRequest:
     if order not in _ORDERS:
         raise ValueError(f'invalid order {quote(order)}: give "id", "enqueued" or "finished"')
-    conditions = message(filter, "order", "limit")
+    conditions = message(filter, "order", "limit", "previews")
     request = pb.ListTasksRequest(order=_ORDERS[order], page_size=page_size)
     # Every balancer reads these two beside the filter.
     request.state, request.function = conditions.state, conditions.function

@@ -3,10 +3,11 @@
 import asyncio
 import threading
 
-from . import _status
+from . import _outgoing, _status
 from ._client import Client
-from ._options import ClientOptions
+from ._options import ClientOptions, TaskOptions
 from ._sync import SyncClient
+from ._tracing import Tracing
 
 
 class _LentClient(Client):
@@ -28,6 +29,14 @@ class HandlerClients:
         self._client: Client | None = None
         self._sync: SyncClient | None = None
         self._closed = False
+        provider = options.get("tracer_provider")
+        self.tracing = Tracing(provider, "reparto/worker") if provider else None
+
+    def prepare(self, function: str, options: TaskOptions) -> None:
+        """Give a child what the clients add to their tasks."""
+        _outgoing.prepare(self._options.get("middleware") or (), function, options)
+        if self.tracing:
+            self.tracing.inject(options)
 
     def client(self) -> Client:
         if not asyncio._get_running_loop():

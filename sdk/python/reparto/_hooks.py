@@ -78,12 +78,15 @@ class Hooks:
 
     def wrap(self, call: Next) -> Next:
         """Put the middleware around a call; the first is the outermost."""
+        call = functools.partial(_innermost, call)
         for middleware in reversed(self.middleware):
             call = functools.partial(_through, middleware, call)
         return call
 
     def wrap_plain(self, call: PlainNext) -> PlainNext:
         """Like `wrap`, for a call in the handler's thread."""
+        if self.plain_middleware:
+            call = functools.partial(_innermost_plain, call)
         for middleware in reversed(self.plain_middleware):
             call = functools.partial(_through, middleware, call)
         return call
@@ -96,6 +99,21 @@ class Hooks:
                     await pending
             except BaseException as own:
                 log_error(own, "an error hook failed for task %s of %s", ctx.task_id, ctx.function)
+
+
+async def _innermost(call: Next, ctx: Context, payload: Any) -> Any:
+    """Show middleware a suspension as such, whatever the handler has made of it."""
+    try:
+        return await call(ctx, payload)
+    finally:
+        ctx._raise_if_suspended()
+
+
+def _innermost_plain(call: PlainNext, ctx: Context, payload: Any) -> Any:
+    try:
+        return call(ctx, payload)
+    finally:
+        ctx._raise_if_suspended()
 
 
 def _through(middleware: Middleware, call: Next, ctx: Context, payload: Any) -> Any:

@@ -5,13 +5,19 @@ from __future__ import annotations
 import enum
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import Any
+from typing import Any, Literal
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from . import _codecs
 from ._errors import Code, NoVerdict, TaskFailed
 from .v1 import task_pb2 as pb
+
+_STEP_KINDS = {
+    pb.STEP_KIND_STEP: "step",
+    pb.STEP_KIND_CHECKPOINT: "checkpoint",
+    pb.STEP_KIND_SLEEP: "sleep",
+}
 
 
 class State(enum.Enum):
@@ -57,7 +63,8 @@ class Progress:
 class Attempt:
     """One assignment of a task to a worker. `reason` and `message` say why it has no result.
 
-    `stack` is where its handler has failed. Only `Client.get` reports it.
+    `stack` is where its handler has failed. Only `Client.get` reports it. `answered_by` is the
+    principal that has answered a manual task.
     """
 
     number: int
@@ -68,6 +75,27 @@ class Attempt:
     message: str
     stack: str = ""
     error_type: str = ""
+    answered_by: str = ""
+
+
+@dataclass(frozen=True)
+class StepInfo:
+    """A step, a checkpoint or a sleep of a task.
+
+    Attributes:
+        attempt: The attempt that has saved it.
+        ended_at: That of a sleep may be in the future.
+        size: The bytes of its value.
+        value: As it is stored. Empty without `payload=True` and the right payloads.
+    """
+
+    name: str
+    kind: Literal["step", "checkpoint", "sleep", "unknown"]
+    attempt: int
+    started_at: datetime | None
+    ended_at: datetime | None
+    size: int
+    value: bytes = field(repr=False)
 
 
 @dataclass(frozen=True)
@@ -79,9 +107,9 @@ class TaskInfo:
         error: What `Client.wait` raises, if the task has failed, was cancelled or has expired.
         callback_id: The ID of the task that `on_finish` asked for, once this one is done.
         after: The IDs of its dependencies. `cancel` and `retry` report the first 16.
-        waiting: How many of them have no outcome yet. The task is SCHEDULED meanwhile.
+        waiting: For how many of them, or of its children, it waits. It is SCHEDULED meanwhile.
         cause_id: If it was cancelled with DEPENDENCY_FAILED, the task at which that began.
-        progress: The latest report of the last attempt. Only `Client.get` has it.
+        progress: The latest report of the last attempt. Only from `get` and `list`.
         no_retry: Why the last attempt was the last, if it has failed.
         owner: The principal that has enqueued it; empty if callers are not identified.
         failed_attempts: Those that count against `max_attempts`.
@@ -89,6 +117,13 @@ class TaskInfo:
         expire_at: When it expires if it has no outcome.
         forget_at: When the balancer deletes it, once it has its outcome.
         payload: Only from `Client.get` with `payload=True`, and if you may see it.
+        manual: It gets its outcome from `Client.answer`.
+        parent_id, child_name, detached: The task whose handler has started it, and how.
+        children: How many children it has in each state. Only from `Client.get`.
+        steps: What its handler has saved, oldest first. Only from `Client.get` with `steps=True`.
+        has_saves: Its handler has saved a step, slept or started a child.
+        attempt, started_at: The number of the last attempt, and when that began.
+        payload_preview: The first 128 bytes. Only from `Client.list` with `previews=True`.
     """
 
     id: str
@@ -115,6 +150,16 @@ class TaskInfo:
     expire_at: datetime | None = None
     forget_at: datetime | None = None
     payload: bytes | None = field(default=None, repr=False)
+    manual: bool = False
+    parent_id: str | None = None
+    child_name: str = ""
+    detached: bool = False
+    children: dict[State, int] = field(default_factory=dict)
+    steps: tuple[StepInfo, ...] = ()
+    has_saves: bool = False
+    attempt: int = 0
+    started_at: datetime | None = None
+    payload_preview: bytes = field(default=b"", repr=False)
 
     @property
     def done(self) -> bool:
@@ -148,6 +193,16 @@ def info_of(task: pb.Task) -> TaskInfo:
         lost_attempts=task.lost_attempts,
         expire_at=time_of(task.expire_time),
         forget_at=time_of(task.forget_time),
+        manual=task.manual,
+        parent_id=task.parent_id or None,
+        child_name=task.child_name,
+        detached=task.detached,
+        children={State(count.state): count.tasks for count in task.children},
+        steps=tuple(map(_step, task.steps)),
+        has_saves=task.has_saves,
+        attempt=task.attempt,
+        started_at=time_of(task.start_time),
+        payload_preview=task.payload_preview,
     )
 
 
@@ -186,7 +241,13 @@ def failure_in(outcome: pb.StreamOutcome | pb.SubmitResponse) -> TaskFailed:
 def _attempt(attempt: pb.Attempt) -> Attempt:
     times, failure = (time_of(attempt.start_time), time_of(attempt.end_time)), attempt.failure
     why = failure.reason, failure.message, failure.stack, failure.error_type
-    return Attempt(attempt.attempt, attempt.worker_id, *times, *why)
+    return Attempt(attempt.attempt, attempt.worker_id, *times, *why, attempt.answered_by)
+
+
+def _step(step: pb.TaskStep) -> StepInfo:
+    kind: Any = _STEP_KINDS.get(step.kind, "unknown")
+    times = time_of(step.start_time), time_of(step.end_time)
+    return StepInfo(step.name, kind, step.attempt, *times, step.value_bytes, step.value)
 
 
 def time_of(time: Timestamp) -> datetime | None:

@@ -67,15 +67,17 @@ class Input:
                 not of that type. Unless you catch it, it fails the handler's task.
         """
         returns = result_type(returns, bytes)
-        decode = _codecs.decoder(returns)
         if self.state is not State.SUCCEEDED:
             message = f"the input {self.id} has no result: it is {self.state.name}: {self.reason}"
             raise Fail(message, reason="DEPENDENCY_FAILED")
-        if self._file and _codecs.is_file(returns):
-            return self._file.open("rb")
-        content = self._file.read_bytes() if self._file else self._input.result
         try:
-            return decode(content)
+            return self._decode(returns)
         except Exception as error:
             message = f"invalid result in the input {self.id}: {shorten(str(error))}"
             raise Fail(message, reason="INVALID_PAYLOAD") from None
+
+    def _decode(self, returns: Any) -> Any:
+        if self._file and _codecs.is_file(returns):
+            return self._file.open("rb")
+        content = self._file.read_bytes() if self._file else self._input.result
+        return _codecs.decoder(returns)(content)

@@ -106,6 +106,8 @@ class EnqueueOptions(TaskOptions, total=False):
     """A task to enqueue when this one gets its outcome. Default: none."""
     after: After | str | Sequence[str] | None
     """The IDs of the tasks that must succeed first, or an `After` with options. Default: none."""
+    manual: bool
+    """The task goes to no worker. It waits for `Client.answer`, until its time to live ends."""
 
 
 @_keywords.checked
@@ -190,6 +192,7 @@ def enqueue_task(function: str, options: EnqueueOptions) -> pb.EnqueueTask:
         backoff=_backoff(options.get("backoff")),
         on_finish=_callback(options.get("on_finish")),
         after=_after.message(options.get("after")),
+        manual=bool(options.get("manual")),
         **common(options),
     )
     if not task.task_id:

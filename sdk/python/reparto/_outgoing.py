@@ -34,6 +34,13 @@ def checked(given: Sequence[ClientMiddleware] | None) -> tuple[ClientMiddleware,
     return functions
 
 
+def prepare(middleware: Sequence[ClientMiddleware], function: str, options: Any) -> None:
+    """Let the middleware change the options of a task."""
+    if middleware:
+        given = options.get("key") or "", options.get("priority") or 0, options.get("metadata")
+        options.update(apply(middleware, function, *given))
+
+
 def apply(
     middleware: Sequence[ClientMiddleware], function: str, key: str, priority: int, metadata: Any
 ) -> Any:

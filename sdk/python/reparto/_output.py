@@ -1,4 +1,4 @@
-"""Sends the data, log lines and progress of handlers; see OUTPUT in worker.proto."""
+"""Sends the data, log lines, progress and saves of handlers; see OUTPUT in worker.proto."""
 
 import asyncio
 import threading
@@ -9,6 +9,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from ._context import Context
+from ._steps.saves import TOO_OLD, Answer, Saves, answered
 from .v1 import worker_pb2 as pb
 
 _WINDOW = 256 << 10  # unacknowledged bytes of one task
@@ -29,6 +30,7 @@ class _TaskOutput:
         self.progress: pb.Progress | None = None  # not yet sent as Progress
         self.progress_item: pb.Progress | None = None  # not yet an item
         self.progress_due = 0.0
+        self.saves = Saves(self.token)
 
     def has_room(self, size: int) -> bool:
         return self.size + size <= _WINDOW
@@ -37,15 +39,31 @@ class _TaskOutput:
 class Outputs:
     """The `Sink` of a worker. It keeps items across sessions until they are acknowledged.
 
-    Any thread may call `emit`, `log` and `progress`; only the loop calls the other methods.
+    Any thread may call `emit`, `log`, `progress` and `save`; only the loop calls the others.
     """
 
     def __init__(self, running: Mapping[int, Context], answered: Container[int]) -> None:
-        #: By token; only assignments that have output.
+        #: By token; only assignments that have output or saves.
         self.tasks: dict[int, _TaskOutput] = {}
         self._running, self._answered = running, answered
         self._lock = threading.RLock()  # a finalizer or a signal handler may log under it
         self._send: Callable[[bytes], None] | None = None
+        # Of the last session.
+        self.knows_saves = True
+        self._max_message = 4 << 20
+
+    def save(self, ctx: Context, save: pb.Save) -> Answer:
+        with self._lock:
+            if ctx.cancelled or not (out := self._of(ctx)):
+                return answered(None)
+            if not self.knows_saves:
+                return answered(pb.Saved(error=TOO_OLD))
+            return out.saves.add(save, self._send, self._max_message)
+
+    def saved(self, saved: pb.Saved) -> None:
+        with self._lock:
+            if out := self.tasks.get(saved.token):
+                out.saves.answer(saved)
 
     def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
         with self._lock:
@@ -78,9 +96,10 @@ class Outputs:
                     self._send_progress(out)
 
     def cancel(self, token: int) -> None:
-        """End the calls of `emit` that are blocked."""
+        """End the calls of `emit` that are blocked, and the waits for saves."""
         with self._lock:
-            out = self.tasks.get(token)
+            if out := self.tasks.get(token):
+                out.saves.answer_all(None)
             while out and out.blocked:
                 _, admitted = out.blocked.popleft()
                 if admitted.set_running_or_notify_cancel():
@@ -95,11 +114,11 @@ class Outputs:
             self._admit(out)
             self._report_dropped(out)
             self._append_progress(out)
-        if not out.last:
-            return answer
-        frame = pb.WorkRequest.FromString(answer)
-        frame.task_results[0].output_items = out.last
-        return bytes(frame.SerializeToString())
+        if out.last:
+            frame = pb.WorkRequest.FromString(answer)
+            frame.task_results[0].output_items = out.last
+            answer = frame.SerializeToString()
+        return out.saves.finish(answer)
 
     def acknowledge(self, ack: pb.OutputAck) -> None:
         with self._lock:
@@ -108,14 +127,18 @@ class Outputs:
                     out.size -= len(out.frames.popleft())
                 self._admit(out)
 
-    def attach(self, send: Callable[[bytes], None]) -> None:
-        """Begin a session, and send all items that are not acknowledged."""
+    def attach(self, send: Callable[[bytes], None], ack: pb.Ack) -> None:
+        """Begin a session, and send all items and saves that are not acknowledged."""
         self.tick()
         with self._lock:
-            self._send = send
+            self._send, self.knows_saves = send, ack.saves
+            self._max_message = ack.limits.max_message_bytes or 4 << 20
             for out in list(self.tasks.values()):
                 for frame in list(out.frames):
                     send(frame)
+                if not ack.saves:
+                    out.saves.answer_all(pb.Saved(error=TOO_OLD))
+                out.saves.repeat(send)
 
     def detach(self) -> None:
         with self._lock:

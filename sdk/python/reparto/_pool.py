@@ -271,7 +271,11 @@ class Pool:
                     if ctx._standing and not ctx._standing.sure():
                         await ctx._standing.wait()
                     ctx._standing = None
-                    result = await handler.call(ctx, value)
+                    try:
+                        result = await handler.call(ctx, value)
+                    finally:
+                        if ctx._run:
+                            await ctx._run.finish(ctx.cancelled)
                     if ctx._reason:
                         ctx.raise_if_cancelled()
                     if type(result) is not bytes or handler.returns is not bytes:
@@ -300,13 +304,14 @@ class Pool:
                 break
 
     async def _fail(self, handler: Handler | None, ctx: Context, error: BaseException) -> None:
-        if not ctx.cancelled and not self._loop.is_closed():
+        ended = ctx._suspension() or self._loop.is_closed()
+        if not ctx.cancelled and not ended:
             with contextlib.suppress(asyncio.CancelledError):  # the context has the reason
                 if await self._stopping.explains(error):
                     ctx._cancel(STOPPING)
         failure, token = failure_of(error, ctx, handler), ctx._assignment.token
         if is_snooze(failure):
             self.answers.note_snooze()
-        elif (ctx._exit or not ctx.cancelled) and not self._loop.is_closed():
+        elif (ctx._exit or not ctx.cancelled) and not ended:
             await self._settings.hooks.report(ctx, ctx._exit or error)
         self.answers.add(token, self.outputs.finish(token, _answers.frame_for(ctx, failure)))

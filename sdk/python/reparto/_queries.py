@@ -8,7 +8,7 @@ import dataclasses
 from collections.abc import AsyncGenerator, Iterable
 from typing import TYPE_CHECKING, Any
 
-from . import _filters, _keywords, _output_items, _reports
+from . import _codecs, _filters, _keywords, _output_items, _reports
 from ._base import _Base
 from ._errors import NoVerdict
 from ._filters import Order, TaskFilter
@@ -28,14 +28,16 @@ _PAGE = 1000
 
 class _Queries(_Base):
     @_keywords.checked
-    async def get(self, id: str, *, payload: bool = False) -> TaskInfo:
+    async def get(self, id: str, *, payload: bool = False, steps: bool = False) -> TaskInfo:
         """Return the state of an enqueued task, or raise `NoVerdict` (TASK_NOT_FOUND).
 
         Args:
             payload: Also read its payload into memory, from the blob store too.
+            steps: Also list its steps; together with `payload`, with their values.
         """
         view = pb.TASK_VIEW_FULL if payload else pb.TASK_VIEW_UNSPECIFIED
-        call, request = self._transport().call, pb.GetTaskRequest(task_id=id, view=view, blobs=True)
+        call = self._transport().call
+        request = pb.GetTaskRequest(task_id=id, view=view, blobs=True, steps=steps)
         task = (await call("TaskService/GetTask", request, pb.GetTaskResponse)).task
         if not payload or task.content_withheld:
             return info_of(task)
@@ -69,6 +71,32 @@ class _Queries(_Base):
         """Cancel an enqueued task, unless it has finished, and return its state as `get` does."""
         call, request = self._transport().call, pb.CancelTaskRequest(task_id=id)
         return info_of((await call("TaskService/CancelTask", request, pb.CancelTaskResponse)).task)
+
+    @_keywords.checked
+    async def answer(
+        self, id: str, result: object = None, *, fail: str | None = None, message: str = ""
+    ) -> TaskInfo:
+        """Give a manual task its outcome, and return its state as `get` does.
+
+        The first answer wins, and repeating it succeeds.
+
+        Args:
+            result: It is encoded like a payload.
+            fail, message: Instead, fail the task with this reason, such as "REJECTED".
+
+        Raises:
+            NoVerdict: With reason TASK_FINISHED if it has another outcome, TASK_WAITING if it
+                waits for other tasks or its time, TASK_NOT_MANUAL or TASK_NOT_FOUND.
+        """
+        call, request = self._transport().call, pb.AnswerTaskRequest(task_id=id)
+        if fail is None and not message:
+            content = _codecs.encode(result)
+            request.result = content if isinstance(content, bytes) else content.read()
+        elif isinstance(fail, str) and fail and result is None:
+            request.failure.reason, request.failure.message = fail, message
+        else:
+            raise ValueError('invalid answer: give either a result, or a reason as fail="REJECTED"')
+        return info_of((await call("TaskService/AnswerTask", request, pb.AnswerTaskResponse)).task)
 
     @_keywords.checked
     async def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
@@ -165,7 +193,12 @@ class _Queries(_Base):
                         return
 
     async def list(
-        self, *, order: Order = "id", limit: int | None = None, **filter: Unpack[TaskFilter]
+        self,
+        *,
+        order: Order = "id",
+        limit: int | None = None,
+        previews: bool = False,
+        **filter: Unpack[TaskFilter],
     ) -> AsyncGenerator[TaskInfo, None]:
         """Yield enqueued tasks, without their metadata and attempts.
 
@@ -173,15 +206,16 @@ class _Queries(_Base):
             order: By "id", by the time at which they were "enqueued", or by that at which they
                 "finished", which leaves out the others. The highest comes first.
             limit: At most so many. Default: all.
+            previews: Include the beginning of each payload.
             **filter: state, function, key, owner, worker_id, reason, id_prefix, enqueued_from,
-                enqueued_before, metadata, waiting; see `TaskFilter`.
+                enqueued_before, metadata, waiting, parent_id, no_parent, manual; see `TaskFilter`.
         """
         if limit is not None and (not isinstance(limit, int) or limit < 0):
             raise ValueError(f"invalid limit {quote(limit)}: give a whole number from 0, or None")
         request, count = _filters.list_request(filter, order, min(limit or _PAGE, _PAGE)), 0
         if limit == 0:
             return
-        method = "TaskService/ListTasks"
+        method, request.previews = "TaskService/ListTasks", previews
         async for page in pages(self._transport, method, request, pb.ListTasksResponse):
             for task in page.tasks:
                 yield info_of(task)

@@ -63,6 +63,7 @@ class Session:
             max_payload_bytes=settings.max_payload,
             blobs=True,
             notes=True,
+            saves=True,
             stops_elsewhere=True,
             max_blob_bytes=settings.max_payload if takes_files else settings.max_in_memory,
         )
@@ -102,6 +103,10 @@ class Session:
         if self._pool.outputs.tasks:
             for output_ack in frame.output_acks:
                 self._pool.outputs.acknowledge(output_ack)
+            for saved in frame.saved:
+                if saved.error.reason == "STALE_ASSIGNMENT":
+                    self._pool.cancel(saved.token, saved.error.reason)
+                self._pool.outputs.saved(saved)
         if not self.ack:
             if not frame.HasField("ack"):
                 raise ValueError("the first frame has no ack")
@@ -128,7 +133,7 @@ class Session:
             max_items=limits.max_frame_tasks, max_bytes=limits.max_message_bytes, idle=interval
         )
         self._changed()  # a drain goes first, so that the answers make no room for new tasks
-        self._pool.outputs.attach(self.stream.send)  # items go before their result
+        self._pool.outputs.attach(self.stream.send, ack)  # items go before their result
         self._pool.answers.attach(self.stream.send, ack)
         functions, address = ", ".join(self._pool.handlers), self._settings.endpoint.address
         log.info("worker %s offers %s at %s", self._settings.id, functions, address)

@@ -24,6 +24,10 @@ _FRAME_BYTES = 1 << 20
 _FRAME_ITEMS = 256
 
 
+class Alone(bytes):
+    """A frame with so many entries that a stream must not join it with others."""
+
+
 class Stream:
     """One stream on a connection of its own.
 
@@ -108,14 +112,15 @@ class Stream:
                 continue
             if item is None:
                 return
-            batch, room = [item], self._max_bytes - len(item)
+            batch, room = [item], self._room_beside(item)
             for _ in range(min(queued(), self._max_items - 1)):
                 if (item := take()) is None:
                     break
                 room -= len(item)
-                if room < 0 and any(batch):
-                    yield b"".join(batch)
-                    batch, room = [], self._max_bytes - len(item)
+                if room < 0 or type(item) is Alone:
+                    if any(batch):
+                        yield b"".join(batch)
+                    batch, room = [], self._room_beside(item)
                 batch.append(item)
             if frame := b"".join(batch):
                 yield frame
@@ -124,6 +129,9 @@ class Stream:
                 yield b""
             if item is None:
                 return
+
+    def _room_beside(self, item: bytes) -> int:
+        return 0 if type(item) is Alone else self._max_bytes - len(item)
 
     def _read(self) -> None:
         error = _status.broken("the balancer ended the stream")

@@ -26,9 +26,9 @@ class _SyncQueries:
         self._background = Background(client)
 
     @_keywords.checked
-    def get(self, id: str, *, payload: bool = False) -> TaskInfo:
+    def get(self, id: str, *, payload: bool = False, steps: bool = False) -> TaskInfo:
         """Return the state of an enqueued task; see `Client.get`."""
-        return self._block(lambda: self._client.get(id, payload=payload))
+        return self._block(lambda: self._client.get(id, payload=payload, steps=steps))
 
     @_keywords.checked
     def wait_for_arrival(self, id: str, *, timeout: Duration = 30) -> TaskInfo:
@@ -39,6 +39,13 @@ class _SyncQueries:
     def cancel(self, id: str) -> TaskInfo:
         """Cancel an enqueued task; see `Client.cancel`."""
         return self._block(lambda: self._client.cancel(id))
+
+    @_keywords.checked
+    def answer(
+        self, id: str, result: object = None, *, fail: str | None = None, message: str = ""
+    ) -> TaskInfo:
+        """Give a manual task its outcome; see `Client.answer`."""
+        return self._block(lambda: self._client.answer(id, result, fail=fail, message=message))
 
     @_keywords.checked
     def retry(self, id: str, *, include_dependents: bool = False) -> TaskInfo:
@@ -76,10 +83,17 @@ class _SyncQueries:
         return self._background.iterate(self._client.watch(ids, after=after))
 
     def list(
-        self, *, order: Order = "id", limit: int | None = None, **filter: Unpack[TaskFilter]
+        self,
+        *,
+        order: Order = "id",
+        limit: int | None = None,
+        previews: bool = False,
+        **filter: Unpack[TaskFilter],
     ) -> Generator[TaskInfo, None, None]:
         """Yield enqueued tasks; see `Client.list`."""
-        return self._background.iterate(self._client.list(order=order, limit=limit, **filter))
+        return self._background.iterate(
+            self._client.list(order=order, limit=limit, previews=previews, **filter)
+        )
 
     def cancel_tasks(self, *, dry_run: bool = False, **filter: Unpack[TaskFilter]) -> BulkResult:
         """Cancel all tasks that match; see `Client.cancel_tasks`."""

@@ -3,7 +3,7 @@
 import contextlib
 from typing import Any, ContextManager, Iterator, Mapping, Protocol
 
-from ._errors import Snooze
+from ._errors import Snooze, Suspended
 from ._options import TaskOptions
 
 
@@ -44,9 +44,17 @@ class Tracing:
         """Trace a submit or an enqueue, and add the span to the metadata in `options`."""
         kind = self._api.SpanKind.CLIENT if verb == "submit" else self._api.SpanKind.PRODUCER
         with self._span(verb, function, {"messaging.operation.type": "send"}, kind=kind):
-            options["metadata"] = carrier = dict(options.get("metadata") or {})
-            self._w3c.inject(carrier)
+            self.inject(options)
             yield
+
+    def inject(self, options: TaskOptions) -> None:
+        """Add the current span to the metadata in `options`."""
+        options["metadata"] = carrier = dict(options.get("metadata") or {})
+        self._w3c.inject(carrier)
+
+    def step(self, name: str) -> ContextManager[None]:
+        """Trace the function of a step. Names may have numbers, so the span's name omits it."""
+        return self._named_span("step", {"reparto.step": name})
 
     def process(self, ctx: _Attempt, worker_id: str) -> ContextManager[None]:
         """Trace a handler, as a child of the span in the task's metadata."""
@@ -60,21 +68,26 @@ class Tracing:
         kind = self._api.SpanKind.CONSUMER
         return self._span("process", ctx.function, attributes, kind=kind, context=parent)
 
-    @contextlib.contextmanager
     def _span(
         self, verb: str, function: str, attributes: Mapping[str, Any], **options: object
-    ) -> Iterator[None]:
+    ) -> ContextManager[None]:
         common = {"messaging.system": "reparto", "messaging.destination.name": function}
+        return self._named_span(f"{verb} {function}", {**common, **attributes}, **options)
+
+    @contextlib.contextmanager
+    def _named_span(
+        self, name: str, attributes: Mapping[str, Any], **options: object
+    ) -> Iterator[None]:
         with self._tracer.start_as_current_span(
-            f"{verb} {function}",
-            attributes={**common, **attributes},
+            name,
+            attributes=attributes,
             record_exception=False,  # its text may quote the payload
             set_status_on_exception=False,
             **options,
         ) as span:
             try:
                 yield
-            except Snooze:
+            except (Snooze, Suspended):
                 raise
             except BaseException as error:
                 reason = str(getattr(error, "reason", "") or type(error).__name__)

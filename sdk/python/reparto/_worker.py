@@ -246,7 +246,7 @@ class Worker:
                 return await call_next(ctx, payload)
 
         It gets the decoded payload, and the result before that is encoded. What it raises counts
-        like an exception of the handler.
+        like an exception of the handler. A handler that waits raises `Suspended`, which is no error.
 
         A plain `def` surrounds only plain handlers. It runs in the handler's own thread, inside
         all async middleware, and calls `call_next` without `await`.
@@ -262,8 +262,8 @@ class Worker:
     def on_error(self, hook: H) -> H:
         """Add a function of `(ctx, error)`, plain or async, for exceptions that end an attempt.
 
-        That includes `Fail` and `Retry`, but no cancellation. The hook runs on the event loop,
-        before the failure is sent, and can't change it. Its own exceptions are logged.
+        That includes `Fail` and `Retry`, but no cancellation or suspension. The hook runs on the
+        event loop, before the failure is sent, and can't change it. Its own exceptions are logged.
 
         Raises:
             TypeError: It has other parameters.

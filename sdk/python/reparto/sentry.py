@@ -30,8 +30,8 @@ _seen: contextvars.ContextVar[Context] = contextvars.ContextVar("reparto.sentry"
 def install(worker: Worker) -> None:
     """Give each attempt a scope of its own, and send one event for each task that fails.
 
-    An attempt that another follows is no event, and neither is a snooze or a cancellation. With
-    processes, call this and `sentry_sdk.init` at the top level of a module.
+    An attempt that another follows is no event, and neither is a snooze, a suspension or a
+    cancellation. With processes, call this and `sentry_sdk.init` at the top level of a module.
     """
     hooks = worker._settings.hooks
     if not any(isinstance(each, _Reporter) for each in hooks.middleware):

@@ -24,6 +24,8 @@ from ._fake.outbox import TAKE_OUTBOX_SQL
 from ._function import declared_for
 from ._handler import Handler
 from ._handler_clients import HandlerClients
+from ._steps import values
+from ._steps.saves import Answer, answered
 from .v1 import task_pb2, worker_pb2
 
 __all__ = [
@@ -62,11 +64,13 @@ async def acall(
     priority: int = 3,
     on_emit: Callable[[bytes], object] = lambda data: None,
     on_log: Callable[[str], object] = lambda line: None,
+    checkpoints: Mapping[str, object] | None = None,
 ) -> Any:
     """Call a handler as a worker would, and return its result as its annotated type.
 
     Payload and result are encoded and decoded, so a value that can't travel fails here too. The
-    handler's exceptions, `Fail` and `Retry` among them, are raised unchanged.
+    handler's exceptions, `Fail` and `Retry` among them, are raised unchanged. Steps run, and
+    durable sleeps end at once. For a handler that starts children, use `FakeClient`.
 
     Args:
         handler: An `async def` or a plain `def`; it need not belong to a worker.
@@ -78,6 +82,7 @@ async def acall(
         inputs: The results of the task's dependencies; a `Fail` stands for one that has failed.
         address: The balancer of `Context.client`, such as that of `balancer`. Default: none.
         client: Instead, the fake behind `Context.client`. Default: one that intercepts.
+        checkpoints: What `Context.saved` returns at first, by name.
     """
     known = None if codec else declared_for(handler)
     codec = known.codec if known else codec
@@ -93,7 +98,10 @@ async def acall(
         priority=priority,
         time_remaining_ms=300_000,
         inputs=[_input(f"{task_id}.{i}", value) for i, value in enumerate(inputs, 1)],
+        takes_saves=True,
     )
+    for name, saved in (checkpoints or {}).items():
+        task.steps.add(name=name, value=values.encode(name, saved, Any), replace=True)
 
     def report(progress: worker_pb2.Progress) -> None:
         on_progress(progress.percent, progress.message)
@@ -122,8 +130,15 @@ async def acall(
 
 
 class _Callbacks:
+    knows_saves = True
+
     def __init__(self, emit: Callable[[bytes], object], log: Callable[[str], object]) -> None:
         self._emit, self._log = emit, log
+
+    def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
+        if save.children:
+            raise RuntimeError("testing.call can't start children: run the task with a FakeClient")
+        return answered(worker_pb2.Saved(ready=True))
 
     def emit(self, ctx: Context, data: bytes) -> None:
         self._emit(data)

@@ -26,6 +26,22 @@ def mark(name, pid=None):
     Path("new").with_suffix(f".{name}").rename(name)
 
 
+@worker.task("run", retry_on=ProcessDied)
+def run(ctx: Context) -> str:
+    first = ctx.step("pid", os.getpid)
+    if first == os.getpid():
+        os._exit(1)
+    ask = ctx.start("ask", "approve", manual=True, returns=str)
+    ctx.wait_all(ctx.start_all("answer", answer, [ask.id] * 5))
+    return ask.result()
+
+
+@worker.task("answer")
+async def answer(ctx: Context, id: str) -> None:
+    await asyncio.gather(ctx.sleep_durably("nap", "1ms"), ctx.checkpoint("id", id))
+    await asyncio.to_thread(lambda: ctx.sync_client.answer(ctx.saved("id"), "yes"))
+
+
 @worker.middleware
 async def tag(ctx, payload, call_next):
     result = await call_next(ctx, payload)

@@ -159,3 +159,16 @@ async def test_wait_gets_a_new_url_for_an_expired_one(fake):
     async with store(EXPIRED) as (url, paths), Client(address) as client:
         assert await client.wait("a") == b"data"
     assert paths == ["/1", "/2"]
+
+
+async def test_result_of_a_child_travels_by_reference(client, worker):
+    worker.task("large")(lambda: bytes(5 << 20))
+
+    @worker.task("parent")
+    def parent(ctx):
+        child = ctx.start("large", "large")
+        ctx.sync_client.wait(child.id)  # so that the wait is over at once
+        return len(child.result())
+
+    async with worker:
+        assert await client.run("parent", returns=int) == 5 << 20

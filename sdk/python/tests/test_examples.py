@@ -4,6 +4,8 @@ import shutil
 import pytest
 from conftest import SDK, output
 
+from reparto import Client
+
 
 def test_examples_run_with_the_installed_package(balancer, python, tmp_path):
     source, site = tmp_path / "source", tmp_path / "site"
@@ -63,3 +65,18 @@ def test_readme_runs(balancer, python, tmp_path):
     assert output(python("-c", client)) == "6\n9\n30\n"
     serving.terminate()
     output(python("-c", "\n".join([worker.replace("worker.run()", "pass"), *others]), cwd=tmp_path))
+
+
+def test_examples_of_steps_run(balancer, python, monkeypatch):
+    monkeypatch.setenv("REPARTO_BALANCER", balancer.address)
+    rows, order, agent = (
+        python(f"examples/steps/{n}.py") for n in ("import_rows", "order", "agent")
+    )
+    with Client.sync(balancer.address) as client:
+        client.answer(*order.stdout.readline().split()[-2:])
+    assert output(order) == "paid 40 EUR\n"
+    assert (
+        re.findall(r"(?:stored crm-|imported )(\d+)", output(rows)) == "0 100 200 300 350".split()
+    )
+    answer = "It is sunny in Lisbon."
+    assert output(agent) == f"I will look it up. {answer} \nanswer: {answer}\n"

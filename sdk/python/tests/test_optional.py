@@ -212,3 +212,20 @@ async def test_spans_connect_client_and_handler(balancer, method, verb):
     assert process.parent.span_id == spans[f"{verb} f"].context.span_id
     assert spans["inner"].parent.span_id == process.context.span_id
     assert process.status.description == "REFUSED" and "secret" not in process.to_json()
+
+
+async def test_run_is_one_trace_without_errors(balancer):
+    sdk = pytest.importorskip("opentelemetry.sdk.trace")
+    spans, provider, collector = [], sdk.TracerProvider(), sdk.SpanProcessor()
+    collector.on_end = spans.append
+    provider.add_span_processor(collector)
+    worker = Worker(balancer.address, slots=1, tracer_provider=provider)
+    worker.task("child")(lambda: None)
+    worker.task("f")(lambda ctx: ctx.call("b", "child", ctx.step("a", int)))
+
+    async with worker, Client(balancer.address, tracer_provider=provider) as client:
+        await client.run("f")
+    step, suspended, child, resumed, _ = spans
+    assert step.attributes == {"reparto.step": "a"} and resumed.name == "process f"
+    assert step.parent.span_id == child.parent.span_id == suspended.context.span_id
+    assert len({s.context.trace_id for s in spans}) == 1 and all(s.status.is_ok for s in spans)

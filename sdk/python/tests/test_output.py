@@ -22,7 +22,7 @@ class Wire:
 
     def connect(self):
         self.frames.clear()
-        self.pool.outputs.attach(self.frames.append)
+        self.pool.outputs.attach(self.frames.append, pb.Ack())
         self.pool.answers.attach(self.frames.append, pb.Ack(acknowledges_results=True))
 
     def acknowledge(self, number):

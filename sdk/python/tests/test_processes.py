@@ -382,3 +382,10 @@ async def test_signal_to_a_childs_program_gives_the_task_back(serve, client, tmp
     worker.terminate()
     assert await status_of(worker) == 0
     assert not (await client.get(task)).done
+
+
+async def test_run_continues_at_its_next_step_after_a_death(serve, client):
+    serve("--processes=1")
+    assert await client.run("run", id="a") == b"yes"
+    reasons = [each.reason for each in (await client.get("a")).attempts]
+    assert reasons[:2] == ["PROCESS_DIED", "SUSPENDED"]

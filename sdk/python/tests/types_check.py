@@ -116,3 +116,18 @@ def blocking(client: SyncClient) -> None:
     assert_type(client.wait_many(client.enqueue_many([Step(length, "a")])), list[int])
     client.enqueue(resize, "job")  # type: ignore[arg-type]
     client.run(length, 1)  # type: ignore[arg-type]
+
+
+async def steps(ctx: Context) -> None:
+    assert_type(await ctx.step("a", lambda: Job(1)), Job)
+    assert_type(await ctx.step("a", lambda: ctx.client.run(half, 1)), float)
+    assert_type(ctx.saved("a", returns=int), int | None)
+    assert_type(await ctx.call("a", "other", 1, returns=str), str)
+    assert_type(await (await ctx.start("a", resize, Job(1), detach=True)).result(), str)
+    assert_type(await ctx.wait_all(await ctx.start_all("a", length, ["a"])), list[int])
+    await ctx.call("a", resize, 1)  # type: ignore[arg-type]
+
+
+def blocking_steps(ctx: Context) -> None:
+    assert_type(ctx.sync.step("a", lambda: Job(1)), Job)
+    assert_type(ctx.sync.wait_any("a", ctx.sync.start_all("b", half, [1])).result(), float)

@@ -19,11 +19,13 @@ from .._exits import from_signal
 from .._failure import failure_of, is_snooze
 from .._handler_clients import HandlerClients
 from .._outgoing import ClientMiddleware
+from .._steps.saves import Answer, answered
 from .._sync import SyncClient
 from .._transport import Transport
 from .._worker import Worker
 from ..v1 import task_pb2 as pb
 from ..v1 import worker_pb2
+from . import saves
 from .limits import backoff
 from .tasks import Record, Tasks, wake
 
@@ -49,6 +51,8 @@ class LentClients(HandlerClients):
 class Attempt:
     """Begins at once, in an asyncio task of its own: a caller that leaves does not cancel it."""
 
+    knows_saves = True
+
     def __init__(self, tasks: Tasks, record: Record, worker: Worker, transport: Transport) -> None:
         self._tasks, self._record, self._settings = tasks, record, worker._settings
         self._handler = worker._handlers[record.task.function]
@@ -57,14 +61,23 @@ class Attempt:
         task = record.task
         self._entry = task.attempts.add(attempt=len(task.attempts) + 1, worker_id=WORKER_ID)
         self._entry.start_time.GetCurrentTime()
-        self._ctx = Context(
-            _assignment(record), time.monotonic(), self._report, self._clients, self
-        )
+        task.attempt = self._entry.attempt
+        task.start_time.CopyFrom(self._entry.start_time)
+        if task.has_saves:
+            record.continued.add(task.attempt)
+        saves.add_to(assignment := _assignment(record), tasks, record)
+        self._ctx = Context(assignment, time.monotonic(), self._report, self._clients, self)
         task.state, record.ctx, record.delayed = pb.TASK_STATE_RUNNING, self._ctx, False
         task.ClearField("progress")
         tasks.changed(record)
         # As in a worker, the handler does not see the context variables of the caller.
         self._ctx._task = contextvars.Context().run(lambda: asyncio.create_task(self._run()))
+
+    def save(self, ctx: Context, save: worker_pb2.Save) -> Answer:
+        with self._tasks.lock:
+            if ctx.cancelled or self._record.ctx is not ctx:
+                return answered(None)
+            return answered(saves.apply(self._tasks, self._record, save))
 
     def emit(self, ctx: Context, data: bytes) -> None:
         self._append(data=data)
@@ -92,7 +105,7 @@ class Attempt:
             outcome = await self._call()
         except BaseException as error:
             outcome = failure_of(error, ctx, self._handler)
-            if not ctx.cancelled and not is_snooze(outcome):
+            if not (ctx.cancelled or is_snooze(outcome) or ctx._suspension()):
                 await self._settings.hooks.report(ctx, error)
             if isinstance(error, KeyboardInterrupt) and from_signal(error):
                 raise
@@ -132,7 +145,10 @@ class Attempt:
         elif isinstance(outcome, bytes):
             task.result = outcome
             tasks.finish(record, pb.TASK_STATE_SUCCEEDED)
-        elif self._ctx.cancel_reason in ("TASK_CANCELLED", "WORKER_STOPPING"):
+        elif waits := self._ctx._suspension():
+            self._entry.failure.reason = "SUSPENDED"
+            tasks.suspend(record, waits)
+        elif self._ctx.cancel_reason in ("TASK_CANCELLED", "PARENT_FINISHED", "WORKER_STOPPING"):
             tasks.queue(record)  # it was retried meanwhile, or the fake is closed
         elif self._ctx.cancel_reason == "DEADLINE":
             tasks.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))

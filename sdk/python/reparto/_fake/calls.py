@@ -1,5 +1,6 @@
 """A fake's answers to the unary calls of TaskService, under their names in the contract."""
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
@@ -16,7 +17,30 @@ class TaskService:
     def GetTask(self, request: pb.GetTaskRequest) -> pb.GetTaskResponse:
         response = pb.GetTaskResponse(task=(record := self._tasks.find(request.task_id)).task)
         response.task.payload = record.request.payload
+        for state, count in Counter(each.task.state for each in record.children.values()).items():
+            response.task.children.add(state=state, tasks=count)
+        response.task.steps.extend(record.steps.values() if request.steps else ())
+        for step in response.task.steps if request.view != pb.TASK_VIEW_FULL else ():
+            step.value = b""
         return response
+
+    def AnswerTask(self, request: pb.AnswerTaskRequest) -> pb.AnswerTaskResponse:
+        task = (record := self._tasks.find(request.task_id)).task
+        state = pb.TASK_STATE_FAILED if request.failure.reason else pb.TASK_STATE_SUCCEEDED
+        if len(request.result) > self._tasks.max_payload:
+            raise invalid("RESULT_TOO_LARGE", "the result has more than 3 MiB")
+        if not task.manual:
+            raise _refusal(record, "TASK_NOT_MANUAL", "is not manual")
+        if record.done:
+            if (task.state, task.result, task.failure) != (state, request.result, request.failure):
+                raise _refusal(record, "TASK_FINISHED", "has another outcome")
+        elif record.open or record.delayed:
+            raise _refusal(record, "TASK_WAITING", "waits for other tasks or for its time")
+        else:
+            task.result, task.attempt = request.result, task.attempt + 1
+            task.attempts.add(attempt=task.attempt, failure=request.failure)
+            self._tasks.finish(record, state, request.failure)
+        return pb.AnswerTaskResponse(task=task)
 
     def CancelTask(self, request: pb.CancelTaskRequest) -> pb.CancelTaskResponse:
         self._tasks.cancel(record := self._tasks.find(request.task_id))
@@ -48,8 +72,10 @@ class TaskService:
             tasks.sort(key=lambda task: -int(task.finish_time.ToNanoseconds()))
         response = pb.ListTasksResponse(tasks=tasks)
         for task in response.tasks:
-            for name in "metadata", "attempts", "progress":
+            for name in "metadata", "attempts":
                 task.ClearField(name)
+            if request.previews:
+                task.payload_preview = self._tasks.stored[task.task_id].request.payload[:128]
         return response
 
     def CancelTasks(self, request: pb.CancelTasksRequest) -> pb.CancelTasksResponse:
@@ -94,7 +120,9 @@ class TaskService:
     def ExplainTask(self, request: pb.ExplainTaskRequest) -> pb.ExplainTaskResponse:
         task = (record := self._tasks.find(request.task_id)).task
         waiting = [each.task.task_id for each in record.dependencies if each in record.open]
-        hint = "." if record.done or record.ctx else "; the fake runs it in wait or drain."
+        waiting += [record.children[name].task.task_id for name in sorted(record.awaited)]
+        how = "it needs an answer" if task.manual else "the fake runs it in wait or drain"
+        hint = "." if record.done or record.ctx else f"; {how}."
         return pb.ExplainTaskResponse(
             task_id=task.task_id,
             state=task.state,
@@ -134,6 +162,7 @@ def _is_retryable(record: Record) -> bool:
 
 def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
     enqueued = task.enqueue_time.ToNanoseconds()
+    unanswered = task.manual and task.state == pb.TASK_STATE_SCHEDULED
     return (
         wanted.state in (0, task.state)
         and wanted.function in ("", task.function)
@@ -147,11 +176,17 @@ def _matches(task: pb.Task, wanted: pb.TaskFilter) -> bool:
         and enqueued < (wanted.enqueued_before.ToNanoseconds() or enqueued + 1)
         and dict(wanted.metadata).items() <= dict(task.metadata).items()
         and (not wanted.after or wanted.after in task.after.task_ids)
-        and (task.waiting.open > 0 or not wanted.waiting)
+        and (task.waiting.open > 0 or unanswered or not wanted.waiting)
+        and wanted.parent_id in ("", task.parent_id)
+        and not (wanted.no_parent and task.parent_id)
+        and (task.manual or not wanted.manual)
     )
 
 
 def _wrong_state(record: Record) -> NoVerdict:
-    id, state = record.task.task_id, State(record.task.state).name
-    message = f"the task {id} is {state}"
-    return NoVerdict(Code.FAILED_PRECONDITION, "TASK_NOT_FINISHED", message, task_id=id)
+    return _refusal(record, "TASK_NOT_FINISHED", f"is {State(record.task.state).name}")
+
+
+def _refusal(record: Record, reason: str, problem: str) -> NoVerdict:
+    id = record.task.task_id
+    return NoVerdict(Code.FAILED_PRECONDITION, reason, f"the task {id} {problem}", task_id=id)

@@ -42,6 +42,9 @@ class RecordedTask:
     metadata: dict[str, str]
     run_at: datetime | None
     after: tuple[str, ...]
+    manual: bool = False
+    parent_id: str | None = None
+    child_name: str = ""
 
 
 class _Recorder:
@@ -63,6 +66,9 @@ class _Recorder:
                     metadata=dict(record.task.metadata),
                     run_at=time_of(record.task.run_at),
                     after=tuple(record.task.after.task_ids),
+                    manual=record.task.manual,
+                    parent_id=record.task.parent_id or None,
+                    child_name=record.task.child_name,
                 )
                 for record in self._fake.tasks.history
             ]
@@ -116,6 +122,10 @@ class FakeClient(Client, _Recorder):
     `submit`, `run`, the waits, `output`, and `watch` with IDs. It then runs as in a worker, with
     middleware and retries, but without delay and backoff. Its handler's client is this fake.
 
+    A handler that waits is suspended, and runs again from the top. A wait for its task runs its
+    children, and skips a sleep once nothing else can run. A manual task needs its `answer` and never
+    expires: `drain`, find it in `tasks`, answer it, and then wait.
+
     Sizes and times have the limits of a balancer's default settings. There are no other limits,
     rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop
     may use a fake.
@@ -137,8 +147,8 @@ class FakeClient(Client, _Recorder):
         """Run all tasks that can run, and those that they enqueue. A failure raises nothing.
 
         Args:
-            delayed: Also run the tasks that wait for their time at this moment, after a delay or
-                a `Snooze`.
+            delayed: Also run the tasks that wait for their time at this moment, after a delay, a
+                `Snooze` or `Context.sleep_durably`.
         """
         await self._fake.drain(delayed)
 

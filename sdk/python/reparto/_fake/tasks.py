@@ -5,6 +5,7 @@ import re
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from .. import _options
@@ -13,6 +14,7 @@ from .._errors import Code, NoVerdict
 from .._text import quote
 from .._threads import post, resolve
 from ..v1 import task_pb2 as pb
+from ..v1.worker_pb2 import Suspend
 from . import limits
 
 RETRYABLE = pb.TASK_STATE_FAILED, pb.TASK_STATE_CANCELLED, pb.TASK_STATE_EXPIRED
@@ -35,6 +37,16 @@ class Record:
     items: list[pb.OutputItem] = field(default_factory=list)
     ctx: Context | None = None  # of the running attempt
     waiters: list[asyncio.Future[None]] = field(default_factory=list)
+    parent: "Record | None" = None
+    level: int = 0  # below the first task of its run
+    children: dict[str, "Record"] = field(default_factory=dict)
+    steps: dict[str, pb.TaskStep] = field(default_factory=dict)
+    saved_bytes: int = 0
+    saved_seq: int = 0  # of the last change before its last step
+    sleeps: dict[str, int] = field(default_factory=dict)  # their ends, by Tasks.clock
+    waits: list[Suspend] = field(default_factory=list)  # while it is suspended
+    awaited: set[str] = field(default_factory=set)  # their children without an outcome
+    continued: set[int] = field(default_factory=set)  # the attempts that began with saves
 
     @property
     def done(self) -> bool:
@@ -42,7 +54,17 @@ class Record:
 
     @property
     def ready(self) -> bool:
-        return not (self.done or self.open or self.ctx)
+        return not (self.done or self.open or self.ctx or self.waits or self.task.manual)
+
+    @property
+    def wakes_at(self) -> int | None:
+        """The end of the first sleep that it waits for."""
+        return min((self.sleeps[w.sleep_name] for w in self.waits if w.sleep_name), default=None)
+
+    def needs(self) -> Iterator["Record"]:
+        """Yield the tasks that run before this one, for as long as it waits."""
+        yield from (each for each in self.dependencies if each in self.open)
+        yield from (each for each in list(self.children.values()) if self.waits and not each.done)
 
     def stop(self, reason: str) -> None:
         """Cancel the running attempt, from any thread."""
@@ -75,6 +97,8 @@ class Tasks:
         self.stored: dict[str, Record] = {}
         self.changes: list[Record] = []  # the index of a change is its seq, less 2
         self.waiters: list[asyncio.Future[None]] = []  # for any change
+        self.clock = 0  # milliseconds of sleep that were skipped
+        self.sleepers: dict[Record, None] = {}
 
     def find(self, id: str) -> Record:
         if not (record := self.stored.get(id)):
@@ -112,10 +136,35 @@ class Tasks:
         return record
 
     def queue(self, record: Record) -> None:
-        waits = record.open or record.delayed
+        waits = record.open or record.delayed or record.waits or record.task.manual
         record.task.state = pb.TASK_STATE_SCHEDULED if waits else pb.TASK_STATE_QUEUED
-        record.task.waiting.open = len(record.open)
+        record.task.waiting.open = len(record.open) + len(record.awaited)
         self.changed(record)
+
+    def is_over(self, record: Record, wait: Suspend) -> bool:
+        if wait.sleep_name:
+            return record.sleeps[wait.sleep_name] <= self.clock
+        ended = (record.children[name].done for name in reversed(wait.children))
+        return any(ended) if wait.any else all(ended)
+
+    def suspend(self, record: Record, waits: list[Suspend]) -> None:
+        record.waits = waits
+        record.awaited = {n for w in waits for n in w.children if not record.children[n].done}
+        if record.wakes_at:
+            self.sleepers[record] = None
+        self._resume_if_over(record)
+
+    def skip_to(self, clock: int) -> None:
+        """Let time pass for the tasks that sleep."""
+        before, self.clock = self.clock, clock
+        for record in list(self.sleepers):
+            if not (end := record.wakes_at):
+                continue  # it has ended with its parent
+            record.skipped += (min(end, clock) - before) / 1000
+            if record.skipped >= record.time_to_live:
+                self.finish(record, pb.TASK_STATE_EXPIRED, pb.Failure(reason="TASK_EXPIRED"))
+            elif end <= clock:
+                self._resume_if_over(record)
 
     def changed(self, record: Record) -> None:
         self.changes.append(record)
@@ -124,11 +173,20 @@ class Tasks:
         wake(self.waiters)
 
     def finish(self, first: Record, state: pb.TaskState, failure: pb.Failure | None = None) -> None:
-        """Give a task its outcome, and then release or cancel those that depend on it."""
+        """Give a task its outcome, and then release or cancel those that are tied to it."""
         self._end(first, state, failure)
         ended = [first]
         while ended:
             record = ended.pop()
+            if (parent := record.parent) and record.task.child_name in parent.awaited:
+                parent.awaited.remove(record.task.child_name)
+                self._resume_if_over(parent)
+            for child in record.children.values():
+                if not child.done and not child.task.detached:
+                    child.stop("PARENT_FINISHED")
+                    orphaned = pb.Failure(reason="PARENT_FINISHED", message="its parent has ended")
+                    self._end(child, pb.TASK_STATE_CANCELLED, orphaned)
+                    ended.append(child)
             for dependent in record.dependents:
                 if dependent.done or record not in dependent.open:
                     continue
@@ -146,12 +204,14 @@ class Tasks:
             self.finish(record, pb.TASK_STATE_CANCELLED, failure)
 
     def retry(self, last: Record) -> list[Record]:
-        """Queue and return a task, and the dependencies because of which it was cancelled."""
+        """Queue and return a task, and the dependencies and children that have made it fail."""
         reopened = [last]
         for record in reopened:
             if record.task.failure.reason == "DEPENDENCY_FAILED":
                 failed = (d for d in record.dependencies if d.task.state in RETRYABLE)
                 reopened += failed
+            recent = (each for each in record.children.values() if each.seq > record.saved_seq)
+            reopened += (each for each in recent if each.task.state in RETRYABLE)
             for name in "finish_time", "failure", "cause", "no_retry", "failed_attempts":
                 record.task.ClearField(name)
             record.task.callback_task_id = ""
@@ -171,6 +231,15 @@ class Tasks:
                     found.append(each)
         return found[len(roots) :]
 
+    def _resume_if_over(self, record: Record) -> None:
+        if any(self.is_over(record, wait) for wait in record.waits):
+            self._end_waits(record)
+        self.queue(record)
+
+    def _end_waits(self, record: Record) -> None:
+        record.waits, record.awaited = [], set()
+        self.sleepers.pop(record, None)
+
     def _enter(self, record: Record) -> None:
         record.open = {each for each in record.dependencies if not each.done}
         failed = next((d for d in record.dependencies if d.task.state in RETRYABLE), None)
@@ -184,6 +253,7 @@ class Tasks:
         task.state = state
         task.finish_time.GetCurrentTime()
         task.ClearField("waiting")
+        self._end_waits(record)
         if failure:
             task.failure.reason, task.failure.message = failure.reason, failure.message
             task.failure.error_type = failure.error_type
@@ -216,7 +286,7 @@ def check(task: pb.EnqueueTask) -> None:
 
 def _content(task: pb.EnqueueTask) -> tuple[object, ...]:
     metadata = {k: v for k, v in task.metadata.items() if k not in ("traceparent", "tracestate")}
-    return task.function, task.payload, task.key, metadata, task.on_finish, task.after
+    return task.function, task.payload, task.key, metadata, task.on_finish, task.after, task.manual
 
 
 def _new_task(request: pb.EnqueueTask) -> pb.Task:
@@ -229,6 +299,7 @@ def _new_task(request: pb.EnqueueTask) -> pb.Task:
         metadata=dict(request.metadata),
         after=request.after,
         run_at=request.run_at,
+        manual=request.manual,
     )
     task.enqueue_time.GetCurrentTime()
     if delay := request.delay.ToNanoseconds():

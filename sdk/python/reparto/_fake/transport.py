@@ -112,6 +112,8 @@ class FakeTransport:
                 if record.delayed and not record.done:
                     record.delayed = False
                     self.tasks.queue(record)
+            if delayed and self.tasks.sleepers:
+                self.tasks.skip_to(max(record.wakes_at or 0 for record in self.tasks.sleepers))
         due: list[tuple[int, int, Record]] = []
         seen = 0
         while True:
@@ -123,8 +125,13 @@ class FakeTransport:
                 seen = len(self.tasks.changes)
             if not due:
                 return
-            if not (record := heapq.heappop(due)[2]).open:
-                await self._complete(record, unless_delayed=True)
+            record = heapq.heappop(due)[2]
+            while True:
+                with self.tasks.lock:
+                    if record.done or record.delayed or not (record.ready or record.ctx):
+                        break
+                    change = self._attempt(record)
+                await change
 
     def _add(self, task: pb.EnqueueTask, payload: Content, submitted: bool = False) -> Record:
         task.payload = payload if isinstance(payload, bytes) else payload.read()
@@ -145,30 +152,64 @@ class FakeTransport:
         waiters.append(asyncio.get_running_loop().create_future())
         return waiters[-1]
 
-    async def _complete(self, last: Record, *, unless_delayed: bool = False) -> None:
-        """Return when a task has its outcome. Run it and its dependencies, without their delays.
-
-        With `unless_delayed`, also return when the task waits for its time, as after a snooze.
-        """
-        stack = [last]
-        while stack and not last.done and not (unless_delayed and last.delayed):
+    async def _complete(self, last: Record) -> None:
+        """Return when a task has its outcome. Run it and what it needs, without their delays."""
+        while not last.done:
+            seq = len(self.tasks.changes)
+            blocked = await self._run_needed(last)
             with self.tasks.lock:
-                if (record := stack[-1]).done:
-                    stack.pop()
+                if seq != len(self.tasks.changes) or last.done or self._skip_time(blocked):
                     continue
-                if record.open:
-                    stack += (each for each in reversed(record.dependencies) if each in record.open)
-                    continue
-                if record.ready and not self._closed:
-                    if not (worker := self._worker_of(record)):
-                        raise _no_worker(record)
-                    if failure := _inputs_too_large(record, self.tasks.max_payload):
-                        self.tasks.finish(record, pb.TASK_STATE_FAILED, failure)
-                        continue
-                    Attempt(self.tasks, record, worker, self)
-                change = self._next(record.waiters)
-                last.waiters.append(change)  # it may be cancelled while a dependency runs
+                change = self._next(self.tasks.waiters)  # only an answer can help
             await change
+
+    async def _run_needed(self, last: Record) -> list[Record]:
+        """Run what a task needs, depth first, and return the tasks that can't run now."""
+        blocked: dict[Record, None] = {}
+        stack = [(last, last.needs())]
+        while stack and not last.done:
+            with self.tasks.lock:
+                record, needs = stack[-1]
+                if not record.done and (needed := next(needs, None)):
+                    stack += [] if needed in blocked else [(needed, needed.needs())]
+                    continue
+                # Its parent may not need a child, or may get another one's outcome first.
+                later = record.parent and (record.delayed or not self._worker_of(record))
+                if record.done or not record.ctx and (later or not record.ready):
+                    blocked[stack.pop()[0]] = None
+                    continue
+                change = self._attempt(record)
+                last.waiters.append(change)  # it may be cancelled while a dependency runs
+                stack[-1] = record, record.needs()
+            await change
+        return [record for record in blocked if not record.done]
+
+    def _skip_time(self, blocked: list[Record]) -> bool:
+        """End the first sleep, or else a delay, and report whether there was one."""
+        for record in blocked:
+            if record.ready and not self._worker_of(record) and not _is_unawaited(record):
+                raise _no_worker(record)
+        if end := min(filter(None, (record.wakes_at for record in blocked)), default=None):
+            self.tasks.skip_to(end)
+        elif delayed := [record for record in blocked if record.delayed]:
+            first = min(delayed, key=lambda record: int(record.task.run_at.ToNanoseconds()))
+            first.delayed = False
+            self.tasks.queue(first)
+        else:
+            return False
+        return True
+
+    def _attempt(self, record: Record) -> asyncio.Future[None]:
+        """Begin an attempt unless one runs, and return a future for the task's next change."""
+        change = self._next(record.waiters)
+        if record.ready:
+            if not (worker := self._worker_of(record)):
+                raise _no_worker(record)
+            if failure := _inputs_too_large(record, self.tasks.max_payload):
+                self.tasks.finish(record, pb.TASK_STATE_FAILED, failure)
+            else:
+                Attempt(self.tasks, record, worker, self)
+        return change
 
     @contextlib.asynccontextmanager
     async def _completing(self, records: list[Record]) -> AsyncIterator[asyncio.Task[None]]:
@@ -203,7 +244,7 @@ class FakeTransport:
                         wanted = not kinds or item.WhichOneof("content") in kinds
                         yield pb.ReadOutputResponse(
                             items=[item] * wanted,
-                            restarted=restarted,
+                            restarted=restarted and item.attempt not in record.continued,
                             position=f"{last[0]}:{last[1]}",
                         )
                 if not change:
@@ -245,10 +286,16 @@ async def _either(change: asyncio.Future[None], completing: asyncio.Task[None]) 
 def _inputs_too_large(record: Record, most: int) -> pb.Failure | None:
     after = record.request.after
     results = [] if after.pipe or after.omit_results else record.dependencies
-    if (size := len(record.request.payload) + sum(len(d.task.result) for d in results)) <= most:
+    inputs = sum(len(each.task.result) for each in [*results, *record.children.values()])
+    if (size := len(record.request.payload) + record.saved_bytes + inputs) <= most:
         return None
     message = f"payload and inputs have {size} bytes; at most {most} are allowed: set omit_results"
     return pb.Failure(reason="NOTES_TOO_LARGE", message=message)
+
+
+def _is_unawaited(child: Record) -> bool:
+    parent = child.parent
+    return bool(parent and parent.waits and child.task.child_name not in parent.awaited)
 
 
 def _no_worker(record: Record) -> NoVerdict:

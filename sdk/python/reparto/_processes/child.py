@@ -148,6 +148,8 @@ class _Child:
                 return post(self._loop, resolve, self._exiting, None)
             if message[0] == "taken":  # not on the loop, which a handler may block
                 self._outputs.taken(*message[1:])
+            elif message[0] == "saved":
+                self._outputs.saved(pb.Saved.FromString(message[1]))
             elif message[0] == "task":
                 post(self._loop, self._begin, *message[1:])
             elif message[0] == "stopping":
@@ -156,10 +158,12 @@ class _Child:
                 post(self._loop, self._pool.cancel, *message[1:])
         os.killpg(0, signal.SIGKILL)  # the parent has died
 
-    def _begin(self, encoded: bytes, received: float, sizes: tuple[int, int, int, bool]) -> None:
+    def _begin(
+        self, encoded: bytes, received: float, sizes: tuple[int, int, int, bool], knows_saves: bool
+    ) -> None:
         answers, task = self._pool.answers, pb.AssignTask.FromString(encoded)
         answers.max_result, answers.max_message, answers.min_blob, answers.snoozes = sizes
-        self._outputs.begin(task.token)
+        self._outputs.begin(task.token, knows_saves)
         self._pool.add([task], received)
 
     def _answer(self, frame: bytes) -> None:

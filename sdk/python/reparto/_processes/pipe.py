@@ -1,8 +1,8 @@
 """The messages between a worker and one of its processes: tuples that begin with their kind.
 
-To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `cancel`,
-`stopping` and `exit`.
-To the parent: `ready` or `unfit`; then `emit`, `log`, `progress`, `answer`, and `record`.
+To the child: the setup, which is a dict; then `task`, `taken` for each `emit`, `saved` for each
+`save`, `cancel`, `stopping` and `exit`.
+To the parent: `ready` or `unfit`; then `emit`, `log`, `progress`, `save`, `answer`, and `record`.
 """
 
 import asyncio

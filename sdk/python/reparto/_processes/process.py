@@ -100,7 +100,8 @@ class Process:
         self._ctx, self._answer = ctx, self._loop.create_future()
         ctx._interruptible, ctx._on_cancel = False, self._cancel
         sizes = limits.max_result, limits.max_message, limits.min_blob, limits.snoozes
-        self._pipe.send(("task", ctx._assignment.SerializeToString(), ctx._received, sizes))
+        task, knows_saves = ctx._assignment.SerializeToString(), ctx._sink and ctx._sink.knows_saves
+        self._pipe.send(("task", task, ctx._received, sizes, knows_saves))
         if self._max_memory:
             self._loop.call_later(_MEMORY_PERIOD, self._watch_memory, self.tasks)
         try:
@@ -183,6 +184,11 @@ class Process:
             ctx._report(pb.Progress.FromString(content))
         elif kind == "log":
             ctx._sink.log(ctx, content)
+        elif kind == "save":
+            save = pb.WorkRequest.FromString(content).saves[0]
+            address = pb.Saved(token=save.token, number=save.number)  # the sink has its own numbers
+            answer = ctx._sink.save(ctx, save)
+            answer.add_done_callback(lambda done: self._pass_saved(done.result(), address))
         elif not ctx.cancelled:
             taken = "taken", ctx._assignment.token
             if blocked := ctx._sink.emit(ctx, content):
@@ -191,6 +197,10 @@ class Process:
                 )
             else:
                 self._pipe.send(taken)
+
+    def _pass_saved(self, saved: pb.Saved | None, address: pb.Saved) -> None:
+        if saved is not None:  # otherwise the process gets a cancel
+            self._pipe.send(("saved", saved.SerializeToString() + address.SerializeToString()))
 
     def _watch_memory(self, task: int) -> None:
         if self._ctx and task == self.tasks and not self._check_memory():

@@ -1,7 +1,8 @@
-"""Passes a child's output and log records to its parent."""
+"""Passes a child's output, saves and log records to its parent."""
 
 import asyncio
 import logging
+import sys
 import time
 from collections import deque
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from typing import Any
 
 from .._context import Context
 from .._output import Outputs
+from .._steps.saves import Answer, Saves, answered
 from ..v1 import worker_pb2 as pb
 from .pipe import ChildEnd
 
@@ -29,10 +31,27 @@ class RelayedOutputs(Outputs):
         self._untaken: deque[Future[None]] = deque()
         self._progress: pb.Progress | None = None  # not yet sent
         self._progress_due = 0.0
+        self._saves = Saves(0)
 
-    def begin(self, token: int) -> None:
+    def begin(self, token: int, knows_saves: bool) -> None:
         with self._lock:
             self._token, self._progress_due = token, 0.0
+            self._saves, self.knows_saves = Saves(token), knows_saves
+
+    def save(self, ctx: Context, save: pb.Save) -> Answer:
+        def send(frame: bytes) -> None:
+            if not self._pipe.send("save", self._token, bytes(frame)):
+                raise RuntimeError("a process that the handler has forked can't save steps")
+
+        with self._lock:
+            if ctx.cancelled or ctx._assignment.token != self._token:
+                return answered(None)
+            return self._saves.add(save, send, sys.maxsize)
+
+    def saved(self, saved: pb.Saved) -> None:
+        with self._lock:
+            if saved.token == self._token:
+                self._saves.answer(saved)
 
     def emit(self, ctx: Context, data: bytes) -> Future[None] | None:
         with self._lock:
@@ -64,6 +83,7 @@ class RelayedOutputs(Outputs):
     def cancel(self, token: int) -> None:
         with self._lock:
             self.tick()  # the process may be killed next
+            self._saves.answer_all(None)
             while self._untaken:
                 self._release(asyncio.CancelledError())
 
@@ -72,6 +92,7 @@ class RelayedOutputs(Outputs):
         with self._lock:
             self.tick()
             self._token = None
+            self._saves.answer_all(None)
             while self._untaken:
                 self._release(None)
 

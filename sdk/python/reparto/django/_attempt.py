@@ -57,6 +57,7 @@ class Attempts:
         try:
             value = normalize_json(_call(ctx, result))
             ctx.raise_if_cancelled()
+            ctx._raise_if_suspended()
             encoded = json.dumps(value, separators=(",", ":")).encode()
         except BaseException as error:
             if ends_task(failure_of(error, ctx, self._handler, quiet=True), ctx):

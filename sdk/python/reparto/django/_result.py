@@ -15,6 +15,7 @@ from django import tasks
 from django.conf import settings
 from django.tasks import TaskResultStatus as Status
 from django.utils import timezone
+from django.utils.json import normalize_json
 
 from .._errors import RepartoError
 from .._info import Attempt, State, TaskInfo
@@ -23,7 +24,7 @@ from .._time import Duration, seconds
 from ._call import Call
 
 #: An attempt that ends for one of these reasons has not failed.
-_NO_ERROR = "", "SNOOZED", "CANCELLED"
+_NO_ERROR = "", "SNOOZED", "SUSPENDED", "CANCELLED"
 
 
 class TaskError(tasks.base.TaskError):
@@ -76,6 +77,12 @@ class TaskResult(tasks.TaskResult):
     def cancel(self) -> None:
         """Cancel the task, unless it has finished, and refresh this result."""
         self._arrived().client.cancel(self.id)
+        self.refresh()
+
+    def answer(self, value: Any = None, *, fail: str | None = None, message: str = "") -> None:
+        """Give a manual task its return value, and refresh this result; see `Client.answer`."""
+        result = None if fail and value is None else json.dumps(normalize_json(value))
+        self._arrived().client.answer(self.id, result, fail=fail, message=message)
         self.refresh()
 
     def _arrived(self, end: float | None = None) -> Any:

@@ -10,6 +10,8 @@ from django import tasks
 
 from .. import _keywords, _options
 from .._after import After
+from .._function import Function
+from .._graphs import Step
 from .._retry_policy import RetryPolicy
 
 _COMMON = (
@@ -23,7 +25,7 @@ _COMMON = (
     "metadata",
 )
 _OF_DEFINITION = (*_COMMON, "retry_on")
-_OF_CALL = (*_COMMON, "id", "delay", "expire_at", "after")
+_OF_CALL = (*_COMMON, "id", "delay", "expire_at", "after", "manual")
 _OF_DJANGO = "priority", "queue_name", "backend"
 
 
@@ -48,6 +50,18 @@ class Task(tasks.Task):
             own["after"] = _after(own["after"])
         changed: Task = super().using(**changes)
         return dataclasses.replace(changed, options={**self.options, **own})
+
+    def child(self, /, *args: Any, **kwargs: Any) -> Step[Any]:
+        """Return a call of this task for `Context.start`, `start_all` or `call`::
+
+            receipt = reparto.current_context().call("pay", pay.child(order_id))
+
+        The child is stored at once, outside of any transaction, and sends no task_enqueued.
+        """
+        _, step = self.get_backend()._prepare(self, args, kwargs)
+        if not self.priority:
+            del step.options["priority"]  # it has its parent's
+        return Step(Function[bytes, Any](step.function), step.payload, **step.options)
 
 
 def task(function: Callable[..., Any] | None = None, **options: Any) -> Any:

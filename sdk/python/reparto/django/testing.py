@@ -6,9 +6,12 @@
 from __future__ import annotations
 
 import contextlib
-from typing import cast
+from collections.abc import Mapping, Sequence
+from typing import Any, cast
 
 from asgiref.sync import async_to_sync, sync_to_async
+from django.tasks import Task
+from django.tasks.exceptions import TaskResultDoesNotExist
 
 from .._context import Context
 from .._errors import RepartoError
@@ -19,6 +22,7 @@ from .._worker import Worker
 from ..testing import FakeSyncClient
 from . import _backend, _configured, _functions, _worker
 from ._attempt import Attempts
+from ._call import Call
 from ._result import TaskResult
 
 __all__ = ["Backend"]
@@ -34,7 +38,11 @@ class Backend(_backend.Backend):
     @property
     def results(self) -> list[TaskResult]:
         """The current results of all tasks, in the order of their `enqueue`."""
-        return [self.get_result(task.id) for task in self._fake.tasks]
+        results = []
+        for task in self._fake.tasks:
+            with contextlib.suppress(TaskResultDoesNotExist):  # a child need not be Django's
+                results.append(self.get_result(task.id))
+        return results
 
     def drain(self, *, delayed: bool = False) -> None:
         """Run all tasks that can run, and those that they enqueue; see `FakeClient.drain`."""
@@ -57,10 +65,13 @@ class Backend(_backend.Backend):
         with contextlib.suppress(RepartoError):
             async_to_sync(self._fake._async.wait, force_new_loop=True)(id)
 
-    def _store(self, step: Step[bytes]) -> str:
+    def _prepare(
+        self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> tuple[Call, Step[bytes]]:
+        call, step = super()._prepare(task, args, kwargs)
         handlers = self._fake._fake.workers[0]._handlers
         handlers.setdefault(step.function, next(iter(handlers.values())))  # QUEUES may allow any
-        return super()._store(step)
+        return call, step
 
     def _new_client(self) -> FakeSyncClient:
         worker, tasks = Worker("localhost:9090"), _functions.discover(self.alias)

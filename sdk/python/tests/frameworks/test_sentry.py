@@ -25,6 +25,8 @@ def act(ctx: reparto.Context, failures: int) -> None:
     sentry_sdk.add_breadcrumb(message=ctx.task_id)
     if ctx.task_id == "crash":
         os._exit(1)
+    if ctx.task_id == "waits":
+        ctx.call("child", "plain", 0, delay="100ms")
     if ctx.task_id == "slow":
         ctx.sleep(100)
     if ctx.attempt <= failures:
@@ -61,6 +63,7 @@ def test_each_failed_task_is_one_event_with_its_own_scope(project, sync, process
     run("retried", 2, "recovers", key="bob")
     run("retried", 3, "exhausted", key="eve")
     run("plain", 1, "snooze", max_attempts=1)
+    run("plain", 0, "waits", max_attempts=1)
     run("plain", "text", "invalid")
     last = "crash" if processes else "slow"
     run("plain", 0, last, max_attempts=1, attempt_timeout=None if processes else 1)

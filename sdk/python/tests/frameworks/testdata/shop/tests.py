@@ -69,6 +69,19 @@ class Additions(SimpleTestCase):
         result.cancel()
         assert result.status == "FAILED" and result.errors[0].exception_class is reparto.NoVerdict
 
+    def test_steps_and_children(self):
+        assert (result := tasks.run.enqueue()).wait() == [[[1], {}], [[], {"name": "12"}]]
+        assert not result.errors and {*signals(result)} == {"READY", "RUNNING", "SUCCESSFUL"}
+        [child] = backend.client.list(parent_id=result.id)
+        assert tasks.arun.get_result(child.id).args == [1]
+
+    def test_manual_task(self):
+        yes, no = (echo.using(manual=True).enqueue() for _ in range(2))
+        dependent = echo.enqueue(yes)
+        yes.answer("yes")
+        no.answer(fail="REJECTED")
+        assert (dependent.wait(), no.status) == ([["yes"], {}], "FAILED")
+
     def test_other_ids(self):
         for id in "unknown", "", "a b\0", "x" * 999, 7, backend.client.enqueue("sum", [1]):
             self.assertRaises(exceptions.TaskResultDoesNotExist, backend.get_result, id)

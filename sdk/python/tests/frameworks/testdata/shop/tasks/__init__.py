@@ -96,3 +96,18 @@ def leave_transaction():
 def crash_once(context):
     if context.attempt == 1:
         os._exit(3)
+
+
+@task
+def run():
+    ctx = reparto.current_context()
+    first = ctx.step("first", lambda: ctx.attempt)
+    return ctx.call("rest", arun.child(first))
+
+
+@task
+async def arun(first):
+    ctx = reparto.current_context()
+    children = await ctx.start_all("echo", [echo.child(first), echo.child(name="12")])
+    results, _ = await asyncio.gather(ctx.wait_all(children), ctx.sleep_durably("nap", "1ms"))
+    return results

@@ -1,0 +1,97 @@
+"""A fake's answers to the saves of handlers. Callers hold `Tasks.lock`."""
+
+import time
+
+from .. import _options
+from .._errors import Code, NoVerdict
+from ..v1 import task_pb2 as pb
+from ..v1 import worker_pb2
+from . import limits
+from .tasks import Record, Tasks
+
+_MAX_LEVELS = 16
+
+
+def apply(tasks: Tasks, record: Record, save: worker_pb2.Save) -> worker_pb2.Saved:
+    """Never delay an answer: a handler that runs again shows its mistakes."""
+    saved = worker_pb2.Saved()
+    for step in save.steps:
+        grows = len(step.value) - record.steps.get(step.name, pb.TaskStep()).value_bytes
+        if len(record.request.payload) + record.saved_bytes + grows > tasks.max_payload:
+            message = f"payload and steps may have at most {tasks.max_payload} bytes"
+            return worker_pb2.Saved(error=pb.Error(reason="NOTES_TOO_LARGE", message=message))
+        record.saved_bytes += grows
+        kind = pb.STEP_KIND_CHECKPOINT if step.replace else pb.STEP_KIND_STEP
+        entry = _add_step(record, step.name, kind, began=-step.duration_ms)
+        entry.value, entry.value_bytes = step.value, len(step.value)
+        record.saved_seq = len(tasks.changes) + 1
+    for child in save.children:
+        try:
+            started = record.children.get(child.name) or _start(tasks, record, child)
+            saved.children.add(task_id=started.task.task_id)
+        except NoVerdict as error:
+            saved.children.add(error=pb.Error(reason=error.reason, message=error.message))
+    if save.HasField("wait") and all(each.task_id for each in saved.children):
+        if (name := save.wait.sleep_name) and name not in record.sleeps:
+            record.sleeps[name] = tasks.clock + save.wait.sleep_ms
+            _add_step(record, name, pb.STEP_KIND_SLEEP, ends=save.wait.sleep_ms)
+        saved.ready = tasks.is_over(record, save.wait)
+        for name in save.wait.children if saved.ready else ():
+            saved.inputs.append(_input(record.children[name]))
+    return saved
+
+
+def add_to(assignment: worker_pb2.AssignTask, tasks: Tasks, record: Record) -> None:
+    """Give an assignment what its task has saved."""
+    assignment.takes_saves = not record.submitted
+    assignment.inputs.extend(map(_input, record.children.values()))
+    for name, step in record.steps.items():
+        if record.sleeps.get(name, 0) <= tasks.clock:
+            replace, slept = step.kind == pb.STEP_KIND_CHECKPOINT, name in record.sleeps
+            assignment.steps.add(name=name, value=step.value, replace=replace, slept=slept)
+
+
+def _add_step(
+    record: Record, name: str, kind: pb.StepKind, *, began: int = 0, ends: int = 0
+) -> pb.TaskStep:
+    """The times are in milliseconds from now."""
+    if name not in record.steps:
+        record.task.has_saves, record.task.failed_attempts = True, 0
+    step = record.steps[name] = pb.TaskStep(name=name, kind=kind, attempt=record.task.attempt)
+    now = round(1000 * time.time())
+    step.start_time.FromMilliseconds(now + began)
+    step.end_time.FromMilliseconds(now + ends)
+    return step
+
+
+def _start(tasks: Tasks, parent: Record, child: worker_pb2.Child) -> Record:
+    if parent.level == _MAX_LEVELS and not child.detach:
+        message = f"a task may have {_MAX_LEVELS} levels of children: detach this one"
+        raise NoVerdict(Code.FAILED_PRECONDITION, "TOO_MANY_LEVELS", message)
+    if parent.task.task_id in child.task.after.task_ids and not child.detach:
+        message = "the child would wait for its parent: detach it"
+        raise NoVerdict(Code.FAILED_PRECONDITION, "CHILD_BEHIND_ANCESTOR", message)
+    inherited = parent.task
+    request = pb.EnqueueTask(
+        task_id=_options.new_id(), key=inherited.key, priority=inherited.priority
+    )
+    request.MergeFrom(child.task)
+    limits.check_new(request, False, tasks.max_payload)
+    record = parent.children[child.name] = tasks.add(request)
+    record.parent, record.level = parent, 0 if child.detach else parent.level + 1
+    record.task.parent_id, record.task.child_name = parent.task.task_id, child.name
+    record.task.detached = child.detach
+    parent.task.has_saves, parent.task.failed_attempts = True, 0
+    return record
+
+
+def _input(child: Record) -> pb.Input:
+    task = child.task
+    state = task.state if child.done else None
+    return pb.Input(
+        name=task.child_name,
+        task_id=task.task_id,
+        state=state,
+        result=task.result,
+        failure=task.failure,
+    )

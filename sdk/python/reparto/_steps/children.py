@@ -1,0 +1,135 @@
+"""The tasks that a handler starts."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine, Iterable
+from typing import Any, Generic, TypeAlias, TypeVar
+
+from .. import _graphs, _keywords, _options
+from .._errors import TaskFailed
+from .._function import result_type
+from .._handler_clients import HandlerClients
+from .._info import State
+from .._options import EnqueueOptions
+from .._text import quote
+from ..v1 import worker_pb2 as pb
+from . import values
+from .blocking import perform
+from .run import Run
+
+T = TypeVar("T")
+R_co = TypeVar("R_co", covariant=True)
+
+#: What a call returns in an async def. In a plain def it blocks, and returns the value.
+Pending: TypeAlias = Coroutine[Any, Any, T]
+
+
+class ChildOptions(EnqueueOptions, total=False):
+    """The keyword arguments of `Context.start`. A child can't have an `id`."""
+
+    detach: bool
+    """The child continues after its parent has ended. By default it is then cancelled."""
+
+
+class ChildFailed(TaskFailed):
+    """A child has failed, was rejected or cancelled, or has expired; `reason` is the child's.
+
+    Unless the handler catches it, its task fails with DEPENDENCY_FAILED, without another attempt.
+
+    Attributes:
+        name: The name under which the handler has started the child.
+        state: FAILED, CANCELLED or EXPIRED.
+    """
+
+    name = ""
+    state = State.FAILED
+
+    def __str__(self) -> str:
+        # The first cause goes first, since each level of a run cuts the message.
+        own = "" if self.reason == "DEPENDENCY_FAILED" else self.reason
+        why = ": ".join(filter(None, [own, self.message])) or self.reason
+        return f"{why}; in the child {quote(self.name)} (task {self.task_id})"
+
+
+class Child(Generic[R_co]):
+    """A task that the handler has started. It is valid until the handler returns.
+
+    Attributes:
+        name: The name under which it was started.
+        id: Its ID, which is the same in all attempts of the parent.
+    """
+
+    def __init__(self, run: Run, name: str, returns: Any) -> None:
+        """Only the SDK makes children."""
+        self.name = name
+        self.id: str = run.ids[name]
+        self._run, self._returns = run, returns
+
+    def __repr__(self) -> str:
+        return f"<Child {quote(self.name)}, task {self.id}>"
+
+    def result(self) -> Pending[R_co]:
+        """Wait for the child without occupying a slot, and return its result.
+
+        Raises:
+            ChildFailed: It has not succeeded.
+            Fail: With STEP_VALUE_INVALID if the result is not of its type.
+        """
+
+        async def wait() -> Any:
+            await self._run.wait_all([self.name])
+            return self._outcome()
+
+        pending: Pending[R_co] = perform(wait())
+        return pending
+
+    def _outcome(self) -> Any:
+        ended = self._run.outcomes[self.name]
+        if ended.state is not State.SUCCEEDED:
+            error_type = ended._input.failure.error_type
+            failed = ChildFailed(ended.reason, ended.message, self.id, error_type=error_type)
+            failed.name, failed.state = self.name, ended.state
+            raise failed
+        try:
+            return ended._decode(self._returns)
+        except Exception as error:
+            what = f"the result of the child {quote(self.name)} does not fit its type"
+            raise values.invalid(what, error) from None
+
+
+class Plan:
+    """The checked arguments for a child. They are encoded only if it does not exist yet."""
+
+    def __init__(
+        self, name: str, function: Any, payload: object, returns: Any, options: Any
+    ) -> None:
+        _keywords.check(options, ChildOptions.__annotations__, ("payload", "returns"))
+        step = _graphs.single(function)
+        self.name = name
+        self.returns = result_type(returns, step._target.returns)
+        self._target = step._target
+        self._payload = step.payload if payload is None else payload
+        self._options: Any = {**step.options, **{k: v for k, v in options.items() if v is not None}}
+        self._detach = bool(self._options.pop("detach", False))
+        if self._options.get("id"):
+            raise ValueError(f"the child {quote(name)} has an id: leave it out, and read Child.id")
+
+    def message(self, clients: HandlerClients | None) -> pb.Child:
+        if clients:
+            clients.prepare(self._target.name, self._options)
+        task = _options.enqueue_task(self._target.name, self._options)
+        try:
+            content = b"" if self._payload is None else self._target.encode(self._payload)
+        except (TypeError, ValueError) as error:
+            raise values.invalid(f"can't encode the payload of {quote(self.name)}", error) from None
+        task.task_id, task.fresh_id = "", False
+        task.payload = content if isinstance(content, bytes) else content.read()
+        return pb.Child(name=self.name, task=task, detach=self._detach)
+
+
+def listed(run: Run, given: Iterable[Child[T]]) -> list[Child[T]]:
+    children = list(given)
+    for child in children:
+        if not isinstance(child, Child) or child._run is not run:
+            raise TypeError(f"invalid child {quote(child)}: give what start has returned")
+    return children

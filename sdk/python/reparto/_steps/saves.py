@@ -1,0 +1,74 @@
+"""Keeps the saves of one assignment until the balancer has answered them."""
+
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import TypeAlias
+
+from .._stream import Alone
+from ..v1 import worker_pb2 as pb
+from ..v1.task_pb2 import Error
+from .blocking import promise
+
+#: Gets None if the attempt ends first.
+Answer: TypeAlias = "Future[pb.Saved | None]"
+
+TOO_OLD = Error(
+    reason="FEATURE_MISSING",
+    message='the balancer is too old for steps and children (feature "steps"): update it',
+)
+
+# A stream joins up to 256 frames. With so many entries each, they stay within the limits of one.
+_FEW = 3
+
+
+def answered(saved: pb.Saved | None) -> Answer:
+    (answer := promise()).set_result(saved)
+    return answer
+
+
+class Saves:
+    """Its owner serializes the calls."""
+
+    def __init__(self, token: int) -> None:
+        self._token = token
+        self._last = 0
+        self._awaited = 0
+        self._open: dict[int, tuple[bytes, Answer]] = {}
+
+    def add(self, save: pb.Save, send: Callable[[bytes], object] | None, most: int) -> Answer:
+        """Number a save and send it, unless its frame would have more than `most` bytes."""
+        save.token, save.number = self._token, self._last + 1
+        frame = pb.WorkRequest(saves=[save]).SerializeToString()
+        if len(frame) > most:
+            reason = "PAYLOAD_TOO_LARGE" if save.children else "NOTES_TOO_LARGE"
+            message = f"{len(frame)} bytes are too many: store the data, and pass on its key"
+            return answered(pb.Saved(error=Error(reason=reason, message=message)))
+        if max(len(save.children), len(save.wait.children)) > _FEW or _has_dependencies(save):
+            frame = Alone(frame)
+        self._last += 1
+        self._awaited += len(save.wait.children) + bool(save.wait.sleep_name)
+        self._open[save.number] = frame, (answer := promise())
+        if send:
+            send(frame)
+        return answer
+
+    def answer(self, saved: pb.Saved) -> None:
+        if entry := self._open.pop(saved.number, None):
+            entry[1].set_result(saved)
+
+    def answer_all(self, saved: pb.Saved | None) -> None:
+        while self._open:
+            self._open.popitem()[1][1].set_result(saved)
+
+    def repeat(self, send: Callable[[bytes], None]) -> None:
+        for frame, _ in self._open.values():
+            send(frame)
+
+    def finish(self, result: bytes) -> bytes:
+        """Return the frame to send for the assignment's result, which may repeat its waits."""
+        self.answer_all(None)
+        return Alone(result) if self._awaited > _FEW else result
+
+
+def _has_dependencies(save: pb.Save) -> bool:
+    return any(child.task.after.task_ids for child in save.children)

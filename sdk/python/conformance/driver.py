@@ -191,7 +191,8 @@ async def perform(client: reparto.Client, op: Op) -> Op:
     if op["op"] == "wait":
         return {"result": await client.wait(op["id"], returns=str)}
     if op["op"] == "answer":
-        await client.answer(op["id"], op.get("payload") or None, fail=op.get("reason") or None)
+        reason = op.get("reason") or None
+        await client.answer(op["id"], None if reason else op.get("payload"), fail=reason)
         return {}
     function, payload = op["function"], op.get("payload", "")
     if op["op"] == "chain":

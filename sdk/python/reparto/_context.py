@@ -307,9 +307,9 @@ class Context(_Steps):
 
     def _durable(self) -> Run:
         if not self._run:
-            if self._sink and not self._sink.knows_saves:
-                raise Fail(TOO_OLD.message, reason=TOO_OLD.reason)
             if not self._sink or not self._assignment.takes_saves:
+                if self._sink and not self._sink.knows_saves:
+                    raise Fail(TOO_OLD.message, reason=TOO_OLD.reason)
                 message = "only a stored task can have steps and children: use enqueue or run"
                 raise Fail(message, reason="NOT_DURABLE")
             send = functools.partial(self._sink.save, self)

@@ -15,6 +15,7 @@ Answer: TypeAlias = "Future[pb.Saved | None]"
 TOO_OLD = Error(
     reason="FEATURE_MISSING",
     message='the balancer is too old for steps and children (feature "steps"): update it',
+    retry_after_ms=1000,  # the task has come from a balancer that is not
 )
 
 # A stream joins up to 256 frames. With so many entries each, they stay within the limits of one.

@@ -172,7 +172,7 @@ func InputsToWire(inputs []dispatch.Input) []*pb.Input {
 		in, to := &inputs[i], &all[i]
 		to.TaskId, to.State, to.Result = in.TaskID, pb.TaskState(in.State), in.Result
 		to.ResultDownload, to.Failure = DownloadToWire(in.Download), failureToWire(in.Failure)
-		list[i] = to
+		to.Name, list[i] = in.Name, to
 	}
 	return list
 }

@@ -143,6 +143,9 @@ func Refuse(err error) error {
 	if bad, ok := errors.AsType[*task.InvalidError](err); ok {
 		return invalid(bad.Field, bad.Problem)
 	}
+	if misuse, ok := errors.AsType[*task.StepError](err); ok {
+		return stepRefusal(misuse)
+	}
 	if dependency, ok := errors.AsType[*waits.DependencyError](err); ok {
 		return dependencyRefusal(dependency)
 	}

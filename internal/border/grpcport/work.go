@@ -111,7 +111,7 @@ func (s *workService) register(stream pb.WorkerService_WorkServer) (dispatch.Ses
 	if r == nil {
 		return nil, api.Invalid("register", "is missing from the first frame; register before anything else")
 	}
-	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress())+len(f.frame.GetOutput()) > 0 {
+	if len(f.frame.GetTaskResults()) > 0 || f.frame.GetHeartbeat() != nil || f.frame.GetDrain() != nil || len(f.frame.GetProgress())+len(f.frame.GetOutput())+len(f.frame.GetSaves()) > 0 {
 		return nil, api.Invalid("register", "came with something else; the first frame holds the registration alone")
 	}
 	address := ""
@@ -159,6 +159,13 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 				return err
 			}
 		}
+		if len(frame.GetSaves()) > 0 {
+			saves, err := s.services.SavesFromWire(stream.Context(), frame.GetSaves())
+			if err != nil {
+				return err
+			}
+			ses.Saves(saves)
+		}
 		for _, p := range frame.GetProgress() {
 			ses.Progress(p.GetToken(), progressFromWire(p))
 		}
@@ -167,6 +174,7 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 			results = append(results, dispatch.Result{
 				TaskID: api.KnownID(r.GetTaskId()), Attempt: int(r.GetAttempt()), Token: r.GetToken(),
 				Output: r.GetResult(), Failure: api.FailureFromWire(r.GetFailure()), Metadata: r.GetResultMetadata(), OutputItems: r.GetOutputItems(),
+				Suspend: api.SuspendFromWire(r.GetSuspend()),
 			})
 			if r.GetResultRef() != "" {
 				s.services.UseUpload(stream.Context(), &results[len(results)-1], r.GetResultRef())
@@ -184,9 +192,9 @@ func (s *workService) read(stream pb.WorkerService_WorkServer, ses dispatch.Sess
 // clearResults removes large fields from a frame that will be reused.
 func clearResults(frame *pb.WorkRequest) {
 	for _, r := range frame.TaskResults {
-		r.Result, r.Failure, r.ResultMetadata = nil, nil, nil
+		r.Result, r.Failure, r.ResultMetadata, r.Suspend = nil, nil, nil, nil
 	}
-	frame.Progress = nil
+	frame.Progress, frame.Saves = nil, nil
 }
 
 // maxProgressMessage is the length to which progress messages are cut, in bytes.
@@ -210,7 +218,7 @@ func progressFromWire(p progress) dispatch.Progress {
 func (s *workService) write(stream pb.WorkerService_WorkServer, ses dispatch.Session) error {
 	ack := &pb.Ack{
 		WorkerId: ses.WorkerID(), SessionId: ses.ID(), HeartbeatIntervalMs: s.ack.HeartbeatIntervalMs,
-		Limits: s.ack.Limits, ServerId: s.ack.ServerId, AcknowledgesResults: true, Snoozes: true, ReconnectWindowMs: s.ack.ReconnectWindowMs, ClaimWindowMs: s.ack.ClaimWindowMs,
+		Limits: s.ack.Limits, ServerId: s.ack.ServerId, AcknowledgesResults: true, Snoozes: true, Saves: true, ReconnectWindowMs: s.ack.ReconnectWindowMs, ClaimWindowMs: s.ack.ClaimWindowMs,
 	}
 	if err := stream.Send(&pb.WorkResponse{Ack: ack, AckedTokens: ses.Settled()}); err != nil {
 		return err
@@ -238,8 +246,9 @@ type workFrame struct {
 // clear removes payloads from the sent frame, so that an idle session holds none.
 func (w *workFrame) clear() {
 	for _, a := range w.frame.AssignTasks {
-		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs = nil, nil, nil, nil
+		a.Payload, a.PayloadDownload, a.Metadata, a.Inputs, a.Steps = nil, nil, nil, nil, nil
 	}
+	w.frame.Saved = nil
 }
 
 func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
@@ -254,7 +263,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 		to.Function, to.Payload, to.Metadata = a.Function, a.Payload, a.Metadata
 		to.Key, to.Priority, to.LastAttempt = a.Key, int32(a.Priority), a.Last
 		to.PayloadDownload, to.UploadResult, to.TakesOutput = api.DownloadToWire(a.Download), a.TakesBlob, a.TakesOutput
-		to.Inputs = api.InputsToWire(a.Inputs)
+		to.Inputs, to.Steps, to.TakesSaves = api.InputsToWire(a.Inputs), api.StepsToWire(a.Steps), a.TakesSaves
 		left := a.Deadline.Sub(now)
 		to.TimeRemainingMs, to.AttemptRemainingMs = max(left.Milliseconds(), 1), 0
 		if a.AttemptMargin > 0 {
@@ -272,6 +281,7 @@ func (w *workFrame) fill(out *dispatch.Frame) *pb.WorkResponse {
 	w.frame.CancelTasks = w.cancels[:len(out.Cancel)]
 	w.frame.AckedTokens = out.Acked // Send encodes it before the send queue reuses it
 	w.frame.OutputAcks = outputAcksToWire(out.OutputAcks)
+	w.frame.Saved = api.SavedToWire(out.Saved)
 	if out.Heartbeat {
 		w.frame.Heartbeat = &pb.Heartbeat{}
 	}

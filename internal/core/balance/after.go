@@ -164,8 +164,15 @@ func (s *State) copiedBytes(a *task.After) int {
 // copyExceedsQuota reports whether the owner of e has no room for the copy of an outcome. A small one
 // takes the place of the open dependency.
 func (s *State) copyExceedsQuota(e *entry, end *task.Ending) (quota int, exceeds bool) {
-	more := end.Bytes - task.DependencyBytes
-	if e.ownerUsage == nil || len(end.Note) <= task.DependencyBytes || end.Cause != nil {
+	if len(end.Note) <= task.DependencyBytes || end.Cause != nil {
+		return 0, false
+	}
+	return s.exceedsQuota(e, end.Bytes-task.DependencyBytes)
+}
+
+// exceedsQuota reports whether the owner of e has no room for more bytes of notes.
+func (s *State) exceedsQuota(e *entry, more int) (quota int, exceeds bool) {
+	if e.ownerUsage == nil {
 		return 0, false
 	}
 	l := s.owners.limitsOf(e.task.Owner)
@@ -218,6 +225,7 @@ func (s *State) Withdraw(now time.Time, ref Ref) bool {
 
 // abortWait ends the wait of a task that is about to end, if it has one.
 func (s *State) abortWait(e *entry) {
+	s.leaveRun(e)
 	if e.waitsForTasks() {
 		s.waits.open -= e.task.Open()
 		s.waits.count(e, -1)

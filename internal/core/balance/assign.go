@@ -109,6 +109,9 @@ func (s *State) become(e *entry, next task.State) {
 		s.illegalChange = fmt.Sprintf("task %s went from %v to %v", e.task.ID, e.state, next)
 	}
 	e.state = next
+	if e.task.HasSaves && next != task.Scheduled {
+		e.endSuspension()
+	}
 	if next == task.Queued && e.fn != nil {
 		e.big = e.fn.ring.classify(&e.task, e.size)
 	}
@@ -138,6 +141,9 @@ func (s *State) leaveState(e *entry) {
 		if e.d != nil {
 			s.counts.runningDurables--
 			e.d.unsent = false
+		}
+		if e.inRun() {
+			s.runEffect(RunChanged, e)
 		}
 	}
 }
@@ -265,7 +271,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		s.countForeign(e)
 	} else {
 		s.updateSubmitCredit(e.d != nil)
-		if e.attempt > 1 {
+		if e.attempt > 1 && !e.continues() {
 			e.fn.totals.Retried++
 			s.measures.all.Retried++
 		}
@@ -298,7 +304,7 @@ func (s *State) startAttempt(now time.Time, e *entry, ses *Session) {
 		w.AttemptMargin = max(e.task.Deadline.Sub(now)-limit, 0)
 	}
 	w.Last = int(e.failed)+1 >= e.task.MaxAttempts
-	w.After = e.task.After()
+	w.After, w.HasSaves = e.task.After(), e.task.HasSaves && e.d != nil
 	if e.d != nil && e.d.absent {
 		w.Absent, w.Size = true, e.size
 	}

@@ -134,6 +134,9 @@ func (s *State) Check() error {
 	if err := s.checkOffers(); err != nil {
 		return err
 	}
+	if err := s.checkLedgers(); err != nil {
+		return err
+	}
 	if err := s.checkWaits(); err != nil {
 		return err
 	}

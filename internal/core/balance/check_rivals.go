@@ -14,7 +14,7 @@ func (s *State) checkRivals(f *function) error {
 	}
 	rivals := 0
 	for _, e := range s.tasks.entries {
-		if e == nil || e.fn != f || e.state.Terminal() || e.foreign() || e.replaced {
+		if e == nil || e.fn != f || e.state.Terminal() || e.foreign() || e.replaced || e.task.HasSaves {
 			continue
 		}
 		r := e.rival()

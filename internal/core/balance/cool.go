@@ -60,7 +60,7 @@ func (e *entry) mayGoCold() bool {
 
 // needsMemory reports whether other tasks depend on e in a way that the index does not show.
 func (e *entry) needsMemory() bool {
-	return e.member().needsMemory() || e.task.After() != nil || e.hidesItsAge()
+	return e.member().needsMemory() || e.task.After() != nil || watchesRelatives(&e.task) || e.hidesItsAge()
 }
 
 // wake returns when a waiting task needs attention, whatever the workers do.
@@ -222,6 +222,7 @@ func (s *State) evictIfIdle(now time.Time, e *entry) {
 func (s *State) evict(now time.Time, e *entry) {
 	cold, f, id := e.d.cold, e.fn, e.task.ID
 	place := task.Place{At: cold.At, Seq: e.seq, ID: id}
+	s.leaveRun(e)
 	sh := s.openShelf(f, cold.Shelf, place, e)
 	s.countCold(sh, 1, cold.Bytes)
 	sh.lastSeq, sh.added = max(sh.lastSeq, e.seq), minPlace(sh.added, place)

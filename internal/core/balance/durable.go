@@ -73,7 +73,7 @@ func (s *State) Changes(changes []task.Change) []task.Change {
 		if c.FromAttempt == 0 {
 			c.FromAttempt = math.MaxInt // none has changed
 		}
-		c.Callback, c.Notes = s.callbackOf(r), s.waits.take(e)
+		c.Callback, c.Notes = s.callbackOf(r), e.ledger().take(s.waits.take(e))
 		c.Abridged = int(e.d.abridged)
 		s.tasks.recharge(e)
 		changes = append(changes, c)
@@ -117,6 +117,9 @@ func (s *State) Written(now time.Time) {
 		isNew := e.d.stored == task.None
 		e.d.stored, e.d.wasCold = r.State, e.d.cold != nil
 		s.waits.saved(e)
+		if e.ledger().saved() {
+			s.runEffect(RunChanged, e)
+		}
 		if r.State.Terminal() {
 			s.completeStored(now, e)
 		} else if isNew {

@@ -24,6 +24,12 @@ const (
 	Await
 	// EndAwait: a waiting task has ended, and needs no more outcomes.
 	EndAwait
+	// JoinRun: the task needs the end of its parent, or has open children; see RunInfo and LoadSaves.
+	JoinRun
+	// LeaveRun: the task needs no more outcomes of its parent or its children.
+	LeaveRun
+	// RunChanged: the task's Saver may have other answers now.
+	RunChanged
 )
 
 // Effect is an action for the caller to carry out.
@@ -35,7 +41,7 @@ type Effect struct {
 	Reason  string       // CancelAssignment
 	TaskID  string       // CancelAssignment, Finish
 	Task    Work         // Assign
-	Ref     Ref          // Assign, Finish, Await, EndAwait
+	Ref     Ref          // Assign, Finish, and all from Await on
 	Outcome task.Outcome // Finish
 	// Waiter is the task's waiter. It is not set if the task stays in the tables: then
 	// use State.Waiter.
@@ -68,7 +74,9 @@ type Work struct {
 	AttemptMargin time.Duration
 	// Absent says that payload and metadata are only in the store. Size is then that of the payload.
 	Absent bool
-	Size   int32
+	// HasSaves says that the worker needs the task.Saves, which are only in the store.
+	HasSaves bool
+	Size     int32
 	// After is as in task.Durable. The inputs are only in the store.
 	After *task.After
 	// Origin is set if the session is remote.

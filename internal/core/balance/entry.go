@@ -56,6 +56,8 @@ type attemptHistory struct {
 
 	lossSeen  time.Time     // when the last loss was noticed that counted, or the first
 	trialTime time.Duration // how long a suspect runs apart from others
+
+	ledger *ledger // what the attempts have saved; nil if nothing, or if that was not read yet
 }
 
 // late returns the past attempts that still occupy a slot.

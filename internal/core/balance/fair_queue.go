@@ -368,3 +368,15 @@ func exceedsKeyShare(owner string, ofKey, ofOwner, free int) bool {
 	}
 	return ofKey > 0 && ofKey >= maxShareRatio*free
 }
+
+// grow adds to the bytes of a durable task, which keeps its place.
+func (s *fairQueue) grow(e *entry, more int) {
+	s.add(e, -1)
+	e.key.owner.add(e, -1)
+	e.key.add(e, -1)
+	e.bytes += more
+	e.key.at(e.queueIndex()).bytes += more
+	s.add(e, 1)
+	e.key.owner.add(e, 1)
+	e.key.add(e, 1)
+}

@@ -38,7 +38,7 @@ func (s *State) checkDurableLimits(t *task.Task, f *function) error {
 
 // staysWarm reports whether a task of f is likely to stay in memory while it waits. f may be nil.
 func staysWarm(t *task.Task, f *function) bool {
-	return t.After() != nil || f != nil && (f.lined() && f.lineShelf(t.Owner, t.Key) == nil || t.Manual() && f.keepsLatest())
+	return t.After() != nil || watchesRelatives(t) || f != nil && (f.lined() && f.lineShelf(t.Owner, t.Key) == nil || t.Manual() && f.keepsLatest())
 }
 
 // fitsHeadroom reports whether a task may exceed MaxDurableTasks. An adoption may have exceeded it by any

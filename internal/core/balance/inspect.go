@@ -177,7 +177,7 @@ func (s *State) Explain(now time.Time, ref Ref) (x Explanation, ok bool) {
 	for _, ses := range e.fn.ring.members {
 		switch {
 		case ses == nil || ses.draining:
-		case !ses.Notes && e.task.NeedsInputs():
+		case !ses.capacity().knows(&e.task):
 			x.NoInputs++
 		case !accepts(ses.MaxPayload, e.size):
 			x.TooSmall++

@@ -18,6 +18,10 @@ const (
 	memberBytes   = 112 // a place in a line
 	waitBytes     = 560 // a task's After, with its subscription
 	edgeBytes     = 48  // one of its dependencies; see also Outside.Awaited
+	runBytes      = 288 // a task.Run, with its own task.Durable
+	relativeBytes = 260 // the subscription of a child to its parent
+	ledgerBytes   = 900 // with the subscription to the children
+	nameBytes     = 220 // one of its names
 	keyBytes      = 560
 	functionBytes = 2048
 	ownerBytes    = 1024
@@ -93,12 +97,17 @@ func costOf(t *task.Task, f *function) (c charge) {
 			c.dependencies += int32(16 + len(id))
 		}
 	}
+	if run := t.Durable.Run; run != nil {
+		n += runBytes + len(run.Parent.ID) + len(run.Parent.Name)
+		c.dependencies += int32(btoi(t.EndsWithParent()) * relativeBytes)
+	}
 	c.task = int32(n)
 	return c
 }
 
 func (e *entry) cost() charge {
 	c := costOf(&e.task, e.fn)
+	c.dependencies += int32(e.ledger().memory())
 	c.attempts = int32(len(e.d.attempts)*attemptBytes + failuresBytes(e.d.attempts) + len(e.past())*pastBytes)
 	return c
 }

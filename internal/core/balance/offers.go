@@ -15,6 +15,7 @@ type Offer struct {
 	MaxPayload int      // the largest payload that they accept, in bytes; 0: any
 	Repeatable []string // as in Registration, in ascending order
 	Notes      bool     // as in Registration
+	Saves      bool     // as in Registration
 	// Key identifies the offer in SetBids.
 	Key string
 	// Reserved counts the slots beside Free that only a task of that balancer may take.
@@ -126,7 +127,7 @@ func (s *State) Offers() []Offer {
 			continue
 		}
 		places[key] = len(all)
-		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.capacity.bytes(), Repeatable: repeatable, Notes: g.capacity.inputs(), Key: key})
+		all = append(all, Offer{Functions: functions, Free: g.free, MaxPayload: g.capacity.bytes(), Repeatable: repeatable, Notes: g.capacity.inputs(), Saves: g.capacity.saves(), Key: key})
 	}
 	s.bidding.addReservations(all, places)
 	return all

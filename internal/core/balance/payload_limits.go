@@ -33,23 +33,33 @@ type payloadLimits struct {
 func accepts(limit int, size int32) bool { return limit == 0 || int(size) <= limit }
 
 // capacity says which tasks a session accepts: its limit in bytes, perhaps combined with
-// noInputs. 0 accepts all.
+// noInputs and noSaves. 0 accepts all.
 type capacity int64
 
-const noInputs capacity = 1 << 62
+const noInputs, noSaves capacity = 1 << 62, 1 << 61
 
 func (ses *Session) capacity() capacity {
-	if ses.Notes {
-		return capacity(ses.MaxPayload)
+	c := capacity(ses.MaxPayload)
+	if !ses.Notes {
+		c |= noInputs
 	}
-	return capacity(ses.MaxPayload) | noInputs
+	if !ses.Saves {
+		c |= noSaves
+	}
+	return c
 }
 
-func (c capacity) bytes() int   { return int(c &^ noInputs) }
+func (c capacity) bytes() int   { return int(c &^ noInputs &^ noSaves) }
 func (c capacity) inputs() bool { return c&noInputs == 0 }
+func (c capacity) saves() bool  { return c&noSaves == 0 }
+
+// knows reports whether the session has the features that a task needs.
+func (c capacity) knows(t *task.Task) bool {
+	return (c.inputs() || !t.NeedsInputs()) && (c.saves() || !t.HasSaves)
+}
 
 func (c capacity) accepts(t *task.Task, size int32) bool {
-	return accepts(c.bytes(), size) && (c.inputs() || !t.NeedsInputs())
+	return accepts(c.bytes(), size) && c.knows(t)
 }
 
 // maxSize stands for all larger sizes too.

@@ -159,7 +159,7 @@ func (s *State) reserve(now time.Time, ses *Session, own *entry) bool {
 func (s *State) SubmitReserved(now time.Time, t *task.Task, id Bidder) (Ref, error) {
 	b, f, i := s.bidding.find(id), s.functions[t.Function], -1
 	if b != nil {
-		i = slices.IndexFunc(b.reservations, func(r reservation) bool { return r.ses.mayRun(f, sizeOf(t)) && (r.ses.Notes || !t.NeedsInputs()) })
+		i = slices.IndexFunc(b.reservations, func(r reservation) bool { return r.ses.mayRun(f, sizeOf(t)) && r.ses.capacity().knows(t) })
 	}
 	if i < 0 {
 		return s.Submit(now, t)

@@ -77,12 +77,13 @@ func (s *State) Restore(now time.Time, r *task.Record, claimUntil time.Time) Ref
 		s.lineUp(now, e)
 	}
 	s.joinRivals(now, e)
+	s.joinRun(e)
 	return e.ref
 }
 
 // storedBytes is task.Bytes for a stored task, with its payload and the results that were copied for it.
 func (s *State) storedBytes(r *task.Record) int {
-	n := r.Bytes() + s.copiedBytes(r.After())
+	n := r.Bytes() + s.copiedBytes(r.After()) + r.Run().Bytes
 	if r.Payload == nil && r.Blob == nil {
 		n += r.PayloadBytes
 	}
@@ -121,6 +122,10 @@ func (s *State) revive(now time.Time, r *task.Record, seq uint64) Ref {
 		c.Deadline = later(c.Due, r.Durable.RunAt).Add(r.Durable.TTL)
 	}
 	c.Seq = seq
+	if run := c.Run(); c.HasSaves {
+		run.Retried = true
+		c.SetRun(run)
+	}
 	ref := s.Restore(now, &c, now)
 	e := s.tasks.get(ref)
 	e.d.stored = was

@@ -25,6 +25,8 @@ type Result struct {
 	WorkerID string
 	// OutputItems is the number of the last item of output that the attempt has sent; 0: none.
 	OutputItems uint64
+	// Suspend accompanies a Failure: the task waits until the first of these is over.
+	Suspend []task.Suspend
 }
 
 // Result handles a worker's answer to an assignment and frees the slot. The output of
@@ -158,6 +160,8 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 		s.fail(now, e, failed)
 	case f.Reason == task.ReasonCancelled && f.Retry && e.task.AtMostOnce: // it may have begun
 		s.loseOnlyAttempt(now, e, attempt, worker)
+	case len(r.Suspend) > 0 && e.d != nil:
+		s.suspend(now, e, r, failed)
 	case f.Snoozes():
 		s.snooze(now, e, r.Token, failed)
 	case f.Reason == task.ReasonCancelled && f.Retry:

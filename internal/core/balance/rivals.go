@@ -152,10 +152,10 @@ func (r *rival) covered() (all []*entry) {
 	return all
 }
 
-// joinRivals makes a task a rival, unless it is one or waits for its caller's delay. It returns nil
-// if the task is none afterwards.
+// joinRivals makes a task a rival, unless it is one, has saves, or waits for its caller's delay. It
+// returns nil if the task is none afterwards.
 func (s *State) joinRivals(now time.Time, e *entry) *rival {
-	if r := e.rival(); r != nil || !e.fn.keepsLatest() || e.foreign() || e.replaced {
+	if r := e.rival(); r != nil || !e.fn.keepsLatest() || e.foreign() || e.replaced || e.task.HasSaves {
 		return r
 	}
 	if e.d != nil && e.state == task.Scheduled && e.attempt == 0 && e.task.Durable.RunAt.Add(-s.wall.ahead()).After(now) {

@@ -33,6 +33,8 @@ type Registration struct {
 	MaxBlob int
 	// Notes says that the worker takes inputs; see task.Task.NeedsInputs.
 	Notes bool
+	// Saves says that the worker can run a task with task.Task.HasSaves. It needs Notes.
+	Saves bool
 	// StopsElsewhere says that the worker stops and answers assignments of its other sessions.
 	StopsElsewhere bool
 	// Node is the name of the balancer that offers these slots, for a remote session;

@@ -23,7 +23,7 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 			return s.joinExisting(e, t)
 		}
 	}
-	if s.draining {
+	if s.draining && t.Parent() == nil { // a running task may need its child to come to an end
 		return Ref{}, ErrDraining
 	}
 	f := s.functions[t.Function]
@@ -107,7 +107,7 @@ func (s *State) freeSession(f *function, t *task.Task, size int32) *Session {
 	switch {
 	case f == nil || f.paused || f.loading || f.queue.limits != nil && (f.queue.holdsBack(t) || f.mustQueue(t)):
 		return nil
-	case f.ring.selective() || t.ForeignInputs > 0:
+	case f.ring.selective() || t.ForeignInputs > 0 || t.HasSaves:
 		return s.freeSessionFor(f, t, size)
 	}
 	ses := f.ring.next()
@@ -123,6 +123,7 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 	s.counts.durables++
 	s.counts.resident += e.residentBytes()
 	s.tasks.recharge(e)
+	s.joinRun(e)
 	if e.fn.lined() {
 		s.joinLine(now, e)
 	}

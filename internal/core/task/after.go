@@ -82,17 +82,21 @@ func (r *Record) Cause() *Cause {
 // NeedsInputs reports whether only a worker that takes inputs may get the task.
 func (t *Task) NeedsInputs() bool {
 	if a := t.After(); a != nil {
-		return !a.Pipe && !a.OmitResults
+		return t.HasSaves || !a.Pipe && !a.OmitResults
 	}
-	return t.ForeignInputs > 0
+	return t.HasSaves || t.ForeignInputs > 0
 }
 
-// InputBytes returns what the outcomes of dependencies add to the payload that a worker must accept.
+// InputBytes returns what saves and the outcomes of dependencies add to the payload that a worker must accept.
 func (t *Task) InputBytes() int {
+	n := int(t.ForeignInputs)
 	if a := t.After(); a != nil && !a.OmitResults {
-		return a.Bytes
+		n = a.Bytes
 	}
-	return int(t.ForeignInputs)
+	if t.Durable != nil && t.Durable.Run != nil {
+		n += t.Durable.Run.Bytes
+	}
+	return n
 }
 
 // Check returns an *InvalidError unless a client may give these dependencies to t.

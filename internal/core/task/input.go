@@ -97,6 +97,7 @@ func (in *Input) Outdated(now *Record) bool {
 // Ending is the outcome of a dependency, prepared once for all tasks that wait for it.
 type Ending struct {
 	TaskID string
+	State  State
 	Note   []byte // the body of their notes
 	// Bytes is its least size as an input, and ResultBytes as the payload of a task with After.Pipe.
 	Bytes, ResultBytes int
@@ -153,7 +154,7 @@ func OpenNote(index int, id string) Note {
 }
 
 func (in *Input) ending() *Ending {
-	e := &Ending{TaskID: in.TaskID, Note: in.encode(), Bytes: in.LeastBytes(), ResultBytes: len(in.Result)}
+	e := &Ending{TaskID: in.TaskID, State: in.State, Note: in.encode(), Bytes: in.LeastBytes(), ResultBytes: len(in.Result)}
 	if in.Blob != nil {
 		e.ResultBytes = int(in.Blob.Size)
 	}

@@ -84,3 +84,14 @@ func (t *Task) ParentID() string {
 
 // runOverhead is the memory in bytes of a Run and of its Durable, which no other task shares.
 const runOverhead = 288
+
+// TraceOf returns the trace context among metadata. The result is not nil.
+func TraceOf(metadata map[string]string) map[string]string {
+	trace := map[string]string{}
+	for _, key := range [...]string{TraceParent, TraceState} {
+		if value := metadata[key]; value != "" {
+			trace[key] = value
+		}
+	}
+	return trace
+}

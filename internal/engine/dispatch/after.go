@@ -209,8 +209,18 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 	for part := range slices.Chunk(resolved, lookStep) {
 		h.d.mu.Lock()
 		now := h.d.now()
+		h.d.state.ParentEnded(now, func(yield func(balance.Ref, *task.Ending) bool) {
+			for _, r := range part {
+				if r.Role == waits.Parent && !yield((Ticket{Task: r.Key}).ref(), r.Ending) {
+					return
+				}
+			}
+		})
 		for _, r := range part {
-			if ref := (Ticket{Task: r.Key}).ref(); !r.IfBlocked || h.d.state.Blocks(ref, r.Ending.TaskID) {
+			switch ref := (Ticket{Task: r.Key}).ref(); {
+			case r.Role == waits.Child:
+				h.d.state.ResolveChild(now, ref, r.Index, r.Ending)
+			case r.Role == waits.Dependency && (!r.IfBlocked || h.d.state.Blocks(ref, r.Ending.TaskID)):
 				h.d.state.Resolve(now, ref, r.Index, r.Ending)
 			}
 		}
@@ -266,7 +276,8 @@ func (h holder) Look(ctx context.Context, ids []string) ([]waits.Sighting, error
 			seen[i] = waits.Sighting{Exists: true, Owner: owner, InLine: h.d.state.InLine(id)}
 			ref, _ := h.d.state.Find(id)
 			_, seen[i].Waiting = h.d.state.Waiting(ref)
-			seen[i].Enqueued = h.d.state.Enqueued(ref)
+			info, _ := h.d.state.RunInfo(ref)
+			seen[i].Enqueued, seen[i].Run = h.d.state.Enqueued(ref), info.Run
 		} else if r := h.d.committer.unrecorded[id]; r != nil {
 			seen[i] = waits.Sighting{Exists: true, Owner: r.Owner, Stored: r}
 		} else if r := h.d.state.KeptSuccess(now, id); r != nil && !h.d.shared() { // another balancer may have deleted it

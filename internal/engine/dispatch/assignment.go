@@ -19,8 +19,12 @@ type Assignment struct {
 	// gets it; it is nil for a worker that can't download: that one gets the Payload.
 	Blob     *task.Blob
 	Download *Download
-	// Inputs are the outcomes of the task's dependencies, if the worker takes them.
+	// Inputs are the outcomes of the task's dependencies, if the worker takes them, and its children.
 	Inputs []Input
+	// Steps are the saved steps and checkpoints, and the sleeps that are over.
+	Steps []task.Step
+	// TakesSaves means that the worker may send saves.
+	TakesSaves bool
 	// TakesBlob means that the worker may upload the result to the blob store.
 	TakesBlob bool
 	// TakesOutput means that the worker may send output.
@@ -65,14 +69,15 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
+		TakesSaves: e.Durable && ses.core.Saves,
 	}
 	if e.Ref == d.delivery.foreign.task {
 		a.Inputs = d.delivery.foreign.inputs
 	}
-	switch after := neededNotes(e); {
-	case e.Task.Absent || after != nil:
-		if after != nil || !d.sendPaged(ses, a, carry) {
-			d.fetch(&fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after})
+	switch after, run := neededNotes(e), d.runs.neededSaves(e); {
+	case e.Task.Absent || after != nil || run != nil:
+		if after != nil || run != nil || !d.sendPaged(ses, a, carry) {
+			d.fetch(&fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after, run: run})
 		}
 	case a.Blob != nil:
 		if !e.Durable {

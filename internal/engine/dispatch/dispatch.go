@@ -74,6 +74,7 @@ type Dispatcher struct {
 	reader    reader
 	shelves   shelfCounting
 	rotation  rotation
+	runs      runs
 	limits    limitSources
 	forwarder *forwarder // has its own lock
 	homes     *homeTable
@@ -115,6 +116,7 @@ func Open(o Options) (*Dispatcher, error) {
 	d.committer.outputs = output.New(outputHolder{d}, o.Output)
 	d.cold = newColdReader(&o, coldState{d}, &d.stalls, d.phase.stop)
 	d.homes = newHomeTable(d.shared(), func(function string, loading bool) { d.state.SetLoading(d.now(), function, loading) })
+	d.runs = runs{d: d, open: map[balance.Ref]*handlerSaves{}}
 	d.forwarder = newForwarder(d.LateResults)
 	d.promoter = newPromoter(d.reader.ctx, d, &d.mu, &d.opt)
 	d.account.SetLimit(o.Balance.MaxMemory)
@@ -183,6 +185,11 @@ func (d *Dispatcher) settle() {
 		g := d.committer.join()
 		g.effects = append(g.effects, *e)
 	}
+	if len(d.runs.due) > 0 {
+		d.runs.advanceDue()
+		d.settle()
+		return
+	}
 	d.delivery.flush()
 	d.reconcile()
 	if d.state.WantsCold() {
@@ -222,6 +229,12 @@ func (d *Dispatcher) applyEffect(e *balance.Effect) {
 		d.await(e)
 	case balance.EndAwait:
 		d.waits.Remove(waitKey(e.Ref))
+	case balance.JoinRun:
+		d.runs.join(e.Ref)
+	case balance.LeaveRun:
+		d.waits.RemoveRelatives(waitKey(e.Ref))
+	case balance.RunChanged:
+		d.runs.changed(e.Ref)
 	case balance.Replaced:
 		d.endLocked(ErrReplaced, e.Session.Owner.(*session))
 	}

@@ -42,6 +42,7 @@ type fetch struct {
 	carry    map[string]string       // replaces some of the metadata in the store; nil: none
 	absent   bool                    // payload and metadata must be read
 	after    *task.After             // if set, the inputs must be read
+	run      *runFetch               // if set, the saves must be read
 	outdated []balance.OutdatedInput // set by the read
 	deadline time.Time               // of the read; zero before the read begins
 	overdue  bool                    // the task was given back, but the read still hangs
@@ -229,6 +230,9 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 	if f.after != nil {
 		err = d.readInputs(ctx, f)
 	}
+	if f.run != nil && err == nil {
+		f.run.saves, err = (holder{d}).saves(ctx, task.SaveNotes(f.a.TaskID))
+	}
 	return r, err
 }
 
@@ -238,6 +242,12 @@ func (d *Dispatcher) completeFetch(f *fetch, r *task.Record, err error) {
 	ses := f.ses
 	if !ses.needs(f) {
 		return
+	}
+	if f.run != nil && err == nil && len(f.outdated) == 0 {
+		if _, unfinished := d.state.RunInfo(f.run.ref); !unfinished {
+			return // the cancel that follows its write takes the assignment back
+		}
+		err = d.runs.replay(f)
 	}
 	if err != nil {
 		d.failFetch(f, err)

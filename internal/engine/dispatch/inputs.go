@@ -15,9 +15,11 @@ import (
 // The inputs of a task are only in the store, in its notes. They are read for each attempt, like a
 // payload that is not in memory; see fetch.go.
 
-// Input is the outcome of a dependency, for a worker.
+// Input is the outcome of a dependency, or a child, for a worker.
 type Input struct {
 	task.Input
+	// Name is that of a child.
+	Name string
 	// Download says where the worker gets Blob.
 	Download *Download
 }
@@ -25,13 +27,15 @@ type Input struct {
 // InputBytes returns about what inputs add to an assignment.
 func InputBytes(inputs []Input) (n int) {
 	for i := range inputs {
-		n += inputs[i].Bytes()
+		n += inputs[i].Bytes() + len(inputs[i].Name)
 	}
 	return n
 }
 
-// contentBytes returns the size of the payload and the inputs.
-func (a *Assignment) contentBytes() int { return len(a.Payload) + InputBytes(a.Inputs) }
+// contentBytes returns the size of the payload, the inputs and the steps.
+func (a *Assignment) contentBytes() int {
+	return len(a.Payload) + InputBytes(a.Inputs) + StepBytes(a.Steps)
+}
 
 // neededNotes returns the dependencies of an assigned task if its worker gets their outcomes, or if these
 // may have changed. Otherwise it returns nil.
@@ -60,19 +64,34 @@ func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
 		a.Payload, a.Blob = inputs[0].Result, inputs[0].Blob
 		return nil
 	}
-	if f.outdated, err = d.outdatedInputs(ctx, a.TaskID, inputs); err != nil || !f.ses.core.Notes {
+	if f.run == nil || f.run.retried { // a handler that continues gets the inputs with which it began
+		f.outdated, err = d.outdatedInputs(ctx, a.TaskID, inputs)
+	}
+	if err != nil || !f.ses.core.Notes {
 		return err
 	}
-	room := d.opt.MaxPayload
-	if most := f.ses.core.MaxPayload; most > 0 {
-		room = min(room, most)
-	}
-	task.FitMessages(inputs, room-len(a.Payload))
 	a.Inputs = make([]Input, len(inputs))
 	for i := range inputs {
 		a.Inputs[i].Input = inputs[i]
 	}
+	f.ses.fitMessages(a)
 	return nil
+}
+
+// fitMessages cuts the messages of failures among the inputs, if the assignment is too large for the session.
+func (s *session) fitMessages(a *Assignment) {
+	room := s.d.opt.MaxPayload
+	if most := s.core.MaxPayload; most > 0 {
+		room = min(room, most)
+	}
+	room -= a.contentBytes()
+	var failed []task.Input // they share their Failure with the originals
+	for i := range a.Inputs {
+		if in := &a.Inputs[i]; in.Failure != nil {
+			failed, room = append(failed, in.Input), room+in.Bytes()
+		}
+	}
+	task.FitMessages(failed, room)
 }
 
 // outdatedInputs returns the failures among the inputs of a task whose dependencies were retried since.

@@ -56,8 +56,8 @@ func (d *Dispatcher) load() error {
 	}
 	d.checkFull()
 	for _, e := range d.state.Take() { // without workers and waiters, the others have no receiver
-		if e.Kind == balance.Await {
-			d.await(&e)
+		if e.Kind == balance.Await || e.Kind == balance.JoinRun {
+			d.applyEffect(&e)
 		}
 	}
 	d.mu.Unlock()

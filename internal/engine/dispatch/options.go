@@ -43,6 +43,8 @@ type Options struct {
 	BesideOlder func() bool
 	// TakesOutput reports whether new attempts may send output. It must not block. Default: always.
 	TakesOutput func() bool
+	// TakesSaves is like TakesOutput, for the first save of a task.
+	TakesSaves func() bool
 	// StoreName describes the store in messages, e.g. "file:reparto-data".
 	StoreName string
 	// DefaultTTL is how long a durable task that sets no time to live may wait and run

@@ -1,6 +1,11 @@
 package dispatch
 
-import "reparto/internal/core/task"
+import (
+	"slices"
+
+	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
+)
 
 // Save is one request of a running handler; see STEPS in worker.proto.
 type Save struct {
@@ -68,4 +73,36 @@ func StepBytes(steps []task.Step) (n int) {
 		n += steps[i].Bytes()
 	}
 	return n
+}
+
+// savedQueue holds the answers to saves in a send queue.
+type savedQueue struct {
+	answers []Saved
+	// first says that the last frame had no room for any, so the next one has no assignments.
+	first bool
+}
+
+func (o *sendQueue) putSaved(s Saved) {
+	o.mu.Lock()
+	o.saved.answers = append(o.saved.answers, s)
+	o.mu.Unlock()
+	loop.Wake(o.ready) // not signal, which ResultsAndNext suppresses
+}
+
+// take moves as many answers as fit beside the assignments of a frame.
+func (q *savedQueue) take(f *Frame) {
+	n, size := 0, 0
+	for i := range f.Assign {
+		size += f.Assign[i].size()
+	}
+	for ; n < min(len(q.answers), MaxFrameTasks); n++ {
+		if size += q.answers[n].size(); size > MaxFrameBytes && n+len(f.Assign) > 0 {
+			break
+		}
+	}
+	f.Saved, q.first = slices.Clone(q.answers[:n]), n == 0
+	clear(q.answers[:n])
+	if q.answers = q.answers[n:]; len(q.answers) == 0 {
+		q.answers = nil
+	}
 }

@@ -34,6 +34,8 @@ type Frame struct {
 	Acked []uint64
 	// OutputAcks name the output that it need not keep.
 	OutputAcks []OutputAck
+	// Saved answers saves.
+	Saved []Saved
 }
 
 // sendQueue holds what must be sent to one worker. Adding to it never blocks; the worker's
@@ -65,6 +67,7 @@ type sendQueue struct {
 	leave                    bool
 	leaving                  bool // a drain or leave notice was added: the worker leaves once it has its acks
 	acks                     ackQueue
+	saved                    savedQueue
 	sending                  bool      // a frame was taken and has not been sent yet
 	since                    time.Time // when that frame was taken, or the last one was sent
 }
@@ -253,7 +256,7 @@ func (o *sendQueue) done(now time.Time) {
 func (o *sendQueue) takeAssigned(f *Frame) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending || len(o.acks.output) > 0 {
+	if len(o.large) > 0 || len(o.cancels) > 0 || o.heartbeat || o.drain || o.leaving || o.sending || len(o.acks.output)+len(o.saved.answers) > 0 {
 		o.signal()
 		return false
 	}
@@ -270,7 +273,15 @@ func (o *sendQueue) take(f *Frame) bool {
 
 func (o *sendQueue) takeLocked(f *Frame) bool {
 	*f = Frame{Assign: clearAll(f.Assign), Cancel: f.Cancel[:0], Acked: f.Acked[:0], OutputAcks: f.OutputAcks[:0]}
-	o.takeAssignments(f)
+	skipped := o.saved.first
+	if !skipped {
+		o.takeAssignments(f)
+	}
+	if len(o.saved.answers) > 0 {
+		if o.saved.take(f); skipped || len(o.saved.answers) > 0 {
+			o.signal()
+		}
+	}
 	n := 0
 	for n < min(len(o.cancels), MaxFrameCancels) && o.cancels[n].after <= o.sent && o.cancels[n].afterLarge <= o.sentLarge {
 		f.Cancel = append(f.Cancel, o.cancels[n].Cancel)
@@ -283,7 +294,7 @@ func (o *sendQueue) takeLocked(f *Frame) bool {
 	if o.drain && o.sent == o.assigned && o.sentLarge == o.assignedLarge && o.reserved == 0 {
 		f.Drain, f.ReconnectAfter, f.Leave, o.drain = true, o.reconnectAfter, o.leave, false
 	}
-	if len(f.Assign) == 0 && len(f.Cancel) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat && len(o.acks.output) == 0 {
+	if len(f.Assign)+len(f.Cancel)+len(f.Saved) == 0 && !(o.acks.due && len(o.acks.tokens) > 0) && !f.Drain && !o.heartbeat && len(o.acks.output) == 0 {
 		return false
 	}
 	if len(o.acks.output) > 0 {

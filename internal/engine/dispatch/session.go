@@ -54,6 +54,8 @@ type Session interface {
 	// acknowledges the items: at once if they are dropped, and otherwise once they are on disk. The
 	// caller keeps the slices, but not the bodies of the items.
 	Output(all []Output)
+	// Saves accepts the requests of running handlers, and keeps what they refer to. A later frame answers each.
+	Saves(all []Save)
 	// Drain must be called when the worker announces that it will leave. The worker gets
 	// no more tasks, and receives a drain notice after its last assignment.
 	Drain()
@@ -137,6 +139,7 @@ func (d *Dispatcher) attach(r Registration) (*session, error) {
 		r.WorkerID = newID()
 	}
 	r.SessionID = newID()
+	r.Notes = r.Notes || r.Saves
 	if err := r.Check(); err != nil {
 		return nil, err
 	}
@@ -221,6 +224,11 @@ func (s *session) Results(results []Result) {
 		}
 		if s.d.logTasks {
 			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)
+		}
+		if len(r.Suspend) > 0 {
+			if _, err := s.d.runs.saver(s, r.Token); errors.Is(err, errNoSaves) {
+				r.Suspend = nil
+			}
 		}
 		if s.d.trails != nil {
 			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure})

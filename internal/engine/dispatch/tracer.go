@@ -209,7 +209,7 @@ func (d *Dispatcher) traceFetched(ses *session, a *Assignment, carry map[string]
 		a.Metadata = replaceEntries(a.Metadata, carry)
 		return
 	}
-	if d.trails.byTask[a.TaskID] != nil || !d.runs(ses, a) {
+	if d.trails.byTask[a.TaskID] != nil || !d.isCurrent(ses, a) {
 		return
 	}
 	since := r.Enqueued
@@ -223,9 +223,9 @@ func (d *Dispatcher) traceFetched(ses *session, a *Assignment, carry map[string]
 	}
 }
 
-// runs reports whether the session still has the durable task of the assignment. The
+// isCurrent reports whether the session still has the durable task of the assignment. The
 // caller holds d.mu.
-func (d *Dispatcher) runs(ses *session, a *Assignment) bool {
+func (d *Dispatcher) isCurrent(ses *session, a *Assignment) bool {
 	if !d.sessions.has(ses) {
 		return false
 	}

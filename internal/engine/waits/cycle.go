@@ -2,7 +2,6 @@ package waits
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -28,9 +27,17 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 		case <-timer.C:
 		}
 		began := time.Now()
+		var keys []uint64
+		var early []waiterKey
 		t.mu.Lock()
-		keys := slices.Collect(maps.Keys(t.waiters))
-		early := slices.DeleteFunc(slices.Clone(keys), func(key uint64) bool { return !t.waiters[key].early })
+		for key, w := range t.waiters {
+			if key.role == Dependency {
+				keys = append(keys, key.task)
+			}
+			if w.early && key.role == Dependency {
+				early = append(early, key)
+			}
+		}
 		t.mu.Unlock()
 		slices.Sort(keys)
 		for _, key := range early {
@@ -38,7 +45,7 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 		}
 		for part := range slices.Chunk(keys, readStep) {
 			for _, key := range t.holder.Overtakers(part) {
-				t.breakCycle(ctx, key)
+				t.breakCycle(ctx, waiterKey{task: key})
 			}
 		}
 		timer.Reset(min(max(cyclePause, idleToBusy*time.Since(began)), time.Minute))
@@ -56,7 +63,7 @@ func (d *dependency) markEarly(seen Sighting) {
 }
 
 // breakCycle fails the first open dependency of a task that leads back to it.
-func (t *Tracker) breakCycle(ctx context.Context, key uint64) {
+func (t *Tracker) breakCycle(ctx context.Context, key waiterKey) {
 	t.mu.Lock()
 	w := t.waiters[key]
 	var open []*dependency
@@ -81,7 +88,7 @@ func (t *Tracker) breakCycle(ctx context.Context, key uint64) {
 			awaited, err = t.awaitedBy(ctx, part[i], seen[i])
 			index := origin[part[i]]
 			if slices.Contains(awaited, w.ID) {
-				t.giveUp(subscriber{w, index}, open[index])
+				t.giveUp(subscriber{waiter: w, index: index}, open[index])
 				return
 			}
 			for _, id := range awaited {

@@ -156,8 +156,12 @@ func (r *reading) fail(ctx context.Context, err error) {
 // readNotes subscribes tasks to the dependencies that their notes show as open.
 func (r *reading) readNotes(ctx context.Context, waiters []*waiter) error {
 	r.mu.Lock()
-	waiters = slices.DeleteFunc(slices.Clone(waiters), func(w *waiter) bool { return r.waiters[w.Key] != w || w.open != nil })
+	waiters = slices.DeleteFunc(slices.Clone(waiters), func(w *waiter) bool { return r.waiters[w.key()] != w || w.open != nil })
 	r.mu.Unlock()
+	waiters, err := r.readSaves(ctx, waiters)
+	if err != nil {
+		return err
+	}
 	ids := make([]string, len(waiters))
 	for i, w := range waiters {
 		ids[i] = w.ID
@@ -178,7 +182,7 @@ func (r *reading) readNotes(ctx context.Context, waiters []*waiter) error {
 			}
 		}
 		r.mu.Lock()
-		if r.waiters[w.Key] == w {
+		if r.waiters[w.key()] == w {
 			r.subscribe(w, open)
 		}
 		r.mu.Unlock()
@@ -210,9 +214,11 @@ func (r *reading) readDependencies(ctx context.Context, all []*dependency) error
 		if d.live == 0 {
 			continue
 		}
-		f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole}
+		f := finding{read: read, missing: !s.Exists, owner: s.Owner, whole: s.Whole, origin: s.Run.Origin}
 		if s.Stored != nil && s.Stored.State.Terminal() {
 			f.outcome = s.Stored
+		} else if s.Stored != nil {
+			f.origin = s.Stored.Origin()
 		}
 		if resolved = r.end(resolved, d, f); d.live > 0 && f.outcome != nil && f.outcome.State == task.Succeeded {
 			succeeded = append(succeeded, d)
@@ -250,7 +256,7 @@ func (t *Tracker) watch(d *dependency, stored *task.Record) {
 func (d *dependency) ifBlocked(resolved []Resolution) []Resolution {
 	e := task.RetriedEnding(d.id)
 	for _, s := range d.subscribers {
-		if s.live() {
+		if s.live() && s.waiter.role == Dependency {
 			resolved = append(resolved, Resolution{Key: s.waiter.Key, Index: s.index, Ending: e, IfBlocked: true})
 		}
 	}

@@ -43,6 +43,8 @@ type Holder interface {
 	Get(ctx context.Context, id string) (*task.Record, error)
 	// Resolve gives outcomes to the tasks that wait for them.
 	Resolve(resolved []Resolution)
+	// LoadSaves answers Tracker.ReadSaves. After an error, the notes are read again later.
+	LoadSaves(key uint64, saves *task.Saves) error
 	// Overtakers returns those of the waiting tasks that are first in a line with an older task.
 	Overtakers(keys []uint64) []uint64
 	// Ahead returns the ID of the first task in the line of another; empty if there is none, or if the
@@ -65,6 +67,8 @@ type Sighting struct {
 	Waiting *task.After
 	// Enqueued is set if the task is in the Holder's memory.
 	Enqueued time.Time
+	// Run is that of an unfinished task in the Holder's memory, with its Origin set.
+	Run task.Run
 }
 
 // Task is a task that waits.
@@ -78,6 +82,7 @@ type Task struct {
 // Resolution gives a waiting task the outcome of the dependency with this index.
 type Resolution struct {
 	Key    uint64
+	Role   Role
 	Index  int
 	Ending *task.Ending
 	// IfBlocked makes it apply only if the dependency stands behind the task in its line. A retry puts
@@ -96,7 +101,7 @@ type Tracker struct {
 	awaited atomic.Int64  // len(dependencies)
 
 	mu           sync.Mutex // guards what follows
-	waiters      map[uint64]*waiter
+	waiters      map[waiterKey]*waiter
 	dependencies map[string]*dependency
 	unread       []*waiter     // their notes must be read
 	due          []*dependency // must be read soon
@@ -109,7 +114,7 @@ type waiter struct {
 	open  []*dependency // by index; nil where there is no subscription
 	left  int           // how many of them are not nil
 	held  time.Time     // it gets no outcome before then; see Hold
-	since uint64        // Tracker.reads when it subscribed; only later reads count for it
+	role  Role          // for a Parent, Enqueued is task.Parent.Enqueued
 	early bool          // a dependency is newer: its ID was used again
 }
 
@@ -125,13 +130,14 @@ type dependency struct {
 type subscriber struct {
 	waiter *waiter
 	index  int
+	since  uint64 // Tracker.reads when it subscribed; only later reads count for it
 }
 
 func (s subscriber) live() bool { return s.waiter.open[s.index] != nil }
 
 // New returns a Tracker without tasks. w is nil unless the store is shared. Call Run.
 func New(h Holder, w *watch.Watcher, stalls *stall.Board, log *slog.Logger) *Tracker {
-	return &Tracker{holder: h, watcher: w, stalls: stalls, log: log, ready: make(chan struct{}, 1), waiters: map[uint64]*waiter{}, dependencies: map[string]*dependency{}}
+	return &Tracker{holder: h, watcher: w, stalls: stalls, log: log, ready: make(chan struct{}, 1), waiters: map[waiterKey]*waiter{}, dependencies: map[string]*dependency{}}
 }
 
 // Awaited returns how many tasks others wait for.
@@ -141,11 +147,11 @@ func (t *Tracker) Awaited() int { return int(t.awaited.Load()) }
 func (t *Tracker) Add(added Task) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiters[added.Key] != nil {
+	if t.waiters[waiterKey{task: added.Key}] != nil {
 		return
 	}
 	w := &waiter{Task: added}
-	t.waiters[w.Key] = w
+	t.waiters[w.key()] = w
 	if a := w.After; len(a.IDs) == a.Count && a.Open == a.Count { // the notes would say the same
 		t.subscribe(w, a.IDs)
 	} else {
@@ -156,27 +162,39 @@ func (t *Tracker) Add(added Task) {
 
 // subscribe subscribes w to the tasks with these IDs, except empty ones. The caller holds t.mu.
 func (t *Tracker) subscribe(w *waiter, ids []string) {
-	w.open, w.since = make([]*dependency, len(ids)), t.reads
+	w.open = make([]*dependency, len(ids))
 	w.After = &task.After{OmitResults: w.After.OmitResults} // without the memory of the IDs
 	for i, id := range ids {
-		if id == "" {
-			continue
+		if id != "" {
+			t.subscribeAt(w, i, id)
 		}
-		d := t.dependencies[id]
-		if d == nil {
-			d = &dependency{id: id}
-			t.dependencies[id] = d
-		}
-		d.subscribers, w.open[i] = append(d.subscribers, subscriber{w, i}), d
-		d.live++
-		w.left++
-		t.readSoon(d)
 	}
+}
+
+// subscribeAt gives w one subscription, unless it has one with that index. The caller holds t.mu.
+func (t *Tracker) subscribeAt(w *waiter, i int, id string) {
+	if i >= len(w.open) {
+		w.open = append(w.open, make([]*dependency, i+1-len(w.open))...)
+	}
+	if w.open[i] != nil {
+		return
+	}
+	d := t.dependencies[id]
+	if d == nil {
+		d = &dependency{id: id}
+		t.dependencies[id] = d
+	}
+	d.subscribers, w.open[i] = append(d.subscribers, subscriber{w, i, t.reads}), d
+	d.live++
+	w.left++
+	t.readSoon(d)
 	t.awaited.Store(int64(len(t.dependencies)))
 }
 
 // Remove ends the subscriptions of a task. It ignores an unknown key.
-func (t *Tracker) Remove(key uint64) {
+func (t *Tracker) Remove(key uint64) { t.remove(waiterKey{task: key}) }
+
+func (t *Tracker) remove(key waiterKey) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	w := t.waiters[key]
@@ -186,7 +204,7 @@ func (t *Tracker) Remove(key uint64) {
 	delete(t.waiters, key)
 	for i, d := range w.open {
 		if d != nil {
-			t.unsubscribe(subscriber{w, i})
+			t.unsubscribe(subscriber{waiter: w, index: i})
 			t.tidy(d)
 		}
 	}
@@ -197,8 +215,10 @@ func (t *Tracker) Remove(key uint64) {
 func (t *Tracker) Hold(key uint64, until time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if w := t.waiters[key]; w != nil {
-		w.held = until
+	for _, role := range [...]Role{Dependency, Child} {
+		if w := t.waiters[waiterKey{key, role}]; w != nil {
+			w.held = until
+		}
 	}
 }
 
@@ -207,8 +227,8 @@ func (t *Tracker) unsubscribe(s subscriber) {
 	w := s.waiter
 	w.open[s.index].live--
 	w.open[s.index] = nil
-	if w.left--; w.left == 0 {
-		delete(t.waiters, w.Key)
+	if w.left--; w.left == 0 && w.role != Child { // more children may follow
+		delete(t.waiters, w.key())
 	}
 }
 
@@ -268,6 +288,7 @@ type finding struct {
 	read    uint64 // the number of the read
 	missing bool
 	owner   string
+	origin  time.Time    // see task.Record.Origin; zero if it is not known
 	outcome *task.Record // nil while the task is unfinished
 	whole   bool         // outcome has its result
 }
@@ -280,9 +301,9 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolut
 	for _, s := range d.subscribers {
 		var e *task.Ending
 		switch w := s.waiter; {
-		case !s.live() || w.since >= f.read || !w.held.IsZero() && time.Now().Before(w.held):
+		case !s.live() || s.since >= f.read || !w.held.IsZero() && time.Now().Before(w.held):
 			continue
-		case f.missing || f.owner != w.Owner:
+		case f.missing || f.owner != w.Owner || w.role == Parent && !f.origin.IsZero() && !f.origin.Equal(w.Enqueued):
 			e = once(&missing, func() *task.Ending { return task.MissingEnding(d.id) })
 		case f.outcome == nil:
 			continue
@@ -293,7 +314,7 @@ func (t *Tracker) end(resolved []Resolution, d *dependency, f finding) []Resolut
 		default:
 			continue
 		}
-		resolved = append(resolved, Resolution{Key: s.waiter.Key, Index: s.index, Ending: e})
+		resolved = append(resolved, Resolution{Key: s.waiter.Key, Role: s.waiter.role, Index: s.index, Ending: e})
 		t.unsubscribe(s)
 	}
 	t.tidy(d)

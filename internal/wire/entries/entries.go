@@ -42,6 +42,10 @@ var longLists = map[protoreflect.FullName]limit{
 	"reparto.v1.Output.items":                       {most: 1 << 15},
 	"reparto.v1.Register.running":                   {most: 1 << 17},
 	"reparto.v1.After.task_ids":                     {most: 1 << 19},
+	"reparto.v1.AssignTask.steps":                   {most: 1 << 16},
+	"reparto.v1.Saved.inputs":                       {most: 1 << 16},
+	"reparto.v1.TaskResult.suspend":                 {most: 1 << 17},
+	"reparto.v1.Suspend.children":                   {most: 1 << 19},
 	"reparto.v1.AssignTask.inputs":                  {most: 1 << 16},
 
 	"reparto.link.v1.Report.offers":    {most: 1 << 17},

@@ -1,0 +1,152 @@
+package balance
+
+import (
+	"fmt"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+// A child is an ordinary task. The caller stores it, names it with AddChild, and reports its outcome with
+// ResolveChild. In the other direction, it reports the end of a parent with ParentEnded. Both tasks stay in
+// memory meanwhile, since the caller watches only for those that are.
+
+// OpenChild is a child without an outcome, and the index of its name.
+type OpenChild struct {
+	Index  int
+	TaskID string
+}
+
+// Child reports whether a name has a child that the handler joins, and its state as far as it is known.
+// Otherwise, restart says that the child may exist, and must be retried unless it has succeeded.
+func (v Saver) Child(name string) (state task.State, joins, restart bool) {
+	n, _ := v.e.ledger().find(name, task.ChildStep)
+	if n == nil || n.Restart {
+		return task.None, false, n != nil
+	}
+	if e := v.s.tasks.byID[n.childID]; e.isUnsettled() && !e.state.Terminal() && n.open() {
+		state, _ = v.s.Where(e.ref)
+		return state, true, false
+	}
+	return n.state, true, false
+}
+
+// AddChild names a child that is on disk, after Admit has accepted it. It returns false for a repeat.
+func (v Saver) AddChild(name, id string) (_ OpenChild, added bool) {
+	if n, err := v.e.ledger().find(name, task.ChildStep); err != nil || n != nil && !n.Restart {
+		return OpenChild{}, false
+	}
+	index := v.put(task.Step{Name: name, Kind: task.ChildStep, Ended: v.s.Wall(v.now), Value: []byte(id)})
+	return OpenChild{index, v.e.ledger().names[index].childID}, true
+}
+
+// ResolveChild gives an unfinished task the outcome of an open child, which must be on disk.
+func (s *State) ResolveChild(now time.Time, ref Ref, index int, end *task.Ending) {
+	e := s.tasks.get(ref)
+	if e == nil || e.state.Terminal() || !e.ledger().names[index].open() {
+		return
+	}
+	l, run := e.ledger(), e.task.Run()
+	n := &l.names[index]
+	if c := end.Cause; c != nil && c.TaskID == end.TaskID && c.State == task.Cancelled && c.Reason == task.CancelParentFinished {
+		n.Restart = true // the end before a retry of this task has reached it late
+		l.rewriteChild(index)
+	} else if f := s.copyRefused(e, end); f != nil {
+		s.finish(now, e, task.Outcome{State: task.Failed, Attempt: int(e.attempt), Failure: f}, f.Reason)
+		s.assignReopened(now)
+		return
+	} else {
+		n.state, e.returned = end.State, 0
+		run.Bytes += outcomeBytes(end.TaskID, end.Bytes)
+		l.notes = append(l.notes, task.Note{Name: task.OutcomeNote(index), Body: end.Note})
+	}
+	over := false
+	for _, needed := range l.awaited[index] {
+		*needed--
+		over = over || *needed == 0 || n.Restart
+	}
+	delete(l.awaited, index)
+	run.Open, run.Awaited = run.Open-1, len(l.awaited)
+	if s.setRun(e, run); over {
+		s.wake(now, e)
+	} else if e.state == task.Running {
+		s.runEffect(RunChanged, e)
+	}
+}
+
+// outcomeBytes returns what the outcome of a child adds to task.Run.Bytes, from its size as an input.
+func outcomeBytes(id string, input int) int { return input - (&task.Input{TaskID: id}).Bytes() }
+
+// copyRefused returns why e has no room for the outcome of a child, or nil.
+func (s *State) copyRefused(e *entry, end *task.Ending) *task.Failure {
+	more := outcomeBytes(end.TaskID, end.Bytes)
+	if size := e.messageBytes() + more; size > s.opt.MaxInputBytes {
+		return &task.Failure{Reason: string(reason.NotesTooLarge), Message: "with the outcome of its child " + end.TaskID + ", " + savesTooLarge(size, s.opt.MaxInputBytes)}
+	}
+	if quota, over := s.exceedsQuota(e, more); over && more > task.DependencyBytes { // a small one takes the place of the child
+		return &task.Failure{Reason: string(reason.NotesTooLarge), Message: fmt.Sprintf(
+			"the result of its child %s has %d bytes, and the tasks of principal %s may have %d in all: retry it when others have finished, or raise queued_bytes or --principal-bytes",
+			end.TaskID, more, e.task.Owner, quota)}
+	}
+	return nil
+}
+
+func savesTooLarge(size, limit int) string {
+	return fmt.Sprintf("the task's payload, steps and results of children have %d bytes; at most %d are allowed: save less, continue in a detached child, or raise --max-payload", size, limit)
+}
+
+// markRestarts prepares a task that was retried by hand. Its handler starts all children again that may
+// not have succeeded, except those after whose failure it went on to save something.
+func (s *State) markRestarts(e *entry, saves *task.Saves) {
+	l, run := e.ledger(), e.task.Run()
+	for i := range l.names {
+		n := &l.names[i]
+		if n.failed() && (n.Seen == 0 || int(n.Seen) == run.Names) {
+			in := saves.Outcomes[i]
+			run.Bytes -= outcomeBytes(in.TaskID, in.LeastBytes())
+			n.state, n.Seen, l.notes = task.None, 0, append(l.notes, task.Note{Name: task.OutcomeNote(i)})
+		}
+		if n.open() {
+			n.Restart = true
+			l.rewriteChild(i)
+		}
+	}
+	run.Open, run.Retried = 0, false
+	s.setRun(e, run)
+}
+
+// ParentEnded cancels children, given with the outcomes of their parents, which must be on disk. The end
+// of one starts none of the others.
+func (s *State) ParentEnded(now time.Time, children func(yield func(Ref, *task.Ending) bool)) {
+	s.deferAssigning()
+	for ref, end := range children {
+		if e := s.tasks.get(ref); e != nil && !e.state.Terminal() {
+			f := &task.Failure{Reason: task.CancelParentFinished, Message: "its parent " + end.TaskID + " has ended"}
+			s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt), Failure: f}, f.Reason)
+		}
+	}
+	s.assignDeferred(now)
+}
+
+// watchesRelatives reports whether a task needs the outcome of its parent or of a child.
+func watchesRelatives(t *task.Task) bool {
+	if t.Durable == nil || t.Durable.Run == nil {
+		return false
+	}
+	return t.EndsWithParent() || t.Durable.Run.Open > 0 || t.Durable.Run.Retried
+}
+
+// joinRun is for a durable task that has entered the tables.
+func (s *State) joinRun(e *entry) {
+	if watchesRelatives(&e.task) {
+		s.runEffect(JoinRun, e)
+	}
+}
+
+// leaveRun is for a durable task that ends, or leaves the tables.
+func (s *State) leaveRun(e *entry) {
+	if e.inRun() {
+		s.runEffect(LeaveRun, e)
+	}
+}

@@ -1,0 +1,213 @@
+package balance
+
+import (
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+// Saver takes the requests of a running handler. It is valid until the next fact that is not its own.
+//
+//	v, err := s.Saver(now, ses, token)
+//	if !v.Open() { … }   // read the notes, call LoadSaves, and begin again
+//	err = v.Save(number, steps)
+//	mark := v.Mark()     // answer once Written(mark); ask again at each RunChanged
+type Saver struct {
+	s   *State
+	e   *entry
+	now time.Time
+}
+
+// Saver returns a *task.StepError unless the token is that of the running attempt of a durable task.
+func (s *State) Saver(now time.Time, ses *Session, token uint64) (Saver, error) {
+	switch e := s.running(ses, token); {
+	case e == nil || e.unsent():
+		return Saver{}, errStale
+	case e.d == nil:
+		return Saver{}, errNotDurable
+	default:
+		return Saver{s, e, now}, nil
+	}
+}
+
+var (
+	errStale      = task.StepErrorf(reason.StaleAssignment, "this attempt has ended, so it can't save: stop its handler")
+	errNotDurable = task.StepErrorf(reason.NotDurable, "the task was submitted, so it can't save steps or start children: enqueue it")
+)
+
+// Ref identifies the task.
+func (v Saver) Ref() Ref { return v.e.ref }
+
+// HasSaves is task.Task.HasSaves.
+func (v Saver) HasSaves() bool { return v.e.task.HasSaves }
+
+// Open reports whether the names of the task are known. The methods below need that.
+func (v Saver) Open() bool {
+	if e := v.e; e.ledger() == nil && !e.task.HasSaves {
+		run := e.task.Run()
+		run.Origin = v.s.origin(e)
+		e.task.SetRun(run)
+		e.addLedger()
+	}
+	return v.e.ledger() != nil
+}
+
+// Mark stands for all that was saved so far.
+func (v Saver) Mark() uint64 { return v.e.ledger().written + uint64(len(v.e.ledger().notes)) }
+
+// Written reports whether all before a Mark is on disk.
+func (v Saver) Written(mark uint64) bool { return v.e.ledger().written >= mark }
+
+// Save saves all steps of a request, or none. The error is a *task.StepError or a *QueueFullError.
+func (v Saver) Save(number uint32, steps []task.Step) error {
+	if err := v.Admit(steps); err != nil {
+		return err
+	}
+	for _, step := range steps {
+		step.Number, step.Ended = number, v.s.Wall(v.now)
+		old, _ := v.e.ledger().find(step.Name, step.Kind)
+		if old == nil || old.Kind == task.Checkpoint && (old.Attempt != v.e.attempt || old.Number < number) { // else it is a repeat
+			v.put(step)
+		}
+	}
+	return nil
+}
+
+// Admit returns an error unless the task may save these steps.
+func (v Saver) Admit(steps []task.Step) error {
+	names, bytes, seen := 0, 0, map[string]bool{}
+	for i := range steps {
+		step := &steps[i]
+		old, err := v.e.ledger().find(step.Name, step.Kind)
+		switch {
+		case err != nil:
+			return err
+		case seen[step.Name]:
+			return task.StepErrorf(reason.StepNameReused, "one save has the name %q twice: give each call its own name", step.Name)
+		case old == nil:
+			names, bytes = names+1, bytes+step.Bytes()
+		case old.Kind == task.Checkpoint:
+			bytes += step.Bytes() - int(old.bytes)
+		}
+		seen[step.Name] = true
+	}
+	if names == 0 && bytes <= 0 {
+		return nil
+	}
+	s, e := v.s, v.e
+	switch size, most := e.messageBytes()+bytes, s.opt.MaxMemory; {
+	case e.task.Run().Names+names > task.MaxSteps:
+		return task.StepErrorf(reason.TooManySteps, "with %q, the task has more than %d steps, sleeps and children: start a detached child to continue", steps[0].Name, task.MaxSteps)
+	case size > s.opt.MaxInputBytes:
+		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, savesTooLarge(size, s.opt.MaxInputBytes))
+	case names > 0 && most > 0 && s.Memory().total()-s.tasks.charged.Attempts+names*nameBytes > most+most/4: // runs must end to free memory
+		return s.queueFull(limitMemory, "", most)
+	}
+	if quota, over := s.exceedsQuota(e, bytes); over {
+		return s.ownerFull("bytes in tasks without an outcome of principal ", e.task.Owner, quota)
+	}
+	return nil
+}
+
+// put saves a step that Admit has accepted, and returns its index.
+func (v Saver) put(step task.Step) int {
+	e, l, run := v.e, v.e.ledger(), v.e.task.Run()
+	step.Attempt = e.attempt
+	index, more := l.set(step)
+	l.notes = append(l.notes, step.Note(index))
+	if index == run.Names || step.Kind != task.Checkpoint {
+		e.failed, e.returned = 0, 0
+	}
+	e.lost, e.lossesSinceFailure = 0, min(e.lossesSinceFailure, 1)
+	run.Names, run.Bytes, run.Open = len(l.names), run.Bytes+more, run.Open+btoi(step.Kind == task.ChildStep)
+	v.s.setRun(e, run)
+	v.s.tasks.recharge(e)
+	e.outdatePast()
+	if !e.task.HasSaves { // from now on, no newer task of its key replaces it
+		e.task.HasSaves, e.replaced = true, false
+		v.s.leaveRivals(e)
+		v.s.assignReopened(v.now)
+	}
+	return index
+}
+
+// outdatePast keeps workers from reclaiming earlier attempts, whose handlers lack what was saved since.
+func (e *entry) outdatePast() {
+	for i := range e.past() {
+		e.history.past[i].lost = false
+	}
+}
+
+// messageBytes returns the size of what an assignment of e carries.
+func (e *entry) messageBytes() int {
+	if e.task.Blob != nil {
+		return e.task.InputBytes()
+	}
+	return int(e.size)
+}
+
+// setRun replaces the Run of an unfinished task, and updates its size and its owner's bytes.
+func (s *State) setRun(e *entry, run task.Run) {
+	more := run.Bytes - e.task.Run().Bytes
+	e.task.SetRun(run)
+	s.changes.touch(e)
+	if more == 0 {
+		return
+	}
+	if e.ownerUsage != nil {
+		e.ownerUsage.bytes += more
+	}
+	e.size = int32(min(int(e.size)+more, maxSize))
+	if e.state != task.Queued {
+		e.bytes += more
+		return
+	}
+	e.fn.queue.grow(e, more)
+	s.setTimer(e) // it may now be too large for all workers
+}
+
+// origin is task.Record.Origin.
+func (s *State) origin(e *entry) time.Time {
+	if at := e.task.Run().Origin; !at.IsZero() {
+		return at
+	}
+	return s.wall.wallTime(e.accepted)
+}
+
+func (s *State) runEffect(kind Kind, e *entry) {
+	s.effects = append(s.effects, Effect{Kind: kind, Ref: e.ref, TaskID: e.task.ID})
+}
+
+// inRun reports whether e is a child, or its handler has asked to save something.
+func (e *entry) inRun() bool { return e.d != nil && e.task.Durable.Run != nil }
+
+// RunInfo describes an unfinished task that is part of a run.
+type RunInfo struct {
+	task.Run
+	ID, Owner, Function, Key string
+	Priority                 int
+	// Trace has the metadata that children inherit; nil if that is only in the store.
+	Trace map[string]string
+}
+
+// RunInfo returns false unless the task is unfinished.
+func (s *State) RunInfo(ref Ref) (RunInfo, bool) {
+	e := s.tasks.get(ref)
+	if e == nil || e.d == nil || e.state.Terminal() {
+		return RunInfo{}, false
+	}
+	t := &e.task
+	info := RunInfo{Run: t.Run(), ID: t.ID, Owner: t.Owner, Function: t.Function, Key: t.Key, Priority: t.Priority}
+	info.Origin = s.origin(e)
+	if l := e.ledger(); l != nil {
+		if l.trace == nil && !e.d.absent {
+			l.trace = task.TraceOf(t.Metadata)
+		}
+		info.Trace = l.trace
+	}
+	return info, true
+}
+
+// SetTrace sets RunInfo.Trace.
+func (v Saver) SetTrace(trace map[string]string) { v.e.ledger().trace = trace }

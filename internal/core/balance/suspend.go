@@ -1,0 +1,217 @@
+package balance
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/task"
+)
+
+// A suspended task is SCHEDULED until the end of its first sleep, or else until its deadline. The
+// outcomes of children end that early.
+
+// HandlerWait is a task.Suspend whose names were found.
+type HandlerWait struct {
+	task.ChildWait
+	until time.Time // the end of a sleep, as a time of facts
+	began time.Time
+	ended int // so many of the first Children have their outcomes
+}
+
+// Wait saves the end of a new sleep. The error is as for Save.
+func (v Saver) Wait(wanted *task.Suspend) (*HandlerWait, error) {
+	l, w := v.e.ledger(), &HandlerWait{began: v.now}
+	if (len(wanted.Children) == 0) == (wanted.SleepName == "") {
+		return nil, task.StepErrorf(reason.InvalidStep, "a wait must name either children or a sleep")
+	}
+	if wanted.SleepName != "" {
+		step := task.Step{Name: wanted.SleepName, Kind: task.Sleep, Ended: v.s.Wall(v.now).Add(wanted.Sleep), Took: wanted.Sleep}
+		if err := v.Admit([]task.Step{step}); err != nil {
+			return nil, err
+		}
+		index, known := l.byName[step.Name]
+		if !known {
+			index = v.put(step)
+		}
+		w.until = l.names[index].Ended.Add(-v.s.wall.ahead())
+		return w, nil
+	}
+	for _, name := range wanted.Children {
+		index, known := l.byName[name]
+		if !known || l.names[index].Kind != task.ChildStep {
+			return nil, task.StepErrorf(reason.InvalidStep, "the task has no child named %.128q: start it before the wait", name)
+		}
+		w.Children = append(w.Children, index)
+	}
+	slices.Sort(w.Children)
+	w.Children, w.Any = slices.Compact(w.Children), wanted.Any
+	return w, nil
+}
+
+// Over reports whether a wait is over.
+func (v Saver) Over(w *HandlerWait) bool {
+	names := v.e.ledger().names
+	switch {
+	case len(w.Children) == 0:
+		return !w.until.After(v.now)
+	case w.Any:
+		return slices.ContainsFunc(w.Children, func(i int) bool { return names[i].state != task.None })
+	}
+	for w.ended < len(w.Children) && names[w.Children[w.ended]].state != task.None {
+		w.ended++
+	}
+	return w.ended == len(w.Children)
+}
+
+// EndedChild is a child with an outcome, and the index of its name.
+type EndedChild struct {
+	Index int
+	Name  string
+}
+
+// Deliver returns the children of a wait that have outcomes, by their indices, and saves that the
+// handler has seen them.
+func (v Saver) Deliver(w *HandlerWait) (ended []EndedChild) {
+	l := v.e.ledger()
+	for _, i := range w.Children {
+		n := &l.names[i]
+		if n.failed() && n.Seen == 0 {
+			n.Seen = int32(len(l.names))
+			l.rewriteChild(i)
+			v.s.changes.touch(v.e)
+		}
+		if n.state != task.None {
+			ended = append(ended, EndedChild{i, n.Name})
+		}
+	}
+	return ended
+}
+
+// To run a handler again costs in proportion to what it has saved, so N waits would cost N squared. A
+// large run therefore keeps an idle slot for a time in that proportion.
+const (
+	holdPerName  = 4 * time.Millisecond
+	bytesPerName = 4 << 10 // cost as much as a name
+	smallRun     = 32      // names, below which no slot is kept
+)
+
+// Hold returns for how much longer a wait that is not over should keep its slot; 0: the handler should
+// suspend. Ask again soon, since other tasks may come to need the slot.
+func (v Saver) Hold(w *HandlerWait) time.Duration {
+	e, run := v.e, v.e.task.Run()
+	names := run.Names + run.Bytes/bytesPerName
+	end := w.began.Add(time.Duration(names) * holdPerName)
+	if limit := e.current.started().Add(e.task.AttemptTimeout / 16); e.task.AttemptTimeout > 0 && limit.Before(end) {
+		end = limit // the handler expects a wait to take none of its time
+	}
+	if names < smallRun || w.until.After(end) || v.s.slotNeeded(e) {
+		return 0
+	}
+	if len(w.Children) == 0 {
+		return w.until.Sub(v.now)
+	}
+	n := &e.ledger().names[w.Children[w.ended]]
+	if child := v.s.tasks.byID[n.childID]; n.Restart || child != nil && child.state == task.Scheduled && child.attempt == 0 && child.due.After(end) {
+		return 0 // it is manual, or delayed
+	}
+	return max(end.Sub(v.now), 0)
+}
+
+// slotNeeded reports whether the running task e may keep another from starting, or its worker from leaving.
+func (s *State) slotNeeded(e *entry) bool {
+	ses := e.current.session
+	return s.draining || ses.draining || len(e.fn.queue.waiting) > 0 ||
+		ses.free() <= 0 && slices.ContainsFunc(ses.offers, func(o offer) bool { return len(o.fn.queue.waiting) > 0 })
+}
+
+// suspend ends an attempt whose handler waits until the first of r.Suspend is over. failed is the
+// task's outcome if these are refused.
+func (s *State) suspend(now time.Time, e *entry, r *Result, failed task.Outcome) {
+	v, until := Saver{s, e, now}, e.task.Deadline
+	var waits []task.ChildWait
+	over := !v.Open() // after a restart; the next attempt asks again
+	for i := 0; i < len(r.Suspend) && !over; i++ {
+		switch w, err := v.Wait(&r.Suspend[i]); {
+		case err != nil:
+			failed.Failure = refusedWait(err)
+			e.ended(s.Wall(now), r.Token, failed.Failure)
+			s.fail(now, e, failed)
+			return
+		case len(w.Children) > 0:
+			waits = append(waits, w.ChildWait)
+		case w.until.Before(until):
+			until = w.until
+		}
+	}
+	e.ended(s.Wall(now), r.Token, &task.Failure{Reason: task.ReasonSuspended, Retry: true})
+	e.lossesSinceFailure, e.keepsPlace = 0, false
+	e.outdatePast()
+	if over || !until.After(now) || !e.ledger().await(waits) {
+		// A handler that keeps suspending for nothing must not circulate without rest.
+		if s.schedule(e, now.Add(s.reassignAfter(int(e.returned)))); e.returned == 0 {
+			s.due(now, e)
+		}
+		e.returned++
+		return
+	}
+	if l, run := e.ledger(), e.task.Run(); len(waits) > 0 {
+		l.notes, run.Awaited = append(l.notes, task.WaitsNote(waits)), len(l.awaited)
+		s.setRun(e, run)
+	}
+	s.schedule(e, until)
+}
+
+func refusedWait(err error) *task.Failure {
+	if misuse, is := errors.AsType[*task.StepError](err); is {
+		return &task.Failure{Reason: string(misuse.Reason), Message: misuse.Message}
+	}
+	return &task.Failure{Reason: string(reason.QueueFull), Message: err.Error(), Retry: true}
+}
+
+// await sets l.awaited. It returns false instead if a wait is over, or needs a child to be started again.
+func (l *ledger) await(waits []task.ChildWait) bool {
+	awaited := map[int][]*int{}
+	for _, w := range waits {
+		needed := new(int)
+		for _, i := range w.Children {
+			if n := &l.names[i]; n.open() {
+				awaited[i] = append(awaited[i], needed)
+				*needed++
+			} else if w.Any || n.Restart {
+				return false
+			}
+		}
+		if *needed == 0 {
+			return false
+		}
+		if w.Any {
+			*needed = 1
+		}
+	}
+	l.awaited = awaited
+	return true
+}
+
+// wake queues a suspended task.
+func (s *State) wake(now time.Time, e *entry) {
+	e.endSuspension()
+	s.due(now, e)
+}
+
+// endSuspension ends the waits of e for children, if it has any.
+func (e *entry) endSuspension() {
+	if run := e.task.Run(); run.Awaited > 0 {
+		run.Awaited = 0
+		e.task.SetRun(run)
+	}
+	if l := e.ledger(); l != nil {
+		l.awaited = nil
+	}
+}
+
+// continues reports whether the last attempt of e was suspended, so that the next one is no retry.
+func (e *entry) continues() bool {
+	return e.d != nil && len(e.d.attempts) > 0 && e.d.attempts[len(e.d.attempts)-1].Suspended()
+}

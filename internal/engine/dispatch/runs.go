@@ -1,0 +1,259 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"reparto/gen/reason"
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+	"reparto/internal/engine/account"
+	"reparto/internal/engine/waits"
+)
+
+// runs takes each Save from its arrival to its answer. The state decides what a save means, and the
+// waits.Tracker finds the outcomes of parents and children. Dispatcher.mu guards it.
+type runs struct {
+	d    *Dispatcher
+	open map[balance.Ref]*handlerSaves
+	due  []*handlerSaves // they may be able to advance
+}
+
+// handlerSaves holds the unanswered saves of one assignment in one session. They move from each
+// list to the next.
+type handlerSaves struct {
+	ref   balance.Ref
+	ses   *session
+	token uint64
+
+	queued   []*saving // in their order
+	starting []*saving // a goroutine stores their children; the queued ones wait for that
+	applied  []*saving // they wait for their write, or for the end of their wait
+	reading  *saving   // a goroutine reads the outcomes of its children
+
+	due        bool
+	suspending bool        // a wait was answered as not ready, so the handler unwinds
+	timer      *time.Timer // for waits that are held
+}
+
+// saving is a Save on its way.
+type saving struct {
+	Save
+	answer Saved
+	memory account.Holding
+	wait   *balance.HandlerWait // nil once it is decided
+	ended  []balance.EndedChild // the answer needs their outcomes
+	mark   uint64               // see balance.Saver.Mark
+}
+
+// holdCheck is how often a held wait checks whether its slot is needed.
+const holdCheck = 50 * time.Millisecond
+
+var errNoSaves = task.StepErrorf(reason.FeatureMissing,
+	"steps and children need the feature steps: update the older balancers on this store, and its tables with \"client store migrate\"")
+
+func (s *session) Saves(all []Save) {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	for i := range all {
+		if err := s.d.runs.accept(s, &all[i]); err != nil {
+			s.putSaved(Saved{Token: all[i].Token, Number: all[i].Number, Err: err})
+		}
+	}
+	s.d.settle()
+}
+
+// saver is balance.State.Saver, unless a balancer that may adopt the task could not read its saves.
+func (r *runs) saver(ses *session, token uint64) (balance.Saver, error) {
+	v, err := r.d.state.Saver(r.d.now(), ses.core, token)
+	if takes := r.d.opt.TakesSaves; err == nil && !v.HasSaves() && takes != nil && !takes() {
+		err = errNoSaves
+	}
+	return v, err
+}
+
+// accept queues a save.
+func (r *runs) accept(ses *session, save *Save) error {
+	v, err := r.saver(ses, save.Token)
+	if err != nil {
+		return err
+	}
+	x := &saving{Save: *save, answer: Saved{Token: save.Token, Number: save.Number}}
+	if x.memory, err = r.d.account.Take(account.Calls, ses.core.Principal, save.memory()); err != nil {
+		return err
+	}
+	h := r.open[v.Ref()]
+	if h == nil || h.ses != ses || h.token != save.Token {
+		r.changed(v.Ref())
+		h = &handlerSaves{ref: v.Ref(), ses: ses, token: save.Token}
+		r.open[h.ref] = h
+	}
+	h.queued = append(h.queued, x)
+	r.schedule(h)
+	return nil
+}
+
+// changed carries out balance.RunChanged.
+func (r *runs) changed(ref balance.Ref) {
+	if h := r.open[ref]; h != nil {
+		r.schedule(h)
+	}
+}
+
+// schedule makes the next settle advance h.
+func (r *runs) schedule(h *handlerSaves) {
+	if !h.due {
+		h.due, r.due = true, append(r.due, h)
+	}
+}
+
+// advanceDue is for settle, which must then carry out the new effects.
+func (r *runs) advanceDue() {
+	due := r.due
+	r.due = nil
+	for _, h := range due {
+		h.due = false
+		r.advance(h)
+		if len(h.queued)+len(h.starting)+len(h.applied) == 0 && h.reading == nil && r.open[h.ref] == h {
+			delete(r.open, h.ref)
+		}
+	}
+}
+
+// advance takes the saves of a handler as far as they get without blocking.
+func (r *runs) advance(h *handlerSaves) {
+	if h.timer != nil {
+		h.timer.Stop()
+	}
+	v, err := r.saver(h.ses, h.token)
+	if err != nil {
+		for _, x := range slices.Concat(h.applied, h.queued) {
+			h.refuse(x, err)
+		}
+		h.applied, h.queued = nil, nil
+		return
+	}
+	if !v.Open() {
+		r.readSaves(h.ref)
+		return
+	}
+	for len(h.queued) > 0 && h.starting == nil {
+		x := h.takeQueued()
+		if err := v.Save(x.Number, x.Steps); err != nil {
+			h.refuse(x, err)
+		} else if len(x.Children) > 0 {
+			r.startChildren(v, h, x)
+		} else {
+			h.beginWait(v, x)
+		}
+	}
+	if again := h.decideWaits(v); again > 0 {
+		h.timer = time.AfterFunc(again, func() { r.resume(h, func() {}) })
+	}
+	h.applied = slices.DeleteFunc(h.applied, func(x *saving) bool {
+		switch {
+		case x.wait != nil || !v.Written(x.mark) || x.ended != nil && h.reading != nil:
+			return false
+		case x.ended != nil:
+			r.readOutcomes(h, x)
+		default:
+			h.send(x)
+		}
+		return true
+	})
+}
+
+// resume calls update and advances h, for a goroutine that does not hold Dispatcher.mu.
+func (r *runs) resume(h *handlerSaves, update func()) {
+	r.d.mu.Lock()
+	defer r.d.mu.Unlock()
+	update()
+	r.schedule(h)
+	r.d.settle()
+}
+
+func (h *handlerSaves) takeQueued() (x *saving) {
+	x, h.queued[0], h.queued = h.queued[0], nil, h.queued[1:]
+	return x
+}
+
+// beginWait is the last part of applying a save.
+func (h *handlerSaves) beginWait(v balance.Saver, x *saving) {
+	if x.Wait != nil && !slices.ContainsFunc(x.answer.Children, func(c Enqueuing) bool { return c.Err != nil }) {
+		x.wait, x.answer.Err = v.Wait(x.Wait)
+	}
+	x.mark, h.applied = v.Mark(), append(h.applied, x)
+}
+
+// decideWaits decides those that are over or should not be held. It returns when to look at the others
+// again; 0 if there are none.
+func (h *handlerSaves) decideWaits(v balance.Saver) (again time.Duration) {
+	for _, x := range h.applied {
+		switch {
+		case x.wait == nil:
+		case v.Over(x.wait):
+			x.ended = v.Deliver(x.wait)
+			x.answer.Ready, x.wait, x.mark = true, nil, v.Mark()
+		case !h.suspending:
+			hold := min(v.Hold(x.wait), holdCheck)
+			if h.suspending = hold == 0; again == 0 || hold < again {
+				again = hold
+			}
+		}
+	}
+	if h.suspending {
+		for _, x := range h.applied {
+			x.wait = nil
+		}
+	}
+	return again
+}
+
+func (h *handlerSaves) send(x *saving) {
+	x.memory.Release()
+	h.ses.putSaved(x.answer)
+}
+
+func (h *handlerSaves) refuse(x *saving, err error) {
+	x.answer = Saved{Token: x.Token, Number: x.Number, Err: err}
+	h.send(x)
+}
+
+// join carries out balance.JoinRun.
+func (r *runs) join(ref balance.Ref) {
+	t, _ := r.d.state.RunInfo(ref)
+	if t.Parent.ID != "" && !t.Parent.Detached {
+		r.d.waits.AwaitParent(relative(ref, &t), &t.Parent)
+	}
+	if t.Open > 0 && !t.Retried {
+		r.readSaves(ref)
+	}
+}
+
+func relative(ref balance.Ref, t *balance.RunInfo) waits.Task {
+	return waits.Task{Key: waitKey(ref), ID: t.ID, Owner: t.Owner}
+}
+
+// readSaves makes the tracker read the notes of an unfinished task, and call load.
+func (r *runs) readSaves(ref balance.Ref) {
+	t, _ := r.d.state.RunInfo(ref)
+	r.d.waits.ReadSaves(relative(ref, &t), t.Bytes)
+}
+
+// load gives a task the content of its notes. The caller must settle.
+func (r *runs) load(ref balance.Ref, saves *task.Saves) error {
+	open, err := r.d.state.LoadSaves(r.d.now(), ref, saves)
+	if t, unfinished := r.d.state.RunInfo(ref); unfinished {
+		for _, child := range open {
+			r.d.waits.AwaitChild(relative(ref, &t), child.Index, child.TaskID)
+		}
+	}
+	return err
+}
+
+func (h holder) LoadSaves(key uint64, saves *task.Saves) error {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	defer h.d.settle()
+	return h.d.runs.load((Ticket{Task: key}).ref(), saves)
+}

@@ -1,0 +1,98 @@
+package waits
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"reparto/internal/core/task"
+	"reparto/internal/wire/loop"
+)
+
+// Role is what the awaited tasks are to the one that waits. A task has one waiter for each.
+type Role uint8
+
+// The roles.
+const (
+	Dependency Role = iota
+	Child
+	Parent
+)
+
+type waiterKey struct {
+	task uint64
+	role Role
+}
+
+func (w *waiter) key() waiterKey { return waiterKey{w.Key, w.role} }
+
+// What children and parents add to the notes of the task that waits for them.
+var withResults, withoutResults = &task.After{}, &task.After{OmitResults: true}
+
+// relative returns the waiter of a task for its parent or its children. The caller holds t.mu.
+func (t *Tracker) relative(of Task, role Role, after *task.After) *waiter {
+	w := t.waiters[waiterKey{of.Key, role}]
+	if w == nil {
+		w = &waiter{Task: of, role: role}
+		w.After, t.waiters[w.key()] = after, w
+	}
+	loop.Wake(t.ready)
+	return w
+}
+
+// AwaitParent begins to look for the end of a child's parent. One that is missing has ended.
+func (t *Tracker) AwaitParent(child Task, p *task.Parent) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	child.Enqueued = p.Enqueued
+	t.subscribeAt(t.relative(child, Parent, withoutResults), 0, p.ID)
+}
+
+// AwaitChild begins to look for the outcome of a child that is on disk.
+func (t *Tracker) AwaitChild(parent Task, index int, id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.subscribeAt(t.relative(parent, Child, withResults), index, id)
+}
+
+// ReadSaves passes the task.Saves of a task to Holder.LoadSaves soon, once. bytes is about their size.
+func (t *Tracker) ReadSaves(of Task, bytes int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.waiters[waiterKey{of.Key, Child}] == nil {
+		t.unread = append(t.unread, t.relative(of, Child, &task.After{Bytes: bytes}))
+	}
+}
+
+// RemoveRelatives is Remove for the three methods above.
+func (t *Tracker) RemoveRelatives(key uint64) {
+	t.remove(waiterKey{key, Child})
+	t.remove(waiterKey{key, Parent})
+}
+
+// readSaves serves ReadSaves. It returns the other waiters.
+func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*waiter, _ error) {
+	var ids []string
+	for _, w := range waiters {
+		if w.role == Child {
+			ids = append(ids, w.ID)
+		}
+	}
+	notes, err := r.holder.Notes(ctx, task.SaveNotes(ids...))
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range waiters {
+		if w.role != Child {
+			continue
+		}
+		saves, err := task.ParseSaves(notes[w.ID])
+		if err == nil {
+			err = r.holder.LoadSaves(w.Key, saves)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("task %s: %w", w.ID, err)
+		}
+	}
+	return slices.DeleteFunc(waiters, func(w *waiter) bool { return w.role == Child }), nil
+}

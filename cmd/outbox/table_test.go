@@ -52,8 +52,9 @@ func TestEnqueue_OrdinaryValues_AreStoredAsEveryRelayReadsThem(t *testing.T) {
 	for _, style := range []string{"postgres", "postgres_verbose", "sql_standard", "iso_8601"} {
 		s.exec("SET TimeZone = 'Europe/Madrid'; SET DateStyle = German; SET IntervalStyle = " + style)
 		for given, want := range map[string]string{
-			`'key', 42, 'ID', 77, 'priority', 2.0, 'delay', NULL`:                        `{"key":"42","task_id":"77","priority":2}`,
-			`'delay', interval '5 min', 'ttl', interval '1 day 2 hours 0.5 s'`:           `{"delay":"300s","time_to_live":"93600.5s"}`,
+			`'key', 42, 'ID', 77, 'priority', 2.0, 'delay', NULL`:              `{"key":"42","task_id":"77","priority":2}`,
+			`'delay', interval '5 min', 'ttl', interval '1 day 2 hours 0.5 s'`: `{"delay":"300s","time_to_live":"93600.5s"}`,
+			`'manual', true`: `{"manual":true}`,
 			`'delay', interval '-1 hour', 'retention', interval '0'`:                     `{"delay":"0s","retention":"0s"}`,
 			`'retention', '7d', 'failed-retention', '2w1d', 'attemptTimeout', '1h30m'`:   `{"retention":"604800s","failed_retention":"1296000s","attempt_timeout":"5400s"}`,
 			`'backoff', '{"initial":"250ms","maximum":"1.5h","multiplier":"2"}'::json`:   `{"backoff":{"initial":"0.25s","maximum":"5400s","multiplier":2}}`,

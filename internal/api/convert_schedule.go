@@ -70,7 +70,7 @@ func checkCount(field string, n int64) error {
 func (l *limits) definition(w *pb.Schedule, zones schedule.Zones) (schedule.Definition, error) {
 	f := scheduleFields{schedule.CheckID(w.GetScheduleId())}
 	d := schedule.Definition{
-		ID: w.GetScheduleId(), Timing: f.timing(w, zones), Function: w.GetTask().GetFunction(),
+		ID: w.GetScheduleId(), Timing: f.timing(w, zones), Function: w.GetTask().GetFunction(), ManualTask: w.GetTask().GetManual(),
 		Overlap: cmp.Or(schedule.Overlap(w.GetOverlap()), schedule.Skip), CatchUp: cmp.Or(schedule.CatchUp(w.GetCatchUp()), schedule.CatchUpLast),
 		Paused: w.GetPaused(), Note: w.GetNote(), PauseAfterFailures: int(w.GetPauseAfterFailures()),
 		Limited: w.GetOptionalRunsLeft() != nil, RunsLeft: w.GetRunsLeft(),

@@ -45,6 +45,7 @@ var kinds = []struct{ name, is string }{
 	{"other", "may submit for `images.*` alone"},
 	{"worker", "may work for `sum`"},
 	{"planner", "may submit for `sum`, and use the schedules `shop.*`"},
+	{"approver", "may answer for `images.*`"},
 	{"monitor", "may read metrics, and nothing else"},
 	{"observer", "may observe, and nothing else"},
 	{"auditor", "may observe and see payloads"},
@@ -92,6 +93,7 @@ func foundTown(t *testing.T, text string, start func(Options) *linked) *town {
 	add("client", `submit: [sum]`)
 	add("other", `submit: ["images.*"]`)
 	add("worker", `work: [sum]`)
+	add("approver", `answer: ["images.*"]`)
 	add("monitor", `monitor: true`)
 	add("observer", `observe: true`)
 	add("auditor", `observe: true, payloads: true`)
@@ -125,6 +127,16 @@ func (w *town) as(kind string) context.Context {
 		return metadata.AppendToOutgoingContext(w.ctx, "authorization", "Bearer "+token)
 	}
 	return w.ctx
+}
+
+// question returns the ID of a manual task of the caller other.
+func (w *town) question() string {
+	w.t.Helper()
+	question := &pb.EnqueueTask{TaskId: "question", Function: "images.resize", Manual: true}
+	if _, err := pb.NewTaskServiceClient(w.conn).Enqueue(w.as("other"), &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{question}}); err != nil {
+		w.t.Error(err)
+	}
+	return question.TaskId
 }
 
 // errWithheld means that a call succeeded without the payload of a task.
@@ -286,6 +298,10 @@ func (w *town) calls(theirs string) []row {
 			_, err := tasks.CancelTask(ctx, &pb.CancelTaskRequest{TaskId: theirs})
 			return err
 		}},
+		{"TaskService.AnswerTask", func(ctx context.Context) error {
+			_, err := tasks.AnswerTask(ctx, &pb.AnswerTaskRequest{TaskId: w.question()})
+			return err
+		}},
 		{"TaskService.RetryTask", func(ctx context.Context) error {
 			_, err := tasks.RetryTask(ctx, &pb.RetryTaskRequest{TaskId: theirs})
 			return err
@@ -312,6 +328,9 @@ func (w *town) calls(theirs string) []row {
 		{"GET /v1/tasks/ID/events", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs+"/events") }},
 		{"GET /v1/tasks/ID/output", func(ctx context.Context) error { return w.get(ctx, "/v1/tasks/"+theirs+"/output?follow=false") }},
 		{"POST /v1/tasks/ID/cancel", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/cancel") }},
+		{"POST /v1/tasks/ID/answer", func(ctx context.Context) error {
+			return w.ask(ctx, http.MethodPost, "/v1/tasks/"+w.question()+"/answer")
+		}},
 		{"POST /v1/tasks/ID/retry", func(ctx context.Context) error { return w.ask(ctx, http.MethodPost, "/v1/tasks/"+theirs+"/retry") }},
 		{"GET /v1/openapi.yaml", func(ctx context.Context) error { return w.get(ctx, "/v1/openapi.yaml") }},
 		{"WorkerService.Work", func(ctx context.Context) error { return w.register(ctx, "sum") }},

@@ -107,6 +107,8 @@ type Definition struct {
 	// FileHash identifies the content of the schedule's entry in the balancer's file. It is
 	// empty if the schedule is from the API.
 	FileHash string `json:"file_hash,omitzero"`
+	// ManualTask says that Template is manual. A balancer of format 1 would give it to a worker.
+	ManualTask bool `json:"manual_task,omitzero"`
 }
 
 // Run is a tick, a trigger or a tick of a backfill, with its status.
@@ -175,7 +177,7 @@ type Schedule struct {
 
 // format is the version of the encoding. Raise it with each new field, because an older
 // balancer would drop the field when it writes the schedule. Keep decoding older versions.
-const format = 1
+const format = 2
 
 // Exists reports whether the schedule has a definition.
 func (s *Schedule) Exists() bool { return s.Version > 0 }
@@ -185,7 +187,9 @@ func (s *Schedule) Encode() ([]byte, error) {
 	if !s.Exists() {
 		return nil, nil
 	}
-	s.Format = format
+	if s.Format = 1; s.ManualTask { // older balancers can run all others
+		s.Format = format
+	}
 	return json.Marshal(s)
 }
 

@@ -181,6 +181,14 @@ func TestDecode_FormatOne_IsWrittenUnchanged(t *testing.T) {
 	}
 }
 
+func TestEncode_ManualTask_HasFormatTwo(t *testing.T) {
+	const body = `{"format":2,"cron":["30 2 * * *"],"zone":"UTC","template":"CgFm0AIB","function":"f","overlap":1,"catch_up":1,"window":86400000000000,` +
+		`"manual_task":true,"version":1,"last_tick":"2026-06-01T00:30:00Z"}`
+	if got := must(must(Decode("s", []byte(body), time.LoadLocation)).Encode()); string(got) != body {
+		t.Errorf("it is written as %s", got)
+	}
+}
+
 func TestAgenda_AddAndRemove_KeepsTheEarliestTimes(t *testing.T) {
 	var a Agenda
 	for i, minutes := range []time.Duration{5, 4, 3, 2, 1, 9} {

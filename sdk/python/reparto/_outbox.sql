@@ -1,4 +1,4 @@
--- Installs version 2 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
+-- Installs version 3 of the outbox of Reparto, or upgrades an earlier one with its rows and grants.
 -- Running it again changes nothing. It is one statement, without any character that a driver could
 -- take for a placeholder or an escape.
 DO $install$
@@ -9,7 +9,7 @@ DECLARE
 BEGIN
 PERFORM pg_advisory_xact_lock(1919971956, 1868722040);
 IF to_regprocedure('reparto_outbox.schema_version()') IS NOT NULL THEN
-	IF reparto_outbox.schema_version() > 2 THEN RETURN; END IF;
+	IF reparto_outbox.schema_version() > 3 THEN RETURN; END IF;
 END IF;
 
 -- With IF NOT EXISTS alone, an upgrade would need the right to create schemas, and would lock the table.
@@ -36,7 +36,7 @@ END IF;
 
 -- version is that of the rows, which a relay must know. schema_version is that of this statement.
 CREATE OR REPLACE FUNCTION reparto_outbox.version() RETURNS integer LANGUAGE sql AS 'SELECT 1';
-CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 2';
+CREATE OR REPLACE FUNCTION reparto_outbox.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT 3';
 
 -- Returns the seconds of a duration such as 1h30m, or of an interval in any IntervalStyle. NULL if it is neither.
 CREATE OR REPLACE FUNCTION reparto_outbox.seconds(given text) RETURNS numeric
@@ -94,8 +94,8 @@ DECLARE
 BEGIN
 	CASE path
 	WHEN 'task_id' THEN
-		IF plain ~ '@finish-|^[^@]*@[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+|)(Z|-[0-9]{2}:[0-9]{2})$' THEN
-			want := 'unlike the IDs of callbacks and schedules: replace the @';
+		IF plain ~ '@finish-|@child-[0-9a-f]{12}-[0-9a-f]{16}$|^[^@]*@[0-9]{4}(-[0-9]{2}){2}T[0-9]{2}(:[0-9]{2}){2}([.][0-9]+|)(Z|-[0-9]{2}:[0-9]{2})$' THEN
+			want := 'unlike the IDs of callbacks, children and schedules: replace the @';
 		ELSIF length(plain) <= 128 AND plain ~ '^[A-Za-z0-9._:@-]*$' THEN
 			RETURN to_jsonb(plain);
 		ELSE
@@ -178,7 +178,7 @@ BEGIN
 		HAVING count(*) <= 10000 AND count(DISTINCT e.id) = count(*) AND bool_and(length(e.id) <= 128 AND e.id ~ '^[A-Za-z0-9._:@-]+$');
 		IF FOUND THEN RETURN normal; END IF;
 		want := 'a list of 1 to 10,000 distinct IDs';
-	WHEN 'after.always', 'after.pipe', 'after.omit_results' THEN
+	WHEN 'after.always', 'after.pipe', 'after.omit_results', 'manual' THEN
 		IF plain IN ('true', 'false') THEN RETURN plain::jsonb; END IF;
 		want := 'true or false';
 	END CASE;
@@ -209,7 +209,7 @@ BEGIN
 			"taskid": "task_id", "id": "task_id", "key": "key", "metadata": "metadata", "priority": "priority",
 			"runat": "run_at", "delay": "delay", "expiretime": "expire_time", "expireat": "expire_time", "timetolive": "time_to_live", "ttl": "time_to_live",
 			"maxattempts": "max_attempts", "backoff": "backoff", "attempttimeout": "attempt_timeout",
-			"retention": "retention", "failedretention": "failed_retention", "onfinish": "on_finish", "after": "after"}');
+			"retention": "retention", "failedretention": "failed_retention", "onfinish": "on_finish", "after": "after", "manual": "manual"}');
 		id := nullif(options ->> 'task_id', '');
 		problem := CASE
 			WHEN options -> 'run_at' IS NOT NULL AND options -> 'delay' IS NOT NULL THEN 'options: give run_at or delay, not both'

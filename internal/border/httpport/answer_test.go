@@ -1,0 +1,37 @@
+package httpport
+
+import (
+	"strings"
+	"testing"
+
+	"reparto/internal/api"
+)
+
+func TestAnswer_BodyOrFail_IsTheOutcome(t *testing.T) {
+	p := open(t, api.Options{}, Options{})
+	if got := p.do("POST", "/v1/functions/sum", "1,2", "Reparto-Manual: 1"); got.code != 400 {
+		t.Errorf("without Prefer: %d %s", got.code, got.body)
+	}
+	for _, id := range []string{"a", "b"} {
+		p.do("POST", "/v1/functions/sum", "1,2", "Idempotency-Key: "+id, "Prefer: respond-async", "Reparto-Manual: 1")
+	}
+	for _, c := range []struct {
+		path, body string
+		code       int
+		want       string
+	}{
+		{"a/answer?source=shop", "yes", 200, `"yes"`},
+		{"a/answer", "yes", 200, "SUCCEEDED"},
+		{"a/answer", "no", 409, "TASK_FINISHED"},
+		{"c/answer", "yes", 404, "TASK_NOT_FOUND"},
+		{"b/answer?reason=REJECTED", "", 400, "?fail=REASON"},
+		{"b/answer?fail", "", 400, "failure.reason"},
+		{"b/answer?fail=A&fail=B", "", 400, "more than once"},
+		{"b/answer?fail=REJECTED", "too much\xff", 200, "too much"},
+		{"b/answer", "yes", 409, "REJECTED"},
+	} {
+		if got := p.do("POST", "/v1/tasks/"+c.path, c.body); got.code != c.code || !strings.Contains(got.body, c.want) {
+			t.Errorf("%s: %d %s; want %d with %s", c.path, got.code, got.body, c.code, c.want)
+		}
+	}
+}

@@ -83,7 +83,7 @@ func TestOpen_PublishedTablesOfVersionOne_GetTheirKeyAndKeepTheirRows(t *testing
 		publish)
 	open(t, url, "new")
 	conn := session(t, url)
-	testkit.Eventually(t, "the tables have version 5", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "5" })
+	testkit.Eventually(t, "the tables have version 6", func() bool { return ask(t, conn, "SELECT version FROM reparto.meta") == "6" })
 	for query, want := range map[string]string{
 		withoutIdentity:                       "",
 		"SELECT reads_from FROM reparto.meta": "1",

@@ -7,7 +7,14 @@ import (
 	"reparto/internal/core/task"
 )
 
-// Child returns a small child of a task that was enqueued at Epoch.
+// Parent returns a small task that has started children.
+func Parent(id string, state task.State) *task.Record {
+	r := Small(id, state)
+	r.Enqueued, r.HasSaves = Epoch, true
+	return r
+}
+
+// Child returns a small child of a Parent.
 func Child(parent, name string, state task.State) *task.Record {
 	r := Small(task.ChildID(parent, Epoch, name), state)
 	r.Durable = &task.Durable{Run: &task.Run{Parent: task.Parent{ID: parent, Enqueued: Epoch, Name: name, Depth: 1}}}

@@ -254,6 +254,9 @@ var harmless = map[protoreflect.FullName]string{
 	"reparto.v1.EnqueueRequest.shared":       "the tasks are then stored as before",
 	"reparto.v1.EnqueueStreamRequest.shared": "the tasks are then stored as before",
 
+	"reparto.v1.GetTaskRequest.steps": "its tasks have none", "reparto.v1.ListTasksRequest.previews": "the same tasks are listed",
+	"reparto.v1.Register.saves": ability, "reparto.v1.WorkRequest.saves": "only sent if the balancer asks", "reparto.v1.TaskResult.suspend": "it follows a save",
+
 	"reparto.v1.StreamTask.key": "Task.needs has it", "reparto.v1.StreamTask.linger_ms": "Task.needs has it",
 	"reparto.v1.GetTaskRequest.view": "without views, a task has all fields", "reparto.v1.WaitTaskRequest.view": "as in GetTaskRequest",
 	"reparto.v1.GetTaskRequest.blobs": ability, "reparto.v1.WaitTaskRequest.blobs": ability, "reparto.v1.SubmitRequest.download_result": ability,

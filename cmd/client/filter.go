@@ -152,7 +152,7 @@ func withAll(cmd *cobra.Command, c *caller, done string, change func(*client.Cli
 			r, err := change(c.client, ctx, f.filter(), o)
 			defer c.noteDependents(r.Dependents, o.DryRun)
 			if r.Needed > 0 {
-				c.notef("left out: %s that dependents still need; client list --after ID shows these", count(int(r.Needed), "task", "tasks"))
+				c.notef("left out: %s that dependents still need, or a parent; client list --after ID shows the dependents", count(int(r.Needed), "task", "tasks"))
 			}
 			if r.Ordered > 0 {
 				c.notef("left out: %s of functions with keep-first, --key-order or --key-debounce, or with a newer task under keep-latest; retry them by their IDs, in the order in which they should run", count(int(r.Ordered), "task", "tasks"))

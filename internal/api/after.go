@@ -152,13 +152,11 @@ func (s *Tasks) dependencies(ctx context.Context, r *task.Record) (ids []string,
 }
 
 // completeAfter gives t all dependencies of its record.
-func (s *Tasks) completeAfter(ctx context.Context, t *pb.Task, r *task.Record, view pb.TaskView) (err error) {
+func (s *Tasks) completeAfter(ctx context.Context, t *pb.Task, r *task.Record) (err error) {
 	if r.After() == nil {
 		return nil
 	}
-	if t.After.TaskIds, t.Waiting, err = s.dependencies(ctx, r); !hasPayload(view, t, 0) {
-		t.Payload = nil
-	}
+	t.After.TaskIds, t.Waiting, err = s.dependencies(ctx, r)
 	return err
 }
 

@@ -104,6 +104,7 @@ type DurableTasks interface {
 // Details reads what the records of tasks lack; see dispatch.Dispatcher.
 type Details interface {
 	LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]output.Item, error)
+	StoredSaves(ctx context.Context, q task.NoteQuery) (*task.Saves, error)
 	Previews(ctx context.Context, ids []string) (map[string][]byte, error)
 }
 

@@ -240,6 +240,8 @@ func recordToWire(r *task.Record) *pb.Task {
 // requested start time: then the task was queued earlier.
 func mayRun(r *task.Record) time.Time {
 	switch {
+	case r.AwaitsChildren() && !r.Due.Before(r.Deadline): // it does not sleep as well
+		return time.Time{}
 	case r.State == task.Scheduled && !r.Waiting() && !r.AwaitsAnswer():
 		return r.Due
 	case r.Durable == nil || r.Due.Before(r.Durable.RunAt) && !r.Due.IsZero():

@@ -51,6 +51,7 @@ func TestRecordToWire_EachState_IsConverted(t *testing.T) {
 			task.Record{Task: asked, Enqueued: base, State: task.Running, Due: tm(5), FailedAttempts: 1, LostAttempts: 2, Attempts: attempts},
 			wired(func(to *pb.Task) {
 				to.State, to.FailedAttempts, to.LostAttempts, to.Attempts = pb.TaskState_TASK_STATE_RUNNING, 1, 2, wireAttempts
+				to.Attempt, to.StartTime = 2, ts(8)
 			})},
 		"scheduled": {
 			task.Record{Task: asked, Enqueued: base, State: task.Scheduled, Due: tm(9)},

@@ -83,9 +83,9 @@ func (s *Tasks) DeleteTasks(ctx context.Context, req *pb.DeleteTasksRequest) (*p
 	return &pb.DeleteTasksResponse{Needed: int64(needed), Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
-// selects reports whether a query is known to select a dependent.
+// selects reports whether a query is known to select a dependent or a parent.
 func (s *Tasks) selects(ctx context.Context, q *task.Query, r *task.Record) bool {
-	if q.After != "" && !slices.Contains(r.After().IDs, q.After) {
+	if q.After != "" && (r.After() == nil || !slices.Contains(r.After().IDs, q.After)) {
 		return false
 	}
 	if q.Worker == "" && len(q.Metadata) == 0 {

@@ -87,18 +87,18 @@ func (s *Tasks) GetTask(ctx context.Context, req *pb.GetTaskRequest) (*pb.GetTas
 	}
 	t := viewed(ctx, r, view)
 	addStacks(admission.From(ctx), t, r)
-	if !hasPayload(view, t, 0) {
-		t.Payload = nil
-	}
 	progress, err := s.progress(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	t.Progress = progress[r.ID]
-	if err := s.addChildren(ctx, t, r); err != nil {
+	if err := s.completeAfter(ctx, t, r); err != nil {
 		return nil, err
 	}
-	if err = s.completeAfter(ctx, t, r, view); err == nil && !req.GetBlobs() {
+	if err = s.completeRun(ctx, t, r, req); !hasPayload(view, t, 0) {
+		t.Payload = nil
+	}
+	if err == nil && !req.GetBlobs() {
 		err = s.copyBlobs(ctx, t, r, view)
 	}
 	return &pb.GetTaskResponse{Task: t}, err

@@ -1,12 +1,16 @@
 package api_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
@@ -69,4 +73,64 @@ func TestChildren_OfAnEarlierTaskOfTheID_AreLeftOut(t *testing.T) {
 			t.Errorf("%v: %v, want a refusal", f, err)
 		}
 	}
+}
+
+func TestGetTask_Steps_HaveValuesOnlyWithTheRightPayloads(t *testing.T) {
+	store, run := memory.New(), storetest.New(storetest.Parent("p", task.Failed))
+	run.Record.Owner, run.Record.ForgetAt = "shop", time.Now().Add(time.Hour)
+	run.Notes = []task.Note{
+		(&task.Step{Name: "pay", Kind: task.ChildStep}).Note(0),
+		(&task.Step{Name: "price", Kind: task.PlainStep, Attempt: 2, Ended: time.Unix(9, 0), Took: time.Second, Value: []byte("40")}).Note(1),
+	}
+	storetest.Write(t, store, run)
+	d, as := apitest.Principals(t, map[string]string{"shop": `submit: [f]`, "ops": `observe: true`, "dev": `observe: true, payloads: true`})
+	h := serve(t, dispatch.Options{Store: store}, api.Options{Directory: d})
+	for _, who := range []string{"shop", "ops", "dev"} {
+		for _, view := range []pb.TaskView{pb.TaskView_TASK_VIEW_UNSPECIFIED, pb.TaskView_TASK_VIEW_FULL} {
+			want := &pb.TaskStep{
+				Name: "price", Kind: pb.StepKind_STEP_KIND_STEP, Attempt: 2, ValueBytes: 2,
+				StartTime: &timestamppb.Timestamp{Seconds: 8}, EndTime: &timestamppb.Timestamp{Seconds: 9},
+			}
+			if who == "dev" && view == pb.TaskView_TASK_VIEW_FULL {
+				want.Value = []byte("40")
+			}
+			got, err := h.tasks.GetTask(as(h.ctx, who), &pb.GetTaskRequest{TaskId: "p", View: view, Steps: true})
+			if err != nil || len(got.Task.Steps) != 1 || !proto.Equal(got.Task.Steps[0], want) {
+				t.Errorf("%s gets %v, %v with %v; want %v", who, got, err, view, want)
+			}
+		}
+	}
+}
+
+func TestChild_OfWhichAFailedParentHasNoCopy_StaysAsLongAsThat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, run := memory.New(), storetest.New(storetest.Parent("p", task.Failed))
+		copied, large, uncopied := storetest.Child("p", "a", task.Succeeded), storetest.Child("p", "b", task.Succeeded), storetest.Child("p", "c", task.Succeeded)
+		large.Outcome.Blob = &task.Blob{Key: "result"}
+		run.Record.Finished, run.Record.ForgetAt = time.Now(), time.Now().Add(time.Minute)
+		run.Notes = []task.Note{{Name: task.OutcomeNote(0), Body: copied.Ending(false).Note}, {Name: task.OutcomeNote(1), Body: large.Ending(false).Note}}
+		storetest.Write(t, store, run)
+		for _, r := range []*task.Record{copied, large, uncopied, storetest.Child("p", "d", task.Failed)} {
+			r.Finished, r.ForgetAt = time.Now(), time.Now().Add(10*time.Second)
+			storetest.Write(t, store, storetest.New(r))
+		}
+		h := serve(t, dispatch.Options{Store: store}, api.Options{})
+		if _, err := h.tasks.DeleteTask(h.ctx, &pb.DeleteTaskRequest{TaskId: uncopied.ID}); !strings.Contains(status.Convert(err).Message(), "task p still needs") {
+			t.Errorf("the deletion ends with %v", err)
+		}
+		for _, c := range []struct {
+			after time.Duration
+			kept  []string
+		}{{30 * time.Second, []string{"b", "c"}}, {2 * time.Minute, nil}} {
+			time.Sleep(c.after)
+			page, _, err := store.List(t.Context(), task.Query{Parent: "p", Limit: 10})
+			var kept []string
+			for i := range page {
+				kept = append(kept, page[i].Parent().Name)
+			}
+			if slices.Sort(kept); err != nil || !slices.Equal(kept, c.kept) {
+				t.Errorf("after %v, the children %v are stored, want %v; error %v", c.after, kept, c.kept, err)
+			}
+		}
+	})
 }

@@ -38,6 +38,13 @@ func (c *Caller) ofUser() Limits {
 	return l
 }
 
+// SeesSteps reports whether the caller may see the values that handlers have saved. These are a worker's
+// own, so owning the task is not enough.
+func (c *Caller) SeesSteps() bool {
+	p := c.principal()
+	return p == nil || p.SeesPayloads()
+}
+
 // SeesLogs reports whether the caller may see the log lines and stacks of a task of this owner.
 // They are for an app's developers, so its end users may not.
 func (c *Caller) SeesLogs(owner string) bool {

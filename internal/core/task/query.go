@@ -63,7 +63,7 @@ func (q *Query) Matches(r *Record) bool {
 		(q.Worker == "" || q.Worker == r.lastWorker()) &&
 		(q.Reason == "" || q.Reason == r.Reason()) &&
 		(q.ErrorType == "" || q.ErrorType == r.ErrorType()) &&
-		(!q.Waiting || r.Waiting() || r.Manual() && r.State == Scheduled) &&
+		(!q.Waiting || r.Waiting() || r.AwaitsChildren() || r.Manual() && r.State == Scheduled) &&
 		(q.Parent == "" || q.Parent == r.ParentID() && (q.ParentTask == nil || r.Parent().Is(q.ParentTask))) &&
 		(!q.NoParent || r.Parent() == nil) &&
 		(!q.Manual || r.Manual()) &&

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 	"reparto/internal/engine/waits"
 )
 
-// A finished task stays in the store while a dependent needs it; see waits.Needs. Once its retention
+// A finished task stays in the store while a dependent or its parent needs it; see waits.Needs. Once its retention
 // has passed, only its dependents see it.
 
 const (
@@ -21,16 +22,16 @@ const (
 )
 
 // Needs returns, by ID, a task that needs each of the finished tasks that must not be deleted. Finished
-// dependents that ignore accepts don't count. A store without the index knows of none.
+// dependents that ignore accepts don't count. A store without the index knows of no dependents.
 func (d *Dispatcher) Needs(ctx context.Context, tasks []task.Record, ignore func(*task.Record) bool) (map[string]*task.Record, error) {
 	for look := 1; ; look++ {
 		needs, err := waits.Needs(ctx, retained{d}, tasks, false, ignore)
 		if errors.Is(err, task.ErrNoEdges) {
-			return nil, nil
+			return needs, nil
 		}
 		copying := false
 		for _, r := range needs {
-			copying = copying || r.Waiting()
+			copying = copying || r.Waiting() || r.AwaitsChildren()
 		}
 		if err != nil || !copying || look == copyLooks {
 			return needs, err
@@ -55,14 +56,40 @@ func (d *Dispatcher) unneeded(ctx context.Context, page []task.Record, known *kn
 		known.ids, known.since = map[string]struct{}{}, time.Now()
 	}
 	page = slices.DeleteFunc(page, func(r task.Record) bool { _, needed := known.ids[r.ID]; return needed })
-	needs, err := waits.Needs(ctx, retained{d}, page, true, nil)
+	var needs map[string]*task.Record
+	err := retained{d}.completeChildren(ctx, page)
+	if err == nil {
+		needs, err = waits.Needs(ctx, retained{d}, page, true, nil)
+	}
 	if err != nil && !errors.Is(err, task.ErrNoEdges) {
-		return slices.DeleteFunc(page, func(r task.Record) bool { return r.State == task.Succeeded }) // until the next walk
+		return slices.DeleteFunc(page, func(r task.Record) bool { return r.State == task.Succeeded || task.IsChildID(r.ID) }) // until the next walk
 	}
 	for id := range needs {
 		known.ids[id] = struct{}{}
 	}
 	return slices.DeleteFunc(page, func(r task.Record) bool { return needs[r.ID] != nil })
+}
+
+// completeChildren gives the children in a page of the retention index their parents.
+func (r retained) completeChildren(ctx context.Context, page []task.Record) error {
+	places := map[string]int{}
+	for i := range page {
+		if task.IsChildID(page[i].ID) {
+			places[page[i].ID] = i
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.d.opt.StoreLimit)
+	defer cancel()
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(places)), lookStep) {
+		found, err := r.d.opt.Store.GetMany(ctx, ids)
+		if err != nil {
+			return err
+		}
+		for i := range found {
+			page[places[found[i].ID]].Durable = found[i].Durable
+		}
+	}
+	return nil
 }
 
 // Cancelled returns the tasks that are cancelled because of the given ones; see waits.Cancelled.

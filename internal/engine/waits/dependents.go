@@ -58,11 +58,14 @@ func useEdges(ctx context.Context, from Index, edges []task.Edge, use func(*task
 
 // Needs returns, for each of the finished tasks that must not be deleted, a task that needs it: one that
 // waits for its outcome, or one that may still run and has no copy of it. anyOwner is for
-// records without owners and outcomes. Finished dependents that ignore accepts don't count.
+// records without owners and outcomes. Finished dependents and parents that ignore accepts don't count.
 func Needs(ctx context.Context, from Index, tasks []task.Record, anyOwner bool, ignore func(*task.Record) bool) (map[string]*task.Record, error) {
 	ids, byID, needs := make([]string, len(tasks)), map[string]*task.Record{}, map[string]*task.Record{}
 	for i := range tasks {
 		ids[i], byID[tasks[i].ID] = tasks[i].ID, &tasks[i]
+	}
+	if err := addParents(ctx, from, tasks, ignore, needs); err != nil {
+		return nil, err
 	}
 	return needs, eachDependent(ctx, from, ids, func(r *task.Record, edges []task.Edge) error {
 		edges = slices.DeleteFunc(edges, func(e task.Edge) bool {

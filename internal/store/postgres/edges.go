@@ -91,7 +91,10 @@ const neededOutcome = `EXISTS (SELECT FROM reparto.edge e WHERE e.dependency = o
 	OR o.state = 4 AND EXISTS (SELECT FROM reparto.outcome d WHERE d.id = e.task AND d.state <> 4 AND d.forget_at > now())))`
 
 // rescueNeeded moves the needed outcomes out of the partitions of the days before today plus $1.
-const rescueNeeded = `UPDATE reparto.outcome o SET drop_on = 'infinity' WHERE drop_on < (now() AT TIME ZONE 'UTC')::date + $1::int AND ` + neededOutcome
+const (
+	rescueNeeded = rescue + neededOutcome
+	rescue       = `UPDATE reparto.outcome o SET drop_on = 'infinity' WHERE drop_on < (now() AT TIME ZONE 'UTC')::date + $1::int AND `
+)
 
 // sweepEdges deletes the edges of deleted tasks, some at a time. It looks at each edge once a day.
 func sweepEdges(ctx context.Context, db querier) error {

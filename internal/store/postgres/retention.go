@@ -67,6 +67,8 @@ func (s *Store) partition(ctx context.Context, ahead int) error {
 		// Outcomes may have come before their partition, which can't be created then.
 		_, err := tx.Exec(ctx, fmt.Sprintf(`SELECT pg_advisory_xact_lock(%d, 0);
 SET LOCAL lock_timeout = 200;
+SET LOCAL statement_timeout = 0;
+SET LOCAL jit = off;
 UPDATE reparto.outcome_rest SET drop_on = 'infinity' WHERE drop_on <> 'infinity'`, lockMaintenance), pgx.QueryExecModeSimpleProtocol)
 		if err != nil {
 			return err
@@ -74,6 +76,9 @@ UPDATE reparto.outcome_rest SET drop_on = 'infinity' WHERE drop_on <> 'infinity'
 		linked, err := s.hasEdges(ctx, tx)
 		if linked {
 			_, err = tx.Exec(ctx, rescueNeeded, ahead)
+		}
+		if err == nil {
+			_, err = tx.Exec(ctx, rescueChildren, ahead)
 		}
 		if err != nil {
 			return err
@@ -101,16 +106,19 @@ UNION ALL SELECT format('DROP TABLE reparto.%I', name) FROM partitions WHERE nam
 }
 
 // deleteOutcomes deletes the outcomes without a partition of their day whose time has
-// passed, some at a time.
+// passed, some at a time. It looks at a needed child again after a day.
 func (s *Store) deleteOutcomes(ctx context.Context) error {
 	due := "forget_at < now()"
 	if s.linked.Load() {
 		due += " AND NOT " + neededOutcome
 	}
 	for {
-		tag, err := s.reads.Exec(ctx, `DELETE FROM reparto.outcome_rest
-WHERE ctid = ANY(ARRAY(SELECT ctid FROM reparto.outcome_rest o WHERE `+due+` ORDER BY forget_at LIMIT 5000))`)
-		if err != nil || tag.RowsAffected() == 0 {
+		var n int
+		err := s.reads.QueryRow(ctx, `WITH due AS (SELECT ctid AS place, `+neededChild+` AS needed FROM reparto.outcome_rest o WHERE `+due+` ORDER BY forget_at LIMIT 5000),
+kept AS (UPDATE reparto.outcome_rest SET forget_at = now() + interval '1 day' WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE needed))),
+deleted AS (DELETE FROM reparto.outcome_rest WHERE ctid = ANY(ARRAY(SELECT place FROM due WHERE NOT needed)))
+SELECT count(*) FROM due`).Scan(&n)
+		if err != nil || n == 0 {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,5 +34,35 @@ func TestRetention_FailedDependency_IsKeptOnlyForAnUnfinishedTask(t *testing.T) 
 	const left = "SELECT coalesce(string_agg(id, ' '), '') FROM reparto.outcome WHERE id IN ('a', 'b')"
 	if got := ask(t, session(t, url), left); got != "a" {
 		t.Errorf("the failures %q are kept, want a", got)
+	}
+}
+
+func TestRetention_Child_IsKeptWhileItsParentMayAskForIt(t *testing.T) {
+	t.Parallel()
+	s, kept := open(t, database(t), "a"), map[string]bool{}
+	var changes []task.Change
+	add := func(id string, state task.State) {
+		parent := storetest.Parent(id, state)
+		parent.ForgetAt = time.Now().Add(100 * time.Hour)
+		changes = append(changes, storetest.New(parent))
+		for _, ended := range []task.State{task.Succeeded, task.Failed} {
+			child := storetest.Child(id, ended.String(), ended)
+			child.ForgetAt = time.Now().Add(-time.Second)
+			changes, kept[child.ID] = append(changes, storetest.New(child)), !state.Terminal() || state == task.Failed && ended == task.Succeeded
+		}
+	}
+	add("done", task.Succeeded)
+	add("failed", task.Failed)
+	for _, length := range []int{1, '\n', 'A', '\\', task.MaxIDLen} {
+		add(strings.Repeat("p", length), task.Scheduled)
+	}
+	storetest.Write(t, s, changes...)
+	if err := errors.Join(s.partition(t.Context(), 2), s.deleteOutcomes(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	for id, want := range kept {
+		if r, err := s.Get(t.Context(), id); err != nil || (r != nil) != want {
+			t.Errorf("%s: kept is %v, want %v; error %v", id, r != nil, want, err)
+		}
 	}
 }

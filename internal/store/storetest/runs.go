@@ -10,7 +10,7 @@ import (
 // Parent returns a small task that has started children.
 func Parent(id string, state task.State) *task.Record {
 	r := Small(id, state)
-	r.Enqueued, r.HasSaves = Epoch, true
+	r.HasSaves, r.Durable = true, &task.Durable{Run: &task.Run{Origin: Epoch}}
 	return r
 }
 

@@ -33,7 +33,7 @@ func newCommand() *cobra.Command {
 		c.AddCommand(commands...)
 	}
 	group("run tasks", newSubmit(), newRun(), newEnqueue(), newWait(), newSchedule())
-	group("inspect tasks", newGet(), newList(), newExplain(), newOutput(), newWatch())
+	group("inspect tasks", newGet(), newList(), newTree(), newExplain(), newOutput(), newWatch())
 	group("change tasks", newAnswer(), newCancel(), newRetry(), newDelete())
 	group("operate balancers", newHealth(), newTop(), newWorkers(), newFunctions(), newNodes(), newPause(), newResume(), newDrain())
 	group("manage tokens and storage", newToken(), newStore(), newBlobs())

@@ -16,6 +16,7 @@ import (
 func (s *Server) newConsole() *console.Console {
 	o := console.Options{
 		Balancer: s.Addr().String(), Log: s.o.Log, TraceURL: s.o.HTTP.TraceURL, Sample: s.sample, Slots: s.dispatch.Slots, Health: s.consoleHealth,
+		TextPorts: s.o.servesText(),
 		Connect: func(r *http.Request, token string) grpc.ClientConnInterface {
 			caller := httpport.CallerOf(r)
 			if token != "" {

@@ -44,7 +44,7 @@ func (p *page) dryRun() (any, error) {
 	if rest != "" {
 		count = fmt.Sprintf(p.T["AtLeast"], count)
 	}
-	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched, Back: "/console/tasks?" + f.query().Encode()}
+	d := &bulkData{Conditions: p.conditions(f), Matched: n.matched, Back: f.path()}
 	d.Nothing, d.Next = p.nothing(rest, "NothingToChange"), p.next(rest)
 	if n.ordered > 0 {
 		d.LeftOut = fmt.Sprintf(p.T["LeftOutOrdered"], p.number(n.ordered))
@@ -187,8 +187,8 @@ func (p *page) failures() (any, error) {
 			remove = bulkPath("delete", &group)
 		}
 		d.Groups = append(d.Groups, failureRow{
-			Function: g.Function, Reason: cause(g.Reason, g.ErrorType), Count: p.number(g.Tasks), Tasks: "/console/tasks?" + group.query().Encode(),
-			Retry: bulkPath("retry", &group), Delete: remove, LastID: g.LastTaskId, Message: cmp.Or(short(g.LastMessage, 200), g.LastTaskId), Last: moment(g.LastTime),
+			Function: g.Function, Reason: cause(g.Reason, g.ErrorType), Count: p.number(g.Tasks), Tasks: group.path(),
+			Retry: bulkPath("retry", &group), Delete: remove, LastID: g.LastTaskId, Message: cmp.Or(short(g.LastMessage, 200), g.LastTaskId), Last: p.ago(g.LastTime),
 		})
 	}
 	if others > 0 {

@@ -12,15 +12,17 @@ import (
 
 // chartsData is the data of the template "charts".
 type chartsData struct {
-	Ranges []link
-	Ago    string // the time at the left edge
-	All    []chart
+	Ranges       []link
+	Ago, HalfAgo string // the times at the left edge and in the middle
+	All          []chart
 }
 
 // chart is a chart in the template "charts". Top is the value at its upper edge.
 type chart struct {
-	Title, Top string
-	Lines      []line
+	Title, Top, Middle string
+	// Values has a line for each point, for the script: its X, its age and the value of each line, between bars.
+	Values string
+	Lines  []line
 }
 
 // line is a line of a chart. Last is its newest value.
@@ -45,7 +47,7 @@ func (p *page) timeRange() (timeRange, error) {
 }
 
 func (p *page) charts(s *situation, timesTitle string) chartsData {
-	d := chartsData{Ago: fmt.Sprintf(p.T["Ago"], timeRanges[s.charted].words)}
+	d := chartsData{Ago: fmt.Sprintf(p.T["Ago"], timeRanges[s.charted].words), HalfAgo: fmt.Sprintf(p.T["Ago"], p.duration(timeRanges[s.charted].whole/2))}
 	query := p.r.URL.Query()
 	query.Del("notice")
 	for i, r := range timeRanges {
@@ -56,15 +58,17 @@ func (p *page) charts(s *situation, timesTitle string) chartsData {
 	if len(shown.points) == 1 { // a line needs two
 		shown.points = []point{{timeRanges[s.charted].step, shown.points[0].values}, shown.points[0]}
 	}
-	seconds := func(s float64) string { return p.duration(time.Duration(s * float64(time.Second))) }
+	duration := func(seconds float64) time.Duration { return time.Duration(math.Round(seconds * float64(time.Second))) }
+	tasks := unit{p.decimal, roundUp}
+	seconds := unit{func(s float64) string { return p.duration(duration(s)) }, func(s float64) float64 { return roundUpTime(duration(s)).Seconds() }}
 	d.All = []chart{
-		shown.draw(p.T["TasksPerSecond"], 1, p.decimal, []line{
+		shown.draw(p.T["TasksPerSecond"], tasks, []line{
 			{Name: p.T["In"], Class: "waiting", of: inRate}, {Name: p.T["Out"], Class: "running", of: outRate}, {Name: p.T["Failed"], Class: "failed", of: failureRate},
 		}),
-		shown.draw(p.T["Tasks"], 1, p.decimal, []line{
+		shown.draw(p.T["Tasks"], tasks, []line{
 			{Name: p.T["Queued"], Class: "waiting", of: queuedTasks}, {Name: p.T["Running"], Class: "running", of: runningTasks},
 		}),
-		shown.draw(timesTitle, 0.001, seconds, []line{
+		shown.draw(timesTitle, seconds, []line{
 			{Name: p.T["Wait"], Class: "waiting", of: waitSeconds}, {Name: p.T["RunTime"], Class: "running", of: runSeconds},
 		}),
 	}
@@ -77,39 +81,67 @@ type series struct {
 	whole  time.Duration
 }
 
-// draw fills in the lines, on a common scale from 0 to at least top.
-func (s series) draw(title string, top float64, format func(float64) string, lines []line) chart {
-	points := s.points
+// unit has the functions that format the values of a chart, and round one up for its axis.
+type unit struct {
+	format func(float64) string
+	round  func(float64) float64
+}
+
+// draw fills in the lines, on a common scale that begins at 0.
+func (s series) draw(title string, u unit, lines []line) chart {
+	points, top := s.points, 0.0
 	for _, l := range lines {
 		for _, p := range points {
 			top = max(top, p.values[l.of])
 		}
 	}
-	top = roundUp(top)
+	top = 2 * u.round(top/2)
 	for i := range lines {
 		l := &lines[i]
 		var b []byte
 		for _, p := range points {
-			x := chartWidth * max(0, 1-p.age.Seconds()/s.whole.Seconds())
 			y := chartHeight * (1 - p.values[l.of]/top)
-			b = append(strconv.AppendInt(b, int64(x+0.5), 10), ',')
+			b = append(strconv.AppendInt(b, s.x(p), 10), ',')
 			b = append(strconv.AppendInt(b, int64(y+0.5), 10), ' ')
 		}
 		l.Points, l.Last = string(b), "–"
 		if len(points) > 0 {
-			l.Last = format(points[len(points)-1].values[l.of])
+			l.Last = u.format(points[len(points)-1].values[l.of])
 		}
 	}
-	return chart{title, format(top), lines}
+	var values []byte
+	for _, p := range points {
+		values = fmt.Appendf(values, "%d|%d", s.x(p), p.age.Milliseconds())
+		for _, l := range lines {
+			values = append(append(values, '|'), u.format(p.values[l.of])...)
+		}
+		values = append(values, '\n')
+	}
+	return chart{title, u.format(top), u.format(top / 2), string(values), lines}
 }
 
-// roundUp rounds a positive number up to 1, 2 or 5 times a power of ten.
+func (s series) x(p point) int64 {
+	return int64(chartWidth*max(0, 1-p.age.Seconds()/s.whole.Seconds()) + 0.5)
+}
+
+// roundUp rounds a number up to 1, 2, 3 or 5 times a power of ten, and to at least 1.
 func roundUp(v float64) float64 {
-	unit := math.Pow10(int(math.Floor(math.Log10(v))))
-	for _, times := range []float64{1, 2, 5} {
-		if v <= times*unit {
-			return times * unit
+	power := math.Pow10(int(math.Log10(max(v, 1))))
+	for _, times := range []float64{1, 2, 3, 5} {
+		if v <= times*power {
+			return times * power
 		}
 	}
-	return 10 * unit
+	return 10 * power
+}
+
+// roundUpTime rounds a duration up to a round number of milliseconds, seconds, minutes, hours or days.
+func roundUpTime(d time.Duration) time.Duration {
+	of := time.Millisecond
+	for _, larger := range []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour} {
+		if d > larger/2 {
+			of = larger
+		}
+	}
+	return of * time.Duration(roundUp(float64(d)/float64(of)))
 }

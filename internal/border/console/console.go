@@ -10,7 +10,7 @@
 // come directly from the balancers, on pages whose calls need the right to observe.
 //
 // The pages are HTML from templates; forms and links work
-// without a script. The script only updates numbers on open pages.
+// without a script. The script keeps open pages up to date.
 package console
 
 import (
@@ -41,6 +41,8 @@ type Options struct {
 	// TraceURL is the address of a trace in a viewer, with {trace_id} in place of its ID; see
 	// CheckTraceURL. Default: pages show the ID without a link.
 	TraceURL string
+	// TextPorts says that the balancer serves the text protocol itself.
+	TextPorts bool
 	// Sample returns the balancer's present numbers. It is called every 5 s until Close, also
 	// while no page is open. Default: the charts are empty.
 	Sample func() Sample
@@ -71,6 +73,7 @@ type Console struct {
 	history   history
 	surveys   struct{ cluster, own survey.Cache }
 	assets    map[string]asset
+	largeRuns chan struct{} // has a value for each page that reads one
 
 	closing sync.Once
 	closed  chan struct{} // ends all streams
@@ -87,7 +90,7 @@ func New(o Options) *Console {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Console{o: o, routes: http.NewServeMux(), assets: readAssets(), closed: make(chan struct{})}
+	c := &Console{o: o, routes: http.NewServeMux(), assets: readAssets(), largeRuns: make(chan struct{}, largeRuns), closed: make(chan struct{})}
 	c.sessions = session.New(o.Sessions)
 	if o.Others != nil {
 		recentTopic.Serve(o.Others, c.answerRecent)
@@ -124,6 +127,7 @@ func (c *Console) addRoutes() {
 	c.page("/console/tasks/{id}", view{"task", "Task", true, (*page).task})
 	c.page("/console/bulk", view{"bulk", "ChangeTasks", false, filtered((*page).dryRun)})
 	c.page("/console/failures", view{"failures", "FailedTasks", false, filtered((*page).failures)})
+	c.page("/console/approvals", view{"approvals", "Approvals", false, (*page).approvals})
 	c.page("/console/schedules", view{"schedules", "Schedules", false, (*page).listSchedules})
 	c.page("/console/schedule", view{"schedule", "Schedule", false, (*page).schedule})
 	c.page("/console/moving", view{"table", "Moving", false, (*page).moving})
@@ -133,6 +137,7 @@ func (c *Console) addRoutes() {
 	c.routes.HandleFunc("GET /console/tasks/{id}/{part}", c.download)
 
 	c.action("/console/tasks/{id}/{do}", (*page).changeTask)
+	c.action("/console/tasks/{id}/answer", (*page).answer)
 	c.action("/console/tasks/selected", (*page).changeSelected)
 	c.action("/console/bulk", (*page).changeAll)
 	c.action("/console/functions/pause", (*page).pause)

@@ -8,28 +8,51 @@ import (
 	"unicode/utf8"
 
 	pb "reparto/gen/reparto/v1"
-	"reparto/internal/core/parse"
 )
 
 // maxShown is how many bytes of a payload or result a page shows.
 const maxShown = 64 << 10
 
+// smallContent is the size up to which a payload is shown without a click.
+const smallContent = 4 << 10
+
+// preview returns the beginning of a value on one line: as text, or else as hexadecimal numbers.
+func preview(data []byte) string {
+	const most = 120 // less than a listing has, so that a cut is noticed
+	shown, more := data, ""
+	if len(data) > most {
+		shown, more = wholeCharacters(data[:most]), "…"
+	}
+	if !utf8.Valid(shown) {
+		return short(fmt.Sprintf("% x", shown), 47)
+	}
+	return short(string(shown)+more, most+1)
+}
+
+// wholeCharacters removes the part of a character that a cut has left at the end of a text.
+func wholeCharacters(text []byte) []byte {
+	for i := 0; i < utf8.UTFMax && !utf8.Valid(text); i++ {
+		text = text[:len(text)-1]
+	}
+	return text
+}
+
 // content is a payload or a result.
 type content struct {
-	Name, Size, Text string
-	Path             string // of the download; empty if it is too large for one
-	Cut, Open        bool
-	InBlobStore      bool // Text is empty
+	Part, Name, Size, Text string
+	Path                   string // of the download; empty if it is too large for one
+	Cut, Open              bool
+	InBlobStore            bool // Text is empty
 }
 
 // content formats a part of a task: as text, with line breaks if it is JSON, or else as
-// hexadecimal numbers. Results are open, payloads must be opened. Of a part in the blob
+// hexadecimal numbers. A large payload must be opened. Of a part in the blob
 // store, stored is set and data is empty.
 func (p *page) content(part string, data []byte, stored *pb.Blob, t *pb.Task) content {
 	size := max(int64(len(data)), stored.GetSizeBytes())
-	c := content{Name: p.T["Payload"], Size: fmt.Sprintf(p.T["Bytes"], p.number(size)), Path: "/console/tasks/" + parse.Segment(t.TaskId) + "/" + part}
+	c := content{Part: part, Name: p.T["Payload"], Size: p.counted(size, "OneByte", "Bytes"), Path: taskPath(t.TaskId) + "/" + part, Open: size > 0 && size <= smallContent}
 	if part == "result" {
-		c.Name, c.Open = p.T["Result"], true
+		c.Name, c.Open = p.T["Result"], size > 0
 	}
 	if c.InBlobStore = stored != nil; c.InBlobStore {
 		if size > p.info.Limits.GetMaxPayloadBytes() {
@@ -37,10 +60,9 @@ func (p *page) content(part string, data []byte, stored *pb.Blob, t *pb.Task) co
 		}
 		return c
 	}
-	c.Cut = len(data) > maxShown
-	shown := data[:min(len(data), maxShown)]
-	for i := 0; c.Cut && i < utf8.UTFMax && !utf8.Valid(shown); i++ { // the cut may be within a character
-		shown = shown[:len(shown)-1]
+	shown := data
+	if c.Cut = len(data) > maxShown; c.Cut {
+		shown = wholeCharacters(data[:maxShown])
 	}
 	switch {
 	case !utf8.Valid(shown):

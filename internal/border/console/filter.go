@@ -19,7 +19,7 @@ import (
 
 // filter has the fields of the form above the list of tasks. It is the query of the page's
 // address, so it can be shared as a link.
-type filter struct{ ID, State, Function, Key, Reason, ErrorType, Owner, Worker, From, To, Metadata string }
+type filter struct{ ID, State, Function, Key, Reason, ErrorType, Owner, Worker, From, To, Metadata, Parent, NoParent string }
 
 // parameters are the names of the filter's fields in forms and addresses, and in words.
 func (f *filter) parameters() []struct {
@@ -32,7 +32,7 @@ func (f *filter) parameters() []struct {
 	}{
 		{"id", "IDBegins", &f.ID}, {"state", "State", &f.State}, {"function", "Function", &f.Function}, {"reason", "Reason", &f.Reason},
 		{"key", "Key", &f.Key}, {"owner", "Owner", &f.Owner}, {"worker", "Worker", &f.Worker}, {"from", "EnqueuedFrom", &f.From}, {"to", "EnqueuedBefore", &f.To},
-		{"metadata", "Metadata", &f.Metadata}, {"error_type", "ErrorType", &f.ErrorType},
+		{"metadata", "Metadata", &f.Metadata}, {"error_type", "ErrorType", &f.ErrorType}, {"parent", "Parent", &f.Parent}, {"no_parent", "NoParent", &f.NoParent},
 	}
 }
 
@@ -65,7 +65,12 @@ func (p *page) checkQuery() error {
 func (f *filter) Any() bool { return *f != filter{} }
 
 // More reports whether a field is set that the form hides at first.
-func (f *filter) More() bool { return f.Owner+f.Worker+f.From+f.To+f.Metadata+f.ErrorType != "" }
+func (f *filter) More() bool {
+	return f.Reason+f.Owner+f.Worker+f.From+f.To+f.Metadata+f.ErrorType+f.Parent != ""
+}
+
+// path returns the list of the tasks that the filter selects.
+func (f *filter) path() string { return "/console/tasks?" + f.query().Encode() }
 
 // query returns the fields that are set.
 func (f *filter) query() url.Values {
@@ -100,7 +105,10 @@ func parseTime(s string) (*timestamppb.Timestamp, error) {
 func (f *filter) wire() (to *pb.TaskFilter, err error) {
 	to = &pb.TaskFilter{
 		State: pb.TaskState(pb.TaskState_value["TASK_STATE_"+f.State]), Function: f.Function, Owner: f.Owner, WorkerId: f.Worker,
-		Key: f.Key, Reason: f.Reason, ErrorType: f.ErrorType, IdPrefix: f.ID,
+		Key: f.Key, Reason: f.Reason, ErrorType: f.ErrorType, IdPrefix: f.ID, ParentId: f.Parent,
+	}
+	if to.NoParent = f.NoParent != ""; to.NoParent && f.NoParent != "true" {
+		return nil, status.Errorf(codes.InvalidArgument, "no_parent is %q; give true, or leave it out", short(f.NoParent, 50))
 	}
 	if f.State != "" && to.State == 0 { // which would select all
 		return nil, status.Errorf(codes.InvalidArgument, "%q is no state", short(f.State, 50))
@@ -186,29 +194,4 @@ func (p *page) conditions(f *filter) (all []named) {
 type option struct {
 	Value, Name string
 	Selected    bool
-}
-
-// states are the states of a task, in the order of its life.
-var states = []string{"SCHEDULED", "QUEUED", "RUNNING", "SUCCEEDED", "FAILED", "CANCELLED", "EXPIRED"}
-
-func (p *page) stateOptions(selected string) (all []option) {
-	for _, s := range states {
-		all = append(all, option{s, p.T[s], s == selected})
-	}
-	return all
-}
-
-// stateData is the data of the template "state": a state is a word and a sign, so that its
-// colour is not needed.
-type stateData struct{ Class, Icon, Name string }
-
-var stateIcons = []string{"◷", "⋯", "▶", "✓", "✗", "⊘", "⌛"}
-
-func (p *page) state(s pb.TaskState) stateData {
-	name := strings.TrimPrefix(s.String(), "TASK_STATE_")
-	i := slices.Index(states, name)
-	if i < 0 { // a newer balancer's
-		return stateData{Name: name}
-	}
-	return stateData{strings.ToLower(name), stateIcons[i], p.T[name]}
 }

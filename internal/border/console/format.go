@@ -118,8 +118,16 @@ func moment(t *timestamppb.Timestamp) template.HTML {
 	if t == nil {
 		return "–"
 	}
-	at := t.AsTime().UTC()
-	return template.HTML(fmt.Sprintf(`<time datetime="%s">%s</time>`, at.Format("2006-01-02T15:04:05.000Z"), at.Format(timeFormat)))
+	return timeElement(t.AsTime(), t.AsTime().UTC().Format(timeFormat))
+}
+
+// ago is like moment, but shows how long ago the time was.
+func (p *page) ago(t *timestamppb.Timestamp) template.HTML {
+	return timeElement(t.AsTime(), fmt.Sprintf(p.T["Ago"], p.duration(max(time.Second, p.now().Sub(t.AsTime()).Round(time.Second)))))
+}
+
+func timeElement(at time.Time, text string) template.HTML {
+	return template.HTML(fmt.Sprintf(`<time datetime="%s">%s</time>`, at.UTC().Format("2006-01-02T15:04:05.000Z"), template.HTMLEscapeString(text)))
 }
 
 // rfc3339 matches a time as the balancer's sentences have it.

@@ -101,13 +101,12 @@ func (p *page) function() (any, error) {
 			},
 			{
 				Key: "failed", Name: p.T["FailedInLastHour"], Value: p.bound(failed, s.Failed.Err == nil), Path: tasksPath(f.Name, "FAILED"), Bad: failed > 0,
-				Note: fmt.Sprintf(p.T["OutOfPerSecond"], p.decimal(f.FinishedPerSecond)),
 			},
 			{Key: "run", Name: p.T["RunP50"], Value: p.span(f.RunTime.GetP50()), Note: fmt.Sprintf(p.T["P99Is"], p.span(f.RunTime.GetP99()))},
 		},
 		Numbers: []named{
 			{p.T["WaitP50"], p.span(f.DispatchLatency.GetP50())}, {p.T["WaitP99"], p.span(f.DispatchLatency.GetP99())},
-			{p.T["InPerSecond"], p.decimal(f.SubmittedPerSecond)}, {p.T["Scheduled"], p.number(f.Scheduled)},
+			{p.T["InPerSecond"], p.decimal(f.SubmittedPerSecond)}, {p.T["OutPerSecond"], p.decimal(f.FinishedPerSecond)}, {p.T["Scheduled"], p.number(f.Scheduled)},
 			{p.T["Keys"], p.number(f.Keys)}, {p.T["AtLimit"], p.number(f.Limited)},
 			{p.T["Submitted"], p.number(f.Submitted)}, {p.T["Succeeded"], p.number(f.Succeeded)}, {p.T["Failed"], p.number(f.Failed)},
 			{p.T["Cancelled"], p.number(f.Cancelled)}, {p.T["Expired"], p.number(f.Expired)}, {p.T["Retried"], p.number(f.Retried)},

@@ -84,6 +84,9 @@ func (p *page) otherRights(who *pb.Principal) string {
 			all = append(all, p.T[right.word])
 		}
 	}
+	if len(who.Answer) > 0 {
+		all = append(all, fmt.Sprintf(p.T["MayAnswer"], strings.Join(who.Answer, " ")))
+	}
 	if len(who.Schedule) > 0 {
 		all = append(all, strings.ToLower(p.T["Schedules"])+" "+strings.Join(who.Schedule, " "))
 	}

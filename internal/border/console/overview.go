@@ -73,14 +73,11 @@ func (p *page) totals(s *situation, totals *pb.GetServerInfoResponse) []figure {
 		slots = fmt.Sprintf(p.T["SlotsFree"], p.number(int64(free)), p.number(int64(all)))
 	}
 	named, others := s.failedInLastHour()
-	recent, note := named+others, p.T["SoManyInLastHour"]
-	if recent > s.Failed.Kept && s.Failed.KeptAll {
-		note = p.T["SoManyNotAllKept"]
-	}
+	recent := named + others
 	return []figure{
 		{
-			Key: "failed", Name: p.T["FailedTasks"], Value: p.bound(s.Failed.Kept, s.Failed.KeptAll), Path: "/console/failures",
-			Note: fmt.Sprintf(note, p.bound(recent, s.Failed.Err == nil)), Bad: recent > 0,
+			Key: "failed", Name: p.T["FailedInLastHour"], Value: p.bound(recent, s.Failed.Err == nil), Path: "/console/failures",
+			Note: fmt.Sprintf(p.T["CanBeRetried"], p.bound(s.Failed.Kept, s.Failed.KeptAll)), Bad: recent > 0,
 		},
 		{Key: "queued", Name: p.T["Queued"], Value: p.number(totals.GetQueued()), Note: p.oldest(totals.GetQueued(), oldest), Path: tasksPath("", "QUEUED")},
 		{Key: "running", Name: p.T["Running"], Value: p.number(totals.GetRunning()), Path: tasksPath("", "RUNNING")},

@@ -29,17 +29,18 @@ type view struct {
 
 // page is one request for a page. Its exported fields and methods are for templates.
 type page struct {
-	Lang, Title string
-	T           map[string]string // words by key
+	Lang, Title, Subtitle string
+	T                     map[string]string // words by key
 	// Path is the address of the page, with its query.
-	Path   string
-	Notice string
-	Scope  *scope // nil: the balancer works alone, or the page shows what all share
-	Pages  []link
-	Live   bool
-	Caller *pb.Principal // nil if callers are not identified
-	May    rights
-	Data   any
+	Path               string
+	Notice             string
+	Scope              *scope // nil: the balancer works alone, or the page shows what all share
+	Pages, FooterPages []link
+	// Live pages are updated while they are open: by a stream of their cells, or with Polls as a whole.
+	Live, Polls bool
+	Caller      *pb.Principal // nil if callers are not identified
+	May         rights
+	Data        any
 	cells
 
 	c         *Console
@@ -61,7 +62,7 @@ type link struct {
 }
 
 // rights are the caller's permissions. They only decide which buttons a page shows.
-type rights struct{ Administer, Observe, Submit bool }
+type rights struct{ Administer, Observe, Submit, Answer bool }
 
 // open returns the page for a request, without its data.
 func (c *Console) open(r *http.Request) (*page, error) {
@@ -80,9 +81,9 @@ func (c *Console) open(r *http.Request) (*page, error) {
 	if err != nil {
 		return p, err
 	}
-	p.info, p.Caller, p.May = info, info.Caller, rights{true, true, true}
+	p.info, p.Caller, p.May = info, info.Caller, rights{true, true, true, true}
 	if who := info.Caller; who != nil {
-		p.May = rights{Administer: who.Administer, Observe: who.Observe, Submit: len(who.Submit) > 0}
+		p.May = rights{Administer: who.Administer, Observe: who.Observe, Submit: len(who.Submit) > 0, Answer: len(who.Answer) > 0}
 	}
 	return p, nil
 }
@@ -116,7 +117,7 @@ func (p *page) load(v view) (err error) {
 
 // write sends the page.
 func (p *page) write(w http.ResponseWriter, code int, template string) {
-	p.Pages = p.navigation()
+	p.Pages, p.FooterPages = p.navigation()
 	var body bytes.Buffer
 	if err := p.c.templates.ExecuteTemplate(&body, template, p); err != nil {
 		p.c.o.Log.Error("console: a page can't be shown", "path", p.r.URL.Path, "error", err)
@@ -128,32 +129,8 @@ func (p *page) write(w http.ResponseWriter, code int, template string) {
 	_, _ = io.WriteString(w, cleanPage(body.String())) // fails if the browser has disconnected
 }
 
-// navigation returns the pages that the caller may open.
-func (p *page) navigation() (all []link) {
-	if p.info == nil {
-		return nil
-	}
-	for _, l := range []struct {
-		name, path string
-		may        bool
-	}{
-		{"Overview", "/console/", p.May.Observe},
-		{"Functions", "/console/functions", p.May.Observe},
-		{"Workers", "/console/workers", p.May.Observe},
-		{"Tasks", "/console/tasks", p.May.Observe || p.May.Submit},
-		{"FailedTasks", "/console/failures", p.May.Observe || p.May.Submit},
-		{"Schedules", "/console/schedules", p.May.Observe || len(p.Caller.GetSchedule()) > 0},
-		{"TryIt", "/console/try", p.May.Submit},
-		{"Moving", "/console/moving", p.May.Observe},
-		{"Cluster", "/console/cluster", p.May.Observe},
-		{"Settings", "/console/settings", p.May.Observe},
-	} {
-		if l.may {
-			all = append(all, link{p.T[l.name], l.path, p.r.URL.Path == l.path})
-		}
-	}
-	return all
-}
+// now returns the balancer's time at the start of the request.
+func (p *page) now() time.Time { return p.info.GetTime().AsTime() }
 
 // codeOf maps gRPC codes to HTTP statuses.
 var codeOf = map[codes.Code]int{
@@ -163,7 +140,7 @@ var codeOf = map[codes.Code]int{
 }
 
 // fail shows an error. It redirects callers without valid credentials to the sign-in page,
-// and from the overview to the list of tasks those that may not see the former.
+// and from the overview to the list of tasks or approvals those that may not see the former.
 func (p *page) fail(w http.ResponseWriter, err error) {
 	st := status.Convert(err)
 	switch {
@@ -172,6 +149,9 @@ func (p *page) fail(w http.ResponseWriter, err error) {
 		return
 	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && p.May.Submit:
 		http.Redirect(w, p.r, "/console/tasks", http.StatusSeeOther)
+		return
+	case st.Code() == codes.PermissionDenied && p.r.URL.Path == "/console/" && p.May.Answer:
+		http.Redirect(w, p.r, "/console/approvals", http.StatusSeeOther)
 		return
 	}
 	code, ok := codeOf[st.Code()]
@@ -211,10 +191,11 @@ func (c *Console) action(path string, do func(*page) (next string, err error)) {
 	})
 }
 
-// logged returns the fields of a form for the log: without payloads, and of metadata only the size.
+// logged returns the fields of a form for the log: without payloads and answers, and of metadata only the size.
 func logged(form url.Values) string {
 	form = maps.Clone(form)
 	delete(form, "payload")
+	delete(form, "answer")
 	delete(form, "back")
 	if pairs, ok := form["metadata"]; ok {
 		form.Set("metadata", fmt.Sprintf("%d bytes", len(strings.Join(pairs, ""))))

@@ -14,7 +14,6 @@ import (
 
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/border/console/survey"
-	"reparto/internal/core/parse"
 )
 
 // maxOfAKind is how many problems of one kind a page shows, so that no kind hides the others.
@@ -32,17 +31,17 @@ type problem struct {
 	// Key is unique within its Kind, which is a key of words.
 	Kind, Key, Text, Path string
 	Severe                bool
-	Last                  *lastFailure
+	Errors                []lastFailure
 	// Oldest is the path of the tasks that have waited longest, or empty.
 	Oldest string
 
 	functions []string // those that it concerns
 }
 
-// lastFailure is the newest task of a problem.
+// lastFailure is the newest task with one type of error.
 type lastFailure struct {
-	Path, Reason, Message string
-	Time                  template.HTML
+	Count, Path, Reason, Message string
+	Time                         template.HTML
 }
 
 // problemsData is the data of the template "problems".
@@ -151,7 +150,7 @@ func (p *page) counted(n int64, one, many string) string {
 }
 
 func tasksPath(function, state string) string {
-	return "/console/tasks?" + (&filter{Function: function, State: state}).query().Encode()
+	return (&filter{Function: function, State: state}).path()
 }
 
 func (p *page) failureProblems(s *situation) (all []problem) {
@@ -169,12 +168,15 @@ func (p *page) failureProblems(s *situation) (all []problem) {
 		x := problem{Kind: "FailuresKind", Key: name, Severe: true, functions: []string{name}}
 		x.Text = fmt.Sprintf(p.T["InLastHour"], name, strings.Join(what, ", "))
 		if g := cmp.Or(s.Failed.Recent[name], s.Expired.Recent[name]); g != nil {
-			f := g.Last.GetFailure()
-			x.Key, x.Path = name+" kept", tasksPath(name, strings.TrimPrefix(g.Last.GetState().String(), "TASK_STATE_"))
-			x.Last = &lastFailure{
-				Path: "/console/tasks/" + parse.Segment(g.Last.GetTaskId()), Reason: short(f.GetReason(), 128),
-				Message: cmp.Or(short(f.GetMessage(), 200), g.Last.GetTaskId()), Time: moment(g.Last.GetFinishTime()),
+			x.Key, x.Path = fmt.Sprint(name, " kept ", len(g.Errors)), tasksPath(name, strings.TrimPrefix(g.Errors[0].Last.GetState().String(), "TASK_STATE_"))
+			for _, e := range g.Errors {
+				f := e.Last.GetFailure()
+				x.Errors = append(x.Errors, lastFailure{
+					Count: p.number(e.Tasks), Path: taskPath(e.Last.GetTaskId()), Reason: cause(f.GetReason(), f.GetErrorType()),
+					Message: cmp.Or(short(f.GetMessage(), 200), e.Last.GetTaskId()), Time: moment(e.Last.GetFinishTime()),
+				})
 			}
+			slices.SortFunc(x.Errors, func(a, b lastFailure) int { return cmp.Compare(a.Reason, b.Reason) })
 		} else if s.Failed.Err == nil && s.Expired.Err == nil {
 			x.Text += " " + p.T["NoneKept"]
 			if slices.ContainsFunc(s.functions, func(f *pb.Function) bool { return f.GetName() == name }) {

@@ -56,7 +56,7 @@ func TestProblems_StoredFailures_AreCountedByFunctionForAnHour(t *testing.T) {
 	storetest.Write(t, store, ended("a", "sum", task.Failed, time.Minute), ended("b", "sum", task.Failed, 59*time.Minute),
 		ended("c", "sum", task.Failed, 61*time.Minute), ended("d", "old", task.Failed, 2*time.Hour), ended("e", "mail", task.Expired, 0))
 	_, _, page := open(t, store, nil).get("")
-	shows(t, page, "Failed tasks 4 2 in the last hour", "sum: 2 failed tasks in the last hour. Show Last: X message of a", "mail: 1 expired task", "!old:", "!No problems")
+	shows(t, page, "Failed in the last hour 2 4 kept for a retry", "sum: 2 failed tasks in the last hour. Show 2 × X · KeyError message of a", "mail: 1 expired task", "!old:", "!No problems")
 	if !strings.Contains(page, `href="/console/tasks/a"`) {
 		t.Error("the last failure is no link")
 	}
@@ -64,12 +64,12 @@ func TestProblems_StoredFailures_AreCountedByFunctionForAnHour(t *testing.T) {
 
 func TestProblems_NothingIsWrong_SaysSo(t *testing.T) {
 	_, _, page := open(t, memory.New(), nil).get("")
-	shows(t, page, "No problems found.", "Failed tasks 0 0 in the last hour")
+	shows(t, page, "No problems found.", "Failed in the last hour 0 0 kept")
 }
 
 func TestProblems_StoreCannotList_NeverSaysNone(t *testing.T) {
 	_, _, page := open(t, unindexed{memory.New()}, nil).get("")
-	shows(t, page, "Failed tasks could not be checked", "Failed tasks ? ? in the last hour", "!No problems")
+	shows(t, page, "Failed tasks could not be checked", "Failed in the last hour ? ? kept", "!No problems")
 }
 
 func TestProblems_WorkerIsLostThreeTimes_IsNamed(t *testing.T) {
@@ -166,7 +166,7 @@ func TestProblems_QueuesWorkersAndSchedules_AreNamedIfInTrouble(t *testing.T) {
 		"hung: hung handlers hold 3 of 4 slots (slow).", "!well",
 		"failing: the last 5 runs failed.", "stopped: the last run failed; paused by failures.", "blocked: blocked (the queue is full).",
 		"skipping: 7 runs skipped (an earlier run had not ended).", "!recovered", "!by-hand")
-	shows(t, load(t, c, "function?name=slow"), "are behind", "hung handlers", "!is at a limit", "!failing", "Run time p50", "p99")
+	shows(t, load(t, c, "function?name=slow"), "are behind", "hung handlers", "!is at a limit", "!failing", "Median run time", "p99")
 }
 
 // neighbours are balancers with fixed replies.
@@ -199,7 +199,7 @@ func TestProblems_EndlessFailures_CostLittleAndSaySo(t *testing.T) {
 		}
 		balancer := &canned{answers: []proto.Message{page}}
 		c := balancer.console(t, Options{})
-		shows(t, load(t, c, ""), "Failed tasks ≥ 60 ≥ 60 in the last hour", "Further problems of this kind: 12.", "Failed tasks: too many to check all.")
+		shows(t, load(t, c, ""), "Failed in the last hour ≥ 60 ≥ 60 kept", "Further problems of this kind: 12.", "Failed tasks: too many to check all.")
 		perSurvey := balancer.listings.Swap(0)
 		ctx, leave := context.WithTimeout(t.Context(), 52*time.Second)
 		defer leave()

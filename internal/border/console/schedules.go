@@ -23,12 +23,12 @@ type scheduleData struct {
 	Overlap, CatchUp, Waiting, RunsLeft            string
 	FromFile, MayPause, MayResume, MayStart        bool
 	Ticks                                          []tickData
-	Runs                                           []runData
+	Runs                                           []scheduleRunData
 }
 
 type tickData struct{ Local, UTC string }
 
-type runData struct {
+type scheduleRunData struct {
 	Time                  template.HTML
 	Cause, Status, TaskID string
 	State                 *stateData // nil unless the task has ended
@@ -129,8 +129,8 @@ func (p *page) scheduleState(s *pb.Schedule) string {
 	return p.T["Active"]
 }
 
-func (p *page) describeRun(r *pb.ScheduleRun) runData {
-	d := runData{Time: moment(r.ScheduledTime), Cause: p.T[causeWords[r.Cause]], Status: strings.ToLower(p.T["Enqueued"]), TaskID: r.TaskId}
+func (p *page) describeRun(r *pb.ScheduleRun) scheduleRunData {
+	d := scheduleRunData{Time: moment(r.ScheduledTime), Cause: p.T[causeWords[r.Cause]], Status: strings.ToLower(p.T["Enqueued"]), TaskID: r.TaskId}
 	if r.Skipped > 0 {
 		d.Status = fmt.Sprintf(p.T["Skipped"], p.number(r.Skipped), cmp.Or(short(r.Message, 200), p.T[skipWords[r.Status]]))
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "reparto/gen/reparto/v1"
@@ -21,20 +22,30 @@ type taskData struct {
 	Failure                *named // a reason and a message
 	Changes, Cancel, Retry bool
 	Cause                  *causeData
-	Graph                  *graphData
-	// Version changes with the state, and when an attempt or a dependency of a small graph ends.
-	Version    string
-	Dependents bool // a retry includes some
-	NoRetry    string
-	Stack      *named // a title and the stack
-	Progress   progressData
-	Output     outputData
-	Facts      []fact
-	Attempts   []attemptRow
-	Withheld   bool
-	Contents   []content
-	Commands   []string
+	Run                    *runData
+	// Version changes with the state, when an attempt ends, and at the first saved step.
+	Version  string
+	NoRetry  string
+	Stack    *named // a title and the stack
+	Progress progressData
+	Output   outputData
+	Facts    []fact
+	Attempts []attemptRow
+	Withheld bool
+	Contents []content
+	Commands []string
 }
+
+// Questions returns those of the task's run, for the template "questions".
+func (d *taskData) Questions() []question { return d.Run.Questions }
+
+// causeData describes the task at which a failure began.
+type causeData struct {
+	ID, Reason, Message string
+	State               stateData
+}
+
+func taskPath(id string) string { return "/console/tasks/" + parse.Segment(id) }
 
 type fact struct {
 	Name  string
@@ -52,13 +63,16 @@ func (p *page) task() (any, error) {
 	if p.update {
 		view = pb.TaskView_TASK_VIEW_BASIC
 	}
-	resp, err := p.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: view, Blobs: true})
+	resp, err := p.tasks.GetTask(p.r.Context(), &pb.GetTaskRequest{TaskId: id, View: view, Blobs: true, Steps: !p.update})
 	if err != nil {
 		return nil, err
 	}
 	t := resp.Task
-	d := &taskData{ID: t.TaskId, State: p.stateOf(t.State, t.Waiting), Progress: p.progress(t), Withheld: t.ContentWithheld}
-	d.Version = fmt.Sprint(d.State.Class, " ", min(x.Waiting.GetOpen(), redrawnTasks), " ", t.FailedAttempts+t.LostAttempts)
+	d := &taskData{ID: t.TaskId, State: p.stateOf(t), Withheld: t.ContentWithheld, Run: &runData{}}
+	d.Version = fmt.Sprint(d.State.Class, " ", t.FailedAttempts+t.LostAttempts, " ", t.HasSaves)
+	if t.State != pb.TaskState_TASK_STATE_SUCCEEDED {
+		d.Progress = p.progress(t.Progress)
+	}
 	final := t.State >= pb.TaskState_TASK_STATE_SUCCEEDED
 	if p.Live = !final; !final { // else the page shows the rest
 		d.Explanation = inOneFormat(clean(x.Explanation))
@@ -69,9 +83,16 @@ func (p *page) task() (any, error) {
 	if p.update { // the browser loads the page again when the version has changed
 		return d, nil
 	}
-	p.Title = p.T["Task"] + " " + t.TaskId
+	if d.Run, err = p.run(t); err != nil { // the task itself is still worth a page
+		d.Run = &runData{Incomplete: fmt.Sprintf(p.T["RunUnread"], short(status.Convert(err).Message(), 200)), Retry: p.T["Retry"], Cancel: p.T["Cancel"], open: true}
+	}
+	if plain := err == nil && d.Run.Size == "" && !t.HasSaves && t.FailedAttempts+t.LostAttempts == 0; plain && !final {
+		d.Run.Timeline = nil // it has little to show yet, and a stream is cheaper than polls
+	} else {
+		p.Live, p.Polls = d.Run.open, true
+	}
+	p.Title, p.Subtitle = t.Function, t.TaskId
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED
-	d.Dependents = d.Retry && p.hasCancelledDependents(t.TaskId)
 	if t.Failure != nil {
 		d.Failure, d.NoRetry = &named{cause(t.Failure.Reason, t.Failure.ErrorType), clean(t.Failure.Message)}, p.noRetry(t)
 	}
@@ -83,10 +104,8 @@ func (p *page) task() (any, error) {
 			d.Contents = append(d.Contents, p.content("result", t.Result, t.ResultBlob, t))
 		}
 	}
-	if d.Cause = p.cause(t.Cause); t.After != nil {
-		if d.Graph, err = p.graph(t); err != nil {
-			return nil, err
-		}
+	if c := t.Cause; c != nil {
+		d.Cause = &causeData{c.TaskId, short(c.Failure.GetReason(), 128), clean(c.Failure.GetMessage()), p.state(c.State)}
 	}
 	d.Commands = p.commands(t)
 	return d, nil
@@ -105,6 +124,7 @@ func (p *page) facts(t *pb.Task) []fact {
 	if t.Key != "" {
 		all = append(all, fact{p.T["Key"], clean(t.Key), keyPath(t.Key)})
 	}
+	all = append(all, p.relatives(t)...)
 	all = append(all, fact{Name: p.T["Enqueued"], Value: moment(t.EnqueueTime)})
 	for _, when := range []struct {
 		word string
@@ -128,6 +148,27 @@ func (p *page) facts(t *pb.Task) []fact {
 	return all
 }
 
+// relatives returns the facts that name other tasks, or the principal that has answered this one.
+func (p *page) relatives(t *pb.Task) (all []fact) {
+	if t.ParentId != "" {
+		all = append(all, fact{p.T["Parent"], t.ParentId, taskPath(t.ParentId)})
+	}
+	var children int64
+	for _, c := range t.Children {
+		children += int64(c.Tasks)
+	}
+	if children > 0 {
+		all = append(all, fact{p.T["Children"], p.counted(children, "OneTask", "SoManyTasks"), (&filter{Parent: t.TaskId}).path()})
+	}
+	if t.CallbackTaskId != "" {
+		all = append(all, fact{p.T["Callback"], t.CallbackTaskId, taskPath(t.CallbackTaskId)})
+	}
+	if n := len(t.Attempts); n > 0 && t.FinishTime != nil && t.Attempts[n-1].AnsweredBy != "" {
+		all = append(all, fact{Name: p.T["AnsweredBy"], Value: t.Attempts[n-1].AnsweredBy})
+	}
+	return all
+}
+
 // commands returns command lines that read or repeat the task.
 func (p *page) commands(t *pb.Task) []string {
 	scheme := "http://"
@@ -137,6 +178,7 @@ func (p *page) commands(t *pb.Task) []string {
 	all := []string{
 		"curl " + scheme + clean(p.r.Host) + "/v1/tasks/" + parse.Segment(t.TaskId),
 		"client get --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
+		"client tree --balancer " + p.c.o.Balancer + " " + argument(t.TaskId),
 		`grpcurl -plaintext -d '{"task_id":"` + t.TaskId + `"}' ` + p.c.o.Balancer + " reparto.v1.TaskService/GetTask",
 	}
 	if t.ResultBlob != nil {
@@ -158,7 +200,8 @@ func argument(name string) string {
 
 func (p *page) changeTask() (next string, err error) {
 	id, do := parse.FromSegment(p.r.PathValue("id")), p.r.PathValue("do")
-	return withNotice("/console/tasks/"+parse.Segment(id), noticeOf[do], 1), p.changeOne(id, do)
+	notice := map[string]string{"retry": "TaskRetried", "cancel": "TaskCancelled"}[do]
+	return withParameter(taskPath(id), "notice", notice), p.changeOne(id, do)
 }
 
 // download sends the payload, the result, the log or the output of a task as a file.

@@ -5,19 +5,20 @@ import (
 	"html/template"
 	"time"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 )
 
 type attemptRow struct {
-	Number                                              int32
-	Worker, Took, Class, Points, Reason, Message, Stack string
-	Started                                             template.HTML
+	Number                                      int32
+	Worker, Took, Class, Reason, Message, Stack string
+	Started                                     template.HTML
 }
 
-// attempts formats the attempts, with a timeline from the first start to the last end.
+// attempts formats the attempts.
 func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 	all := t.GetAttempts()
-	if len(all) == 0 {
+	if t.GetManual() {
 		return nil
 	}
 	end := func(a *pb.Attempt) time.Time {
@@ -26,19 +27,17 @@ func (p *page) attempts(t *pb.Task) (rows []attemptRow) {
 		}
 		return a.GetEndTime().AsTime()
 	}
-	first := all[0].GetStartTime().AsTime()
-	whole := max(end(all[len(all)-1]).Sub(first), 1).Seconds()
 	for _, a := range all {
 		start, f := a.GetStartTime().AsTime(), a.GetFailure()
-		from, to := start.Sub(first).Seconds(), end(a).Sub(first).Seconds()
 		row := attemptRow{
 			Number: a.GetAttempt(), Worker: a.GetWorkerId(), Started: moment(a.GetStartTime()), Took: p.duration(end(a).Sub(start)), Class: "succeeded",
-			Points: bar(min(from, 0.99*whole), max(to, from+0.01*whole), whole), // visible, however short
 			Reason: cause(f.GetReason(), f.GetErrorType()), Message: clean(f.GetMessage()), Stack: clean(f.GetStack()),
 		}
 		switch {
 		case a.GetEndTime() == nil:
 			row.Class = "running"
+		case f.GetReason() == string(reason.Suspended):
+			row.Reason, row.Message = "", p.T["Suspended"]
 		case f != nil:
 			row.Class = "failed"
 		default:
@@ -95,9 +94,8 @@ func (p *page) noRetry(t *pb.Task) string {
 // progressData is the progress of a task in its page. Text is empty if there is none.
 type progressData struct{ Text, Bar string }
 
-func (p *page) progress(t *pb.Task) progressData {
-	x := t.GetProgress()
-	if x == nil || t.GetState() == pb.TaskState_TASK_STATE_SUCCEEDED {
+func (p *page) progress(x *pb.TaskProgress) progressData {
+	if x == nil {
 		return progressData{}
 	}
 	return progressData{p.decimal(x.GetPercent()) + " % " + short(x.GetMessage(), 300), bar(0, x.GetPercent(), 100)}

@@ -1,40 +1,23 @@
 package console
 
 import (
-	"context"
+	"cmp"
 	"fmt"
-	"net/url"
 	"strings"
-	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	pb "reparto/gen/reparto/v1"
 	"reparto/internal/border/console/graph"
-	"reparto/internal/core/parse"
+	"reparto/internal/wire/runs"
 )
-
-// How many tasks a page reads for its graph, at first and on request, and for how long.
-const (
-	graphTasks      = 300
-	wholeGraphTasks = 20_000
-	graphTime       = 5 * time.Second
-)
-
-// redrawnTasks is the number of open dependencies below which an open page follows each.
-const redrawnTasks = 10
 
 // boxChars is how many characters fit into a line of a box.
-const boxChars = 14
+const boxChars = 18
 
 // graphData is the data of the template "graph".
 type graphData struct {
 	Width, Height, BoxWidth int
 	Edges                   []string
 	Boxes                   []boxData
-	Notes                   []string
-	Whole                   string // the path of the page that reads more; empty if there is none
+	Note                    string
 }
 
 type boxData struct {
@@ -48,79 +31,43 @@ type boxLine struct {
 	Class, Text string
 }
 
-// causeData describes the task at which a failure began.
-type causeData struct {
-	ID, Reason, Message string
-	State               stateData
-}
-
-func (p *page) cause(c *pb.Cause) *causeData {
-	if c == nil {
+// graph draws the dependencies of a run; nil if it has none. cause is the task at which a failure began.
+func (p *page) graph(run *runs.Run, cause string) *graphData {
+	drawing := graph.Draw(run.Nodes, cause)
+	if len(drawing.Boxes) == 0 {
 		return nil
 	}
-	return &causeData{c.GetTaskId(), short(c.GetFailure().GetReason(), 128), clean(c.GetFailure().GetMessage()), p.state(c.GetState())}
-}
-
-// stateOf is the state of a task, which says if the task waits for others.
-func (p *page) stateOf(s pb.TaskState, waiting *pb.Waiting) stateData {
-	state := p.state(s)
-	if waiting.GetOpen() > 0 {
-		state.Name += " (" + p.T["WAITING"] + ")"
-	}
-	return state
-}
-
-// graph draws a task below its dependencies.
-func (p *page) graph(t *pb.Task) (*graphData, error) {
-	limit, whole := graphTasks, p.r.FormValue("graph") == "whole"
-	if whole {
-		limit = wholeGraphTasks
-	}
-	ctx, cancel := context.WithTimeout(p.r.Context(), graphTime)
-	defer cancel()
-	nodes, err := graph.Read(ctx, t, p.dependency, limit)
-	if err != nil {
-		return nil, err
-	}
-	drawing := graph.Draw(nodes, t.GetCause().GetTaskId())
-	d := &graphData{Width: drawing.Width, Height: drawing.Height, BoxWidth: graph.BoxWidth, Edges: drawing.Edges}
+	d := &graphData{Width: drawing.Width, Height: drawing.Height, BoxWidth: graph.BoxWidth, Edges: drawing.Edges, Note: p.omitted(drawing.Omitted)}
 	for _, b := range drawing.Boxes {
-		d.Boxes = append(d.Boxes, p.box(b, b.ID == t.GetTaskId() && b.Tasks == 1))
-	}
-	if drawing.Omitted > 0 {
-		d.Notes = append(d.Notes, fmt.Sprintf(p.T["GraphOmits"], p.number(int64(drawing.Omitted))))
-	}
-	if drawing.Unread > 0 {
-		d.Notes = append(d.Notes, fmt.Sprintf(p.T["GraphUnread"], p.number(int64(drawing.Unread))))
-		if !whole {
-			d.Whole = "/console/tasks/" + parse.Segment(t.GetTaskId()) + "?graph=whole"
+		box := p.box(b)
+		switch b.Nodes[0].ID {
+		case cause:
+			box.Class, box.Title = "cause", p.T["FirstCause"]+": "+box.Title
+		case run.Nodes[0].ID:
+			box.Class = "current"
 		}
+		d.Boxes = append(d.Boxes, box)
 	}
-	return d, nil
+	return d
 }
 
-// dependency is a graph.Get.
-func (p *page) dependency(ctx context.Context, id string) (*pb.Task, error) {
-	resp, err := p.tasks.GetTask(ctx, &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_BASIC, Blobs: true})
-	if status.Code(err) == codes.NotFound {
-		err = nil
+// omitted returns the note about tasks that a drawing lacks; empty if there are none.
+func (p *page) omitted(tasks int) string {
+	if tasks == 0 {
+		return ""
 	}
-	return resp.GetTask(), err
+	return fmt.Sprintf(p.T["RunOmits"], p.number(int64(tasks)))
 }
 
-func (p *page) box(b *graph.Box, current bool) boxData {
-	d := boxData{X: b.X, Y: b.Y, Height: b.Height, Path: "/console/tasks/" + parse.Segment(b.ID)}
-	name := b.ID
-	if b.Tasks > 1 {
-		name = fmt.Sprintf(p.T["SoManyTasks"], p.number(int64(b.Tasks)))
-		d.Path = "/console/tasks?" + url.Values{"function": {b.Function}, "id": {b.ID}}.Encode()
+func (p *page) box(b *graph.Box) boxData {
+	n := b.Nodes[0]
+	d, name := boxData{X: b.X, Y: b.Y, Height: b.Height, Path: taskPath(n.ID)}, cmp.Or(n.Name, n.ID)
+	states := []stateData{p.runState(n.State)}
+	if len(b.Nodes) > 1 {
+		name, d.Path, states = fmt.Sprintf(p.T["SoManyTasks"], p.number(int64(len(b.Nodes)))), p.unfoldPath(n.Function), p.counts(b.States)
 	}
-	d.Lines = []boxLine{{Class: "function", Text: b.Function}, {Class: "id", Text: name}}
-	for _, c := range b.States {
-		state := p.graphState(c.State)
-		if b.Tasks > 1 {
-			state.Name = p.number(int64(c.Tasks)) + " " + state.Name
-		}
+	d.Lines = []boxLine{{Class: "function", Text: n.Function}, {Class: "id", Text: name}}
+	for _, state := range states {
 		d.Lines = append(d.Lines, boxLine{Class: "state " + state.Class, Text: state.Icon + " " + state.Name})
 	}
 	var title []string
@@ -131,24 +78,6 @@ func (p *page) box(b *graph.Box, current bool) boxData {
 			line.Text = "…" + string(text[len(text)-boxChars+1:])
 		}
 	}
-	switch d.Title = strings.Join(title, ", "); {
-	case b.Cause:
-		d.Class, d.Title = "cause", p.T["FirstCause"]+": "+d.Title
-	case current:
-		d.Class = "current"
-	}
+	d.Title = strings.Join(title, ", ")
 	return d
-}
-
-func (p *page) graphState(s graph.State) stateData {
-	switch s {
-	case graph.Waiting:
-		return stateData{"scheduled", "◷", p.T["WAITING"]}
-	case graph.Gone:
-		return stateData{"", "–", p.T["GONE"]}
-	case graph.Unread:
-		return stateData{"", "?", p.T["UNREAD"]}
-	default:
-		return p.state(pb.TaskState(pb.TaskState_value["TASK_STATE_"+string(s)]))
-	}
 }

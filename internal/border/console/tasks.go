@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -22,9 +23,10 @@ const (
 // tasksData is the data of the template "tasks".
 type tasksData struct {
 	Filter                         *filter
-	States, Orders                 []option
+	Tabs                           []tab
+	Orders                         []option
 	Note, Nothing, Stopped         string // above the tasks, in their place, and below them
-	Keys, Finished                 bool   // the table has these columns
+	Finished                       bool   // the rows have the time of the finish, not of the enqueue
 	Tasks                          []taskRow
 	Next                           string
 	Changes                        bool // the caller may change tasks
@@ -32,14 +34,16 @@ type tasksData struct {
 }
 
 type taskRow struct {
-	ID, Function, Key, Reason, Message string
-	State                              stateData
-	Enqueued, Finished                 template.HTML
+	ID, Function, Name, Key, Took, Attempt string
+	Reason, Message, Payload               string
+	State                                  stateData
+	Progress                               progressData
+	When                                   template.HTML
 }
 
 func (p *page) listTasks() (any, error) {
 	f := p.filter()
-	d := &tasksData{Filter: f, States: p.stateOptions(f.State), Orders: p.orderOptions(), Changes: p.May.Administer || p.May.Submit}
+	d := &tasksData{Filter: f, Orders: p.orderOptions(), Changes: p.May.Administer || p.May.Submit}
 	d.RetryAll, d.CancelAll, d.DeleteAll = bulkPath("retry", f), bulkPath("cancel", f), bulkPath("delete", f)
 	selected, err := f.wire()
 	if err != nil {
@@ -49,36 +53,75 @@ func (p *page) listTasks() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	token := p.r.FormValue("page")
+	req := &pb.ListTasksRequest{Filter: selected, Order: order, Previews: true}
+	found, token, err := p.search(req, tasksPerPage, nil)
+	if err != nil {
+		return nil, err
+	}
+	d.Tabs, d.Finished = p.tabs(*f, req), req.Order == pb.TaskOrder_TASK_ORDER_FINISHED
+	for _, t := range found {
+		d.Tasks = append(d.Tasks, p.taskRow(t, d.Finished))
+	}
+	if d.Next, d.Nothing = p.next(token), p.nothing(token, "NoTasks"); req.Order != order {
+		if d.Note = p.T["NotIndexed"]; d.Next != "" {
+			d.Next = withParameter(d.Next, "order", "id")
+		}
+	}
+	if d.Next != "" && len(d.Tasks) > 0 && len(d.Tasks) < tasksPerPage {
+		d.Stopped = p.T["SearchStopped"]
+	}
+	return d, nil
+}
+
+// search lists tasks from the request's page on, until it has n that keep accepts, or searchTime is over.
+// keep may be nil. If the store has no index for the usual order, search changes req to the order by ID.
+func (p *page) search(req *pb.ListTasksRequest, n int, keep func(*pb.Task) bool) (found []*pb.Task, token string, _ error) {
+	token = p.r.FormValue("page")
 	for start := time.Now(); ; {
-		resp, err := p.tasks.ListTasks(p.r.Context(), &pb.ListTasksRequest{Filter: selected, PageSize: int32(tasksPerPage - len(d.Tasks)), PageToken: token, Order: order})
-		if status.Code(err) == codes.FailedPrecondition && token == "" && order != pb.TaskOrder_TASK_ORDER_ID && p.r.FormValue("order") == "" { // NOT_INDEXED
-			order, d.Note = pb.TaskOrder_TASK_ORDER_ID, p.T["NotIndexed"]
+		req.PageSize, req.PageToken = int32(n-len(found)), token
+		resp, err := p.tasks.ListTasks(p.r.Context(), req)
+		if status.Code(err) == codes.FailedPrecondition && token == "" && req.Order != pb.TaskOrder_TASK_ORDER_ID && p.r.FormValue("order") == "" { // NOT_INDEXED
+			req.Order = pb.TaskOrder_TASK_ORDER_ID
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
 		for _, t := range resp.Tasks {
-			d.Keys = d.Keys || t.Key != ""
-			d.Tasks = append(d.Tasks, taskRow{
-				Key: t.Key, Finished: moment(t.FinishTime),
-				ID: t.TaskId, Function: t.Function, State: p.stateOf(t.State, t.Waiting), Enqueued: moment(t.EnqueueTime),
-				Reason: cause(t.Failure.GetReason(), t.Failure.GetErrorType()), Message: short(t.Failure.GetMessage(), 200),
-			})
+			if keep == nil || keep(t) {
+				found = append(found, t)
+			}
 		}
-		token = resp.NextPageToken
-		if token == "" || len(d.Tasks) >= tasksPerPage || time.Since(start) > searchTime {
-			d.Next, d.Nothing, d.Finished = p.next(token), p.nothing(token, "NoTasks"), order == pb.TaskOrder_TASK_ORDER_FINISHED
-			if d.Next != "" && d.Note != "" {
-				d.Next = withParameter(d.Next, "order", "id")
-			}
-			if d.Next != "" && len(d.Tasks) > 0 && len(d.Tasks) < tasksPerPage {
-				d.Stopped = p.T["SearchStopped"]
-			}
-			return d, nil
+		if token = resp.NextPageToken; token == "" || len(found) >= n || time.Since(start) > searchTime {
+			return found, token, nil
 		}
 	}
+}
+
+func (p *page) taskRow(t *pb.Task, byFinish bool) taskRow {
+	row := taskRow{
+		ID: t.TaskId, Function: t.Function, Name: t.ChildName, Key: t.Key, State: p.stateOf(t), When: p.ago(t.EnqueueTime),
+		Reason: cause(t.Failure.GetReason(), t.Failure.GetErrorType()), Message: short(t.Failure.GetMessage(), 200), Payload: preview(t.PayloadPreview),
+	}
+	if byFinish {
+		row.When = p.ago(t.FinishTime)
+	}
+	if t.FinishTime == nil {
+		row.Progress = p.progress(t.Progress)
+	}
+	if t.Attempt > 0 && !t.Manual {
+		row.Attempt = p.number(int64(t.Attempt))
+	}
+	start := t.StartTime
+	if t.HasSaves || t.Manual { // their last attempts say little
+		start = t.EnqueueTime
+	} else if t.FinishTime == nil && t.State != pb.TaskState_TASK_STATE_RUNNING {
+		start = nil
+	}
+	if start != nil {
+		row.Took = p.duration(cmp.Or(t.FinishTime, p.info.GetTime()).AsTime().Sub(start.AsTime()))
+	}
+	return row
 }
 
 // changeSelected cancels or retries the tasks whose boxes are checked.
@@ -141,7 +184,8 @@ func (p *page) notice() string {
 			text += " " + p.T["MoreRemain"]
 		}
 		return text
-	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits", "SchedulePaused", "ScheduleResumed", "RunSkipped":
+	case "HasPaused", "HasResumed", "HasDrained", "HasSetLimits", "SchedulePaused", "ScheduleResumed", "RunSkipped",
+		"TaskRetried", "TaskCancelled", "HasApproved", "HasRejected":
 		return p.T[key]
 	}
 	return ""

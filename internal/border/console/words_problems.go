@@ -8,7 +8,6 @@ var problemWords = map[string]text{
 	"NotChecked":          {"%s could not be checked: %s", "%s: no se ha podido comprobar: %s"},
 	"TooManyToCheck":      {"%s: too many to check all. There may be further problems.", "%s: hay demasiado que comprobar. Puede haber más problemas."},
 	"BalancersNotChecked": {"Not fully checked: %s.", "Sin comprobar del todo: %s."},
-	"LastFailure":         {"Last:", "Última:"},
 
 	// Their kinds.
 	"StoreKind":    {"Store", "Almacén"},
@@ -57,15 +56,13 @@ var problemWords = map[string]text{
 	"SoManyRunsSkipped": {"%s runs skipped", "%s ejecuciones omitidas"},
 
 	// Figures.
-	"SoManyInLastHour": {"%s in the last hour", "%s en la última hora"},
-	"SoManyNotAllKept": {"%s in the last hour, not all stored", "%s en la última hora, no todas guardadas"},
+	"CanBeRetried":     {"%s kept for a retry", "guardadas para reintentar: %s"},
 	"FailedInLastHour": {"Failed in the last hour", "Fallidas en la última hora"},
-	"OutOfPerSecond":   {"%s tasks end per second", "terminan %s tareas por segundo"},
-	"SoManyIn":         {"%s come in", "entran %s"},
+	"SoManyIn":         {"%s new per second", "%s nuevas por segundo"},
 	"SlotsFree":        {"%s of %s slots free", "%s de %s plazas libres"},
 	"WorkersAndSlots":  {"workers: %s, free slots: %s", "trabajadores: %s, plazas libres: %s"},
-	"OldestIs":         {"oldest: %s", "la más antigua: %s"},
-	"P99Is":            {"p99: %s", "p99: %s"},
+	"OldestIs":         {"longest wait: %s", "mayor espera: %s"},
+	"P99Is":            {"99th percentile: %s", "percentil 99: %s"},
 	"Details":          {"Details", "Detalles"},
 	"SinceStart":       {"Counts begin when the balancer starts, and again after the function had no worker and no task.", "Los recuentos empiezan al arrancar el balanceador, y de nuevo si la función se queda sin trabajadores ni tareas."},
 }

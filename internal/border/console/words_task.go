@@ -4,7 +4,6 @@ package console
 var taskWords = map[string]text{
 	"AttemptsText":           {"%d made, %d failed, %d lost.", "%d en total, %d fallidos, %d perdidos."},
 	"AttemptsLimit":          {"The task fails once %d have failed.", "La tarea falla cuando han fallado %d."},
-	"RetryWithDependents":    {"Retry with its dependents", "Reintentar con sus dependientes"},
 	"RetryThemAndDependents": {"Retry these tasks and their dependents (%s)", "Reintentar estas tareas y sus dependientes (%s)"},
 	"LeftOutDependents":      {"Dependents that stay cancelled: %s.", "Dependientes que siguen canceladas: %s."},
 	"LeftOutNeeded":          {"Tasks that are left out because dependents still need them: %s.", "Tareas que se omiten porque sus dependientes aún las necesitan: %s."},

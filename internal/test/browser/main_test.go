@@ -228,10 +228,11 @@ func (w *tab) wants(texts ...string) {
 // press clicks the button or link with this text, or else the first that begins with it.
 func (w *tab) press(text string) {
 	w.t.Helper()
-	must(w, chromedp.Evaluate[chromedp.Void](fmt.Sprintf(
+	// An update would remove a mark from the element, so its place in the page is the selector.
+	must(w, chromedp.Click(chromedp.CSS(must(w, chromedp.Evaluate[string](fmt.Sprintf(
 		`{
-			const all = [...document.querySelectorAll("button, a, td summary")], text = %q;
-			(all.find(e => e.innerText.trim() === text) || all.find(e => e.innerText.trim().startsWith(text))).id = "pressed";
-		}`, text)))
-	must(w, chromedp.Click(chromedp.CSS("#pressed")))
+			const all = [...document.querySelectorAll("button, a, td summary")].filter(e => e.innerText), text = %q;
+			const place = e => e.id ? "#" + CSS.escape(e.id) : e.parentElement ? place(e.parentElement) + ">:nth-child(" + ([...e.parentElement.children].indexOf(e) + 1) + ")" : "html";
+			place(all.find(e => e.innerText.trim() === text) || all.find(e => e.innerText.trim().startsWith(text)));
+		}`, text))))))
 }

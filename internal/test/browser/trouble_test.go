@@ -73,7 +73,7 @@ func TestOverview_RealTrouble_LeadsToTheLineThatFailed(t *testing.T) {
 		must(w, chromedp.EmulateViewport(width, 800))
 		w.open("")
 		w.fits("li.severe")
-		w.press("Failed tasks")
+		w.press("Failed in the last hour")
 		w.wants("Delete")
 		w.fits("tbody tr:first-child .message", "tbody tr:first-child .button")
 		w.press("45")

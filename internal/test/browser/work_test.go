@@ -23,8 +23,7 @@ func TestConsole_WithAndWithoutScript_Works(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.open("tasks")
-		must(w, chromedp.SetValue(chromedp.CSS("#f-state"), "FAILED"))
-		w.press("Search")
+		w.press("Failed")
 		w.wants("✗ failed", "Show all tasks", "Retry all that match")
 		w.press("Retry all that match")
 		w.wants("Tasks that would be queued again: 3.")

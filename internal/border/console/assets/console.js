@@ -2,26 +2,74 @@
 "use strict";
 
 // Times are in UTC, as in filters and logs. Pointing at one shows the local time.
-for (const e of document.querySelectorAll("time")) {
-  e.title = new Date(e.dateTime).toLocaleString(document.documentElement.lang, {dateStyle: "medium", timeStyle: "long"});
+document.addEventListener("pointerover", ({target}) => {
+  if (target.dateTime) target.title = new Date(target.dateTime).toLocaleString(document.documentElement.lang, {dateStyle: "medium", timeStyle: "long"});
+});
+
+document.addEventListener("change", ({target}) => { if (target.matches("[data-submits]")) target.form.requestSubmit(); });
+
+// Updates: a stream has the texts of cells and the points of lines that have changed. If rows have come or
+// gone, and always for a run, the page is fetched again and changed in place.
+const live = () => document.getElementById("live");
+const paused = () => sessionStorage.getItem("paused") === "yes";
+const showStale = is => { document.getElementById("stale").hidden = !is; };
+const byKey = name => new Map([...document.querySelectorAll(`[data-${name}]`)].map(e => [e.dataset[name], e]));
+let cells, lines, events, retry, outdated = false;
+
+// rest returns when to fetch a page again. A costly one takes at most a fifth of the time.
+const rest = took => performance.now() + Math.max(live()?.hasAttribute("data-polls") ? 1000 : 3000, 4 * took);
+let due = rest(performance.now());
+
+// morph makes a node equal to another. It keeps the nodes that it can, with their focus, selection and typed
+// text. A form or an element with an id never turns into another one.
+function morph(node, to) {
+  if (node.nodeType !== Node.ELEMENT_NODE) {
+    if (node.data !== to.data) node.data = to.data;
+    return;
+  }
+  for (const name of new Set([...node.getAttributeNames(), ...to.getAttributeNames()])) {
+    if (name === "open" || node.getAttribute(name) === to.getAttribute(name)) continue;
+    if (to.hasAttribute(name)) node.setAttribute(name, to.getAttribute(name));
+    else node.removeAttribute(name);
+  }
+  const kind = n => n.nodeName + (n.id || (n.nodeName === "FORM" ? n.textContent : n.nodeName === "DETAILS" ? n.firstElementChild.textContent : ""));
+  let at = node.firstChild;
+  const dropUntil = end => { while (at !== end) { const old = at; at = at.nextSibling; old.remove(); } };
+  for (const child of [...to.childNodes]) {
+    let same = at;
+    while (same && kind(same) !== kind(child)) same = child.id ? same.nextSibling : null;
+    if (same) {
+      dropUntil(same);
+      morph(same, child);
+      at = same.nextSibling;
+    } else node.insertBefore(child, at);
+  }
+  dropUntil(null);
 }
 
-// Updates: the server sends the text of cells and the points of lines that have changed.
-const button = document.getElementById("live"), stale = document.getElementById("stale");
-const paused = () => sessionStorage.getItem("paused") === "yes";
-const byKey = name => new Map([...document.querySelectorAll(`[data-${name}]`)].map(e => [e.dataset[name], e]));
-const cells = byKey("cell"), lines = byKey("points");
-const loaded = Date.now();
-let events, retry, outdated = false;
-
-// reload loads the page again if rows have come or gone, but not while it is in use or would fail.
-function reload() {
-  const used = document.activeElement && document.activeElement.matches("input, select, textarea") || document.querySelector("details[open]:not(.content)");
-  if (outdated && stale.hidden && !paused() && !document.hidden && !used && Date.now() - loaded > 3000) location.reload();
+function refresh() {
+  const start = performance.now();
+  if (!outdated || paused() || document.hidden || start < due) return;
+  due = Infinity;
+  const request = new XMLHttpRequest(); // it parses the page, which the policy allows no script to do
+  request.open("GET", location.href);
+  request.responseType = "document";
+  request.timeout = 60000;
+  request.onloadend = () => {
+    const main = request.response?.querySelector("main");
+    if (request.status === 0 || request.status === 429 || request.status >= 500) showStale(true);
+    else if (request.status !== 200 || !main || new URL(request.responseURL).pathname !== location.pathname) return location.reload(); // the page says why
+    else if (!paused()) {
+      morph(document.querySelector("main"), main);
+      connect();
+    }
+    due = rest(performance.now() - start);
+  };
+  request.send();
 }
 
 function update(event) {
-  stale.hidden = true;
+  showStale(false);
   const change = JSON.parse(event.data);
   for (const [key, text] of Object.entries(change.cells || {})) {
     if (cells.has(key)) cells.get(key).textContent = text;
@@ -30,35 +78,59 @@ function update(event) {
   for (const [key, points] of Object.entries(change.points || {})) {
     if (lines.has(key)) lines.get(key).setAttribute("points", points);
   }
-  if (change.all && [...cells.keys()].some(key => !(key in change.cells))) outdated = true;
+  if (change.all && [...cells.keys()].some(key => !(key in (change.cells || {})))) outdated = true;
 }
 
 // connect opens the stream, except in hidden tabs: browsers allow few connections to a server.
 function connect() {
-  if (events) events.close();
+  events?.close();
   clearTimeout(retry);
+  const button = live();
+  outdated = button?.hasAttribute("data-polls");
+  if (!button) return;
+  button.hidden = false;
   button.textContent = paused() ? button.dataset.resume : button.dataset.pause;
-  if (paused() || document.hidden) return;
+  button.onclick = () => {
+    sessionStorage.setItem("paused", paused() ? "no" : "yes");
+    connect();
+  };
+  if (paused() || document.hidden || outdated) return;
+  cells = byKey("cell");
+  lines = byKey("points");
   events = new EventSource(location.href);
   events.onmessage = update;
   events.onerror = () => {
-    stale.hidden = false;
+    showStale(true);
     // EventSource itself gives up on a status such as a proxy's 502.
     if (events.readyState === EventSource.CLOSED) retry = setTimeout(connect, 3000);
   };
-  events.addEventListener("end", () => { events.close(); outdated = stale.hidden = true; }); // the page then says why
+  events.addEventListener("end", () => { events.close(); outdated = true; });
 }
 
-if (button) {
-  button.hidden = false;
-  button.addEventListener("click", () => {
-    sessionStorage.setItem("paused", paused() ? "no" : "yes");
-    connect();
-  });
+if (live()) {
   document.addEventListener("visibilitychange", connect);
   connect();
-  setInterval(reload, 250);
+  setInterval(refresh, 250);
 }
+
+// Charts show the values under the pointer; the arrow keys move from point to point.
+function point(chart, choose) {
+  const points = chart.querySelector(".values").textContent.split("\n").filter(Boolean).map(line => line.split("|"));
+  if (!points.length) return;
+  chart.dataset.at = Math.max(0, Math.min(choose(points.map(p => p[0] / 600)), points.length - 1));
+  const [x, age, ...values] = points[chart.dataset.at], names = chart.parentNode.querySelectorAll("li");
+  const time = new Date(Date.now() - age).toISOString().slice(11, 19) + " UTC";
+  chart.querySelector("output").textContent = [time, ...values.map((v, i) => `${names[i].dataset.name}: ${v}`)].join("\n");
+  chart.style.setProperty("--x", x / 6 + "%");
+  chart.classList.toggle("late", x > 300);
+}
+
+for (const type of ["pointermove", "pointerdown"]) document.addEventListener(type, e => {
+  const chart = e.target.closest?.(".pointed");
+  if (!chart) return;
+  const box = chart.getBoundingClientRect(), distance = x => Math.abs(box.left + x * box.width - e.clientX);
+  point(chart, xs => xs.reduce((best, x, i) => distance(x) < distance(xs[best]) ? i : best, 0));
+});
 
 // Keys: / goes to the search, j and k to the next and previous row.
 document.addEventListener("keydown", e => {
@@ -67,8 +139,10 @@ document.addEventListener("keydown", e => {
     e.preventDefault();
     document.getElementById("find")?.focus();
   } else if (e.key === "j" || e.key === "k") {
-    const rows = [...document.querySelectorAll("tbody th a")];
+    const rows = [...document.querySelectorAll("tbody th a, a.row")];
     const next = rows.indexOf(document.activeElement) + (e.key === "j" ? 1 : -1);
     rows[Math.max(0, Math.min(next, rows.length - 1))]?.focus();
+  } else if (e.target.matches(".pointed") && (e.key === "ArrowLeft" || e.key === "ArrowRight")) {
+    point(e.target, xs => Number(e.target.dataset.at ?? xs.length) + (e.key === "ArrowLeft" ? -1 : 1));
   }
 });

@@ -22,6 +22,7 @@ const Window = time.Hour
 const (
 	pageSize  = 1000
 	maxPages  = 3
+	maxErrors = 4
 	timeLimit = 3 * time.Second
 )
 
@@ -56,7 +57,28 @@ type Outcomes struct {
 // Group is some tasks of one function.
 type Group struct {
 	Tasks int64
+	// Errors has up to maxErrors kinds of their failures, the one that occurred last first.
+	Errors []Error
+}
+
+// Error counts the tasks that have one reason and type of error.
+type Error struct {
+	Tasks int64
 	Last  *pb.Task
+}
+
+// add counts a task that ended before all others of the group.
+func (g *Group) add(t *pb.Task) {
+	g.Tasks++
+	for i, e := range g.Errors {
+		if a, b := e.Last.GetFailure(), t.GetFailure(); a.GetReason() == b.GetReason() && a.GetErrorType() == b.GetErrorType() {
+			g.Errors[i].Tasks++
+			return
+		}
+	}
+	if len(g.Errors) < maxErrors {
+		g.Errors = append(g.Errors, Error{1, t})
+	}
 }
 
 // Schedules has the schedules that are blocked, whose last task has failed, or that have recently
@@ -118,9 +140,9 @@ func outcomes(ctx context.Context, c pb.TaskServiceClient, state pb.TaskState, s
 				continue
 			}
 			if o.Recent[t.GetFunction()] == nil {
-				o.Recent[t.GetFunction()] = &Group{Last: t}
+				o.Recent[t.GetFunction()] = &Group{}
 			}
-			o.Recent[t.GetFunction()].Tasks++
+			o.Recent[t.GetFunction()].add(t)
 		}
 		return resp.GetNextPageToken(), err
 	})

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/api/auth"
+	"reparto/internal/core/parse"
+	"reparto/internal/wire/runs"
+)
+
+const questionsPerPage = 20
+
+// question is a manual task that waits for its answer, in the template "questions".
+type question struct {
+	ID, Function, Times string
+	Payload             *content // nil if the caller may not see it
+	MayAnswer           bool
+}
+
+// approvalsData is the data of the template "approvals".
+type approvalsData struct {
+	Questions     []question
+	Next, Nothing string
+}
+
+func (p *page) approvals() (any, error) {
+	req := &pb.ListTasksRequest{
+		Filter: &pb.TaskFilter{Manual: true, State: pb.TaskState_TASK_STATE_SCHEDULED, Function: p.r.FormValue("function")},
+		Order:  pb.TaskOrder_TASK_ORDER_ENQUEUED,
+	}
+	found, token, err := p.search(req, questionsPerPage, func(t *pb.Task) bool { return runs.StateOf(t, p.now()) == runs.Unanswered })
+	if err != nil {
+		return nil, err
+	}
+	ids := make([]string, len(found))
+	for i, t := range found {
+		ids[i] = t.GetTaskId()
+	}
+	d := &approvalsData{Next: p.next(token), Nothing: p.nothing(token, "NoQuestions")}
+	d.Questions, err = p.questions(ids)
+	return d, err
+}
+
+// questions reads manual tasks with their payloads. It leaves out those that were deleted meanwhile.
+func (p *page) questions(ids []string) (all []question, _ error) {
+	for _, id := range ids {
+		t, err := runs.Get(p.r.Context(), p.tasks, id, pb.TaskView_TASK_VIEW_FULL)
+		if status.Code(err) == codes.NotFound {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		q := question{
+			ID: id, Function: t.GetFunction(), MayAnswer: p.May.Administer || auth.Matches(p.Caller.GetAnswer(), t.GetFunction()),
+			Times: fmt.Sprintf(p.T["AskedAndExpires"], p.duration(p.now().Sub(t.GetEnqueueTime().AsTime())), p.duration(t.GetExpireTime().AsTime().Sub(p.now()))),
+		}
+		if !t.GetContentWithheld() {
+			q.Payload = new(p.content("payload", t.GetPayload(), t.GetPayloadBlob(), t))
+		}
+		all = append(all, q)
+	}
+	return all, nil
+}
+
+// answer gives a manual task the form's text as its result, or as the message of its rejection.
+func (p *page) answer() (next string, err error) {
+	req := &pb.AnswerTaskRequest{TaskId: parse.FromSegment(p.r.PathValue("id"))}
+	text, notice := strings.ReplaceAll(p.r.PostFormValue("answer"), "\r\n", "\n"), "HasApproved"
+	switch do := p.r.PostFormValue("do"); do {
+	case "approve":
+		req.Result = []byte(text)
+	case "reject":
+		req.Failure, notice = &pb.Failure{Reason: "REJECTED", Message: text}, "HasRejected"
+	default:
+		return "", status.Errorf(codes.InvalidArgument, "%q is no answer; give approve or reject", short(do, 20))
+	}
+	_, err = p.tasks.AnswerTask(p.r.Context(), req)
+	return withParameter(back(p.r, taskPath(req.GetTaskId())), "notice", notice), err
+}

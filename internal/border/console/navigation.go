@@ -1,0 +1,58 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	pb "reparto/gen/reparto/v1"
+)
+
+// entry is a page in the menu or the footer.
+type entry struct {
+	word  string
+	shown bool
+	// paths has its own below /console/, and then those of the pages that belong to it.
+	paths []string
+}
+
+// navigation returns the pages that the caller may open: those for daily work, and those about the
+// installation.
+func (p *page) navigation() (menu, footer []link) {
+	if p.info == nil {
+		return nil, nil
+	}
+	tasks := p.May.Observe || p.May.Submit
+	menu = p.links([]entry{
+		{"Overview", p.May.Observe, []string{""}},
+		{"Tasks", tasks, []string{"tasks", "bulk", "try"}},
+		{"FailuresKind", tasks, []string{"failures"}},
+		{"Approvals", tasks || p.May.Answer, []string{"approvals"}},
+		{"Functions", p.May.Observe, []string{"functions", "function", "limits"}},
+		{"Workers", p.May.Observe, []string{"workers", "worker"}},
+		{"Schedules", p.May.Observe || len(p.Caller.GetSchedule()) > 0, []string{"schedules", "schedule"}},
+	})
+	return menu, p.links([]entry{
+		{"Cluster", p.May.Observe, []string{"cluster"}},
+		{"Settings", p.May.Observe, []string{"settings"}},
+		{"Moving", p.May.Observe && p.usesText(), []string{"moving"}},
+	})
+}
+
+func (p *page) links(entries []entry) (all []link) {
+	here, _, _ := strings.Cut(strings.TrimPrefix(p.r.URL.Path, "/console/"), "/")
+	for _, e := range entries {
+		if e.shown {
+			all = append(all, link{p.T[e.word], "/console/" + e.paths[0], slices.Contains(e.paths, here)})
+		}
+	}
+	return all
+}
+
+// usesText reports whether the balancer has a port for the text protocol, or an adapter has reported a peer.
+func (p *page) usesText() bool {
+	if p.c.o.TextPorts {
+		return true
+	}
+	resp, _ := p.admin.ListTextPeers(p.r.Context(), &pb.ListTextPeersRequest{PageSize: 1}) // the page works without the link
+	return len(resp.GetTextPeers()) > 0
+}

@@ -1,0 +1,118 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "reparto/gen/reparto/v1"
+	"reparto/internal/wire/runs"
+)
+
+// Limits of the run that a page reads.
+const (
+	smallRunTasks = 200
+	maxRunTasks   = 25_000
+	// largeRuns is how many pages at a time read more than smallRunTasks. That bounds their memory.
+	largeRuns = 2
+	// runTime is the time for the tasks, and again for their attempts and steps; wholeRunTime on request.
+	runTime      = 4 * time.Second
+	wholeRunTime = 20 * time.Second
+)
+
+// questionsOfRun is how many of its unanswered tasks the page of a run shows.
+const questionsOfRun = 3
+
+// runData is the data of the templates "summary", "timeline" and "graph".
+type runData struct {
+	// Size is empty for a task that is connected to no other.
+	Size, Stopped, Unsearched string
+	Counts                    []stateData
+	Shares                    []barData
+	Incomplete                string // why tasks may be missing
+	Whole                     string // the path of the page that reads for longer; empty if this is that one
+	// Retry and Cancel are the labels of these buttons.
+	Retry, Cancel string
+	Questions     []question
+	Timeline      *timelineData
+	Graph         *graphData
+
+	open bool
+}
+
+// run describes the run of a task.
+func (p *page) run(t *pb.Task) (*runData, error) {
+	limit, whole := runTime, p.r.FormValue("graph") == "whole"
+	if whole {
+		limit = wholeRunTime
+	}
+	ctx, cancel := context.WithTimeout(p.r.Context(), limit)
+	defer cancel()
+	run, err := runs.Read(ctx, p.tasks, t, runs.Options{MaxTasks: smallRunTasks, Thorough: whole, Now: p.now()})
+	if err == nil && run.Incomplete && ctx.Err() == nil {
+		select {
+		case p.c.largeRuns <- struct{}{}:
+			defer func() { <-p.c.largeRuns }()
+			run, err = runs.Read(ctx, p.tasks, t, runs.Options{MaxTasks: maxRunTasks, Thorough: whole, Now: p.now()})
+		case <-ctx.Done():
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	late := ctx.Err() != nil
+	ctx, cancel = context.WithTimeout(p.r.Context(), runTime)
+	defer cancel()
+	outline, err := run.Outline(ctx, p.tasks, runs.Folding{Unfold: p.r.FormValue("unfold")})
+	if err != nil {
+		return nil, err
+	}
+	d := p.summary(run, outline.Period)
+	if d.Timeline, d.Graph = p.timeline(outline, run.Nodes[0]), p.graph(run, t.GetCause().GetTaskId()); (late || run.Unsearched > 0) && !whole {
+		d.Whole = taskPath(t.GetTaskId()) + "?graph=whole"
+	}
+	var unanswered []string
+	for _, n := range run.Nodes {
+		if n.State == runs.Unanswered && len(unanswered) < questionsOfRun {
+			unanswered = append(unanswered, n.ID)
+		}
+	}
+	d.Questions, err = p.questions(unanswered)
+	return d, err
+}
+
+// summary says how far a run is.
+func (p *page) summary(run *runs.Run, period runs.Period) *runData {
+	tasks := func(n int, exact bool) string {
+		text := p.counted(int64(n), "OneTask", "SoManyTasks")
+		if !exact {
+			return fmt.Sprintf(p.T["AtLeast"], text)
+		}
+		return text
+	}
+	d := &runData{Retry: p.T["Retry"], Cancel: p.T["Cancel"], open: run.Open()}
+	if run.Incomplete {
+		d.Incomplete = p.T["RunIncomplete"]
+	}
+	if len(run.Nodes) == 1 {
+		return d
+	}
+	d.Size = fmt.Sprintf(p.T["RunOf"], tasks(len(run.Nodes), !run.Incomplete), p.duration(period.Length(p.now())))
+	d.Retry, d.Cancel = d.Retry+" "+tasks(run.WouldRetry()), d.Cancel+" "+tasks(run.WouldCancel())
+	if n, exact := run.Stopped(); n > 0 && run.Nodes[0].State.Unsuccessful() {
+		d.Stopped = fmt.Sprintf(p.T["HasStopped"], tasks(n, exact))
+	}
+	if run.Unsearched > 0 {
+		d.Unsearched = fmt.Sprintf(p.T["RunUnsearched"], tasks(run.Unsearched, true))
+	}
+	counts := runs.Counts(run.Nodes)
+	slices.Reverse(counts) // the successes fill the bar from the left
+	d.Counts = p.counts(counts)
+	x := 0.0
+	for i, c := range counts {
+		width := 1 + float64((100-len(counts))*c.Tasks)/float64(len(run.Nodes)) // one failure among 10,000 stays visible
+		d.Shares, x = append(d.Shares, barData{d.Counts[i].Class, percent(x), percent(width), d.Counts[i].Name}), x+width
+	}
+	return d
+}

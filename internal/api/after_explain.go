@@ -17,15 +17,12 @@ const (
 	maxExplainedDepth = 8
 )
 
-// explainAfter adds the dependencies of a task to its explanation.
+// explainAfter adds the dependencies or the awaited children of a task to its explanation.
 func (s *Tasks) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r *task.Record) (err error) {
 	if to.Cause = causeToWire(r.Cause()); to.Cause != nil {
 		to.Explanation += " A retry of this task also retries the dependencies that did not succeed."
 	}
-	if !r.Waiting() {
-		return nil
-	}
-	if _, to.Waiting, err = s.dependencies(ctx, r); to.Waiting == nil {
+	if to.Waiting, err = s.awaited(ctx, r); to.Waiting == nil {
 		return err
 	}
 	open := to.Waiting.GetTaskIds()
@@ -34,7 +31,9 @@ func (s *Tasks) explainAfter(ctx context.Context, to *pb.ExplainTaskResponse, r 
 		names += fmt.Sprintf(" and %d more", more)
 	}
 	says := "It waits for its dependency " + names + "."
-	if n := r.After().Count; n > 1 {
+	if r.AwaitsChildren() {
+		says = "Its handler waits for children: " + names + "."
+	} else if n := r.After().Count; n > 1 {
 		says = fmt.Sprintf("It waits for %d of its %d dependencies: %s.", to.Waiting.GetOpen(), n, names)
 	}
 	to.Explanation = strings.TrimSpace(says + " " + to.Explanation + s.explainObstacle(ctx, r.Owner, open[0]))
@@ -49,10 +48,10 @@ func (s *Tasks) explainObstacle(ctx context.Context, owner, id string) (says str
 		if err != nil || x.Record.Owner != owner || !seesTask(admission.From(ctx), x.Record) {
 			break
 		}
-		if !x.Record.Waiting() {
+		if !x.Record.Waiting() && !x.Record.AwaitsChildren() {
 			return says + fmt.Sprintf(" About task %s: %s", id, explain(x))
 		}
-		_, waiting, _ := s.dependencies(ctx, x.Record)
+		waiting, _ := s.awaited(ctx, x.Record)
 		if waiting == nil {
 			break
 		}

@@ -35,8 +35,8 @@ func newRetrier(backend TaskBackend, include bool) *retrier {
 // dependencies retries the dependencies of a task that did not succeed, each before its dependents.
 // It changes nothing unless the caller may submit all of them.
 func (r *retrier) dependencies(ctx context.Context, root *task.Record) error {
-	if root.Open() == 0 || !root.State.Terminal() {
-		return nil
+	if err := r.mayRetryChild(ctx, root); err != nil || root.Open() == 0 || !root.State.Terminal() {
+		return err
 	}
 	r.graph <- struct{}{}
 	defer func() { <-r.graph }()
@@ -76,6 +76,9 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ 
 			return false, err
 		}
 	}
+	if err := r.mayRetryChild(ctx, t); err != nil {
+		return false, err
+	}
 	lined, strict := r.backend.Lined(t.Function)
 	replaced, err := outdated(ctx, r.backend, t)
 	if err != nil {
@@ -86,6 +89,21 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ 
 			"its dependency "+t.ID+" would run after newer tasks of its key; if it should, retry that task first")
 	}
 	return strict, nil
+}
+
+// mayRetryChild refuses a child that the end of its parent would cancel again. A bulk retry leaves all
+// children to their parents, since it may be about to retry these.
+func (r *retrier) mayRetryChild(ctx context.Context, t *task.Record) error {
+	if !t.EndsWithParent() || !task.RetryableStates.Has(t.State) {
+		return nil
+	}
+	if !r.bulk {
+		parent, err := r.backend.Task(ctx, t.ParentID())
+		if !errors.Is(err, dispatch.ErrTaskNotFound) && (err != nil || t.Parent().Is(parent) && !parent.State.Terminal()) {
+			return err
+		}
+	}
+	return NewRefusal(codes.FailedPrecondition, reason.ParentFinished, "task "+t.ID+" can't run after its parent has ended: retry its parent "+t.ParentID())
 }
 
 // all retries tasks at the same time, so that the store writes them together.

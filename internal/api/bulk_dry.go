@@ -27,6 +27,9 @@ func (d dryRetry) listed(ctx context.Context, t *task.Record) (bool, error) {
 
 // obstacle returns why the failed dependencies of a task, or theirs, can't be retried.
 func (d dryRetry) obstacle(ctx context.Context, t *task.Record) error {
+	if err := d.retrier.mayRetryChild(ctx, t); err != nil {
+		return err
+	}
 	if err, known := d.obstacles[t.ID]; known || t.Open() == 0 {
 		return err
 	}

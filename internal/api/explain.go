@@ -55,7 +55,7 @@ func explanationToWire(x *dispatch.Explanation) *pb.ExplainTaskResponse {
 		to.BehindTaskId, to.Position = x.Line.ID, int64(x.Line.Ahead)
 	} else if r.Waiting() {
 		to.RunAt = moment(r.Durable.RunAt)
-	} else if r.State == task.Scheduled && !r.AwaitsAnswer() || x.Awaited {
+	} else if r.State == task.Scheduled && !r.AwaitsAnswer() && (!suspended(r) || r.Due.Before(r.Deadline)) || x.Awaited {
 		to.RunAt = moment(r.Due)
 	}
 	if r.State == task.Running && !x.Awaited {
@@ -104,6 +104,8 @@ func explain(x *dispatch.Explanation) string {
 		say("%s", explainLine(x))
 	case r.Waiting(): // explainAfter names its dependencies
 		say("It expires at %s.", clock(r.Deadline))
+	case suspended(r):
+		say("%s", explainSuspension(r))
 	case r.AwaitsAnswer():
 		say("It waits for an answer until %s.", clock(r.Deadline))
 	case r.State == task.Scheduled && len(r.Attempts) == 0:
@@ -153,7 +155,9 @@ func explain(x *dispatch.Explanation) string {
 	if x.TooSmall > 0 {
 		say("Connected workers that offer it and accept less than its %d bytes: %d.", r.PayloadBytes+r.InputBytes(), x.TooSmall)
 	}
-	if x.NoInputs > 0 {
+	if x.NoInputs > 0 && r.HasSaves {
+		say("Connected workers that offer the function %s but can't continue after saved steps: %d. Start a worker with a newer SDK.", r.Function, x.NoInputs)
+	} else if x.NoInputs > 0 {
 		say("Connected workers that offer the function %s but can't take the task's inputs: %d. Start a worker with a newer SDK; text workers and older ones run only tasks with pipe or omit_results.", r.Function, x.NoInputs)
 	}
 	return strings.Join(says, " ")

@@ -129,7 +129,9 @@ type outputStream struct {
 	send      func(*pb.ReadOutputResponse) error
 	sent      time.Time   // when the last response was sent
 	silence   *time.Timer // for the next empty response
-	position  string      // that of the last response
+	// attempt and firstSave are those of the task as it was last seen.
+	attempt, firstSave int
+	position           string // that of the last response
 }
 
 // run sends the output. r is the task's present state.
@@ -140,6 +142,7 @@ func (o *outputStream) run(ctx context.Context, r *task.Record, follow bool) err
 	for err == nil {
 		if r != nil {
 			o.reader.Saw(r)
+			o.attempt, o.firstSave = r.LastAttempt().Number, r.Run().FirstSave
 		}
 		switch err = o.sendReady(ctx); {
 		case err != nil:
@@ -170,6 +173,11 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 		if !ok {
 			return o.rest()
 		}
+		if b.Restarted {
+			if b.Restarted, err = o.restarts(ctx, int(from.Attempt)); err != nil {
+				return failed(ctx, o.s.log.log, err)
+			}
+		}
 		// A few lines fit into what the stream has anyway.
 		encoded := output.MemoryBytes(b.Items)
 		need := max(streamBytes-fewBytes+o.queued+o.reader.Buffered()+encoded+len(b.Items)*itemBytes, streamBytes)
@@ -188,6 +196,18 @@ func (o *outputStream) sendReady(ctx context.Context) error {
 		}
 		o.queued = encoded
 	}
+}
+
+// restarts reports whether the attempt after the given one begins anew, and not after saved steps.
+func (o *outputStream) restarts(ctx context.Context, attempt int) (bool, error) {
+	if o.firstSave == 0 && o.attempt <= attempt { // its items have come before the change of the task
+		r, err := o.s.backend.Task(ctx, o.id)
+		if err != nil {
+			return false, err
+		}
+		o.attempt, o.firstSave = r.LastAttempt().Number, r.Run().FirstSave
+	}
+	return o.firstSave == 0 || 0 < attempt && attempt < o.firstSave, nil
 }
 
 // sendWindow is how many bytes gRPC queues for a stream before a send blocks.

@@ -121,6 +121,9 @@ func (s *State) answerLate(now time.Time, worker *Registration, e *entry, r *Res
 	if e == nil || e.state.Terminal() || r.Failure != nil {
 		return
 	}
+	if e.task.HasSaves && r.Attempt < int(e.attempt) { // the result may not follow from the saved steps
+		return
+	}
 	if p := e.findPast(r.Token, r.Attempt); p == nil || !worker.mayHaveRun(e, p) {
 		return
 	}
@@ -160,7 +163,7 @@ func (s *State) settle(now time.Time, worker string, e *entry, attempt int, r *R
 		s.fail(now, e, failed)
 	case f.Reason == task.ReasonCancelled && f.Retry && e.task.AtMostOnce: // it may have begun
 		s.loseOnlyAttempt(now, e, attempt, worker)
-	case len(r.Suspend) > 0 && e.d != nil:
+	case len(r.Suspend) > 0 && e.maySave():
 		s.suspend(now, e, r, failed)
 	case f.Snoozes():
 		s.snooze(now, e, r.Token, failed)

@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"time"
 
 	"reparto/gen/reason"
@@ -24,12 +25,16 @@ func (s *State) Saver(now time.Time, ses *Session, token uint64) (Saver, error) 
 	switch e := s.running(ses, token); {
 	case e == nil || e.unsent():
 		return Saver{}, errStale
-	case e.d == nil:
+	case !e.maySave():
 		return Saver{}, errNotDurable
 	default:
 		return Saver{s, e, now}, nil
 	}
 }
+
+// maySave reports whether e was enqueued. A submitted task is durable only under some limits, on which
+// its handler must not depend.
+func (e *entry) maySave() bool { return e.d != nil && !e.task.Durable.Submitted }
 
 var (
 	errStale      = task.StepErrorf(reason.StaleAssignment, "this attempt has ended, so it can't save: stop its handler")
@@ -96,18 +101,26 @@ func (v Saver) Admit(steps []task.Step) error {
 		return nil
 	}
 	s, e := v.s, v.e
-	switch size, most := e.messageBytes()+bytes, s.opt.MaxMemory; {
+	switch size := e.messageBytes() + bytes; {
 	case e.task.Run().Names+names > task.MaxSteps:
 		return task.StepErrorf(reason.TooManySteps, "with %q, the task has more than %d steps, sleeps and children: start a detached child to continue", steps[0].Name, task.MaxSteps)
 	case size > s.opt.MaxInputBytes:
 		return task.StepErrorf(reason.NotesTooLarge, "with %q, %s", steps[0].Name, savesTooLarge(size, s.opt.MaxInputBytes))
-	case names > 0 && most > 0 && s.Memory().total()-s.tasks.charged.Attempts+names*nameBytes > most+most/4: // runs must end to free memory
-		return s.queueFull(limitMemory, "", most)
+	case names > 0 && !s.hasRoomForNames(e, names):
+		return s.queueFull(limitMemory, "", s.opt.MaxMemory)
 	}
 	if quota, over := s.exceedsQuota(e, bytes); over {
 		return s.ownerFull("bytes in tasks without an outcome of principal ", e.task.Owner, quota)
 	}
 	return nil
+}
+
+// hasRoomForNames reports whether the ledger of e may grow. Runs must go on to free their memory, so they
+// may use more of the headroom than a backlog, and small ones all of it; see admitMemory.
+func (s *State) hasRoomForNames(e *entry, names int) bool {
+	m, most := s.Memory(), s.opt.MaxMemory
+	over := m.total() - m.Attempts + s.outside.Bytes - s.outside.Reserved + names*nameBytes - most
+	return most == 0 || over <= most/12 || over <= most/8 && e.task.Run().Names+names < smallRun
 }
 
 // put saves a step that Admit has accepted, and returns its index.
@@ -121,6 +134,7 @@ func (v Saver) put(step task.Step) int {
 	}
 	e.lost, e.lossesSinceFailure = 0, min(e.lossesSinceFailure, 1)
 	run.Names, run.Bytes, run.Open = len(l.names), run.Bytes+more, run.Open+btoi(step.Kind == task.ChildStep)
+	run.FirstSave = cmp.Or(run.FirstSave, int(e.attempt))
 	v.s.setRun(e, run)
 	v.s.tasks.recharge(e)
 	e.outdatePast()

@@ -215,3 +215,13 @@ func (e *entry) endSuspension() {
 func (e *entry) continues() bool {
 	return e.d != nil && len(e.d.attempts) > 0 && e.d.attempts[len(e.d.attempts)-1].Suspended()
 }
+
+// AwaitedChildren returns the IDs of the children for which a task is suspended, in any order.
+func (s *State) AwaitedChildren(id string) (ids []string) {
+	if e := s.tasks.byID[id]; e != nil && e.ledger() != nil {
+		for i := range e.ledger().awaited {
+			ids = append(ids, e.ledger().names[i].childID)
+		}
+	}
+	return ids
+}

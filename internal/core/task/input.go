@@ -148,6 +148,12 @@ func CycleEnding(id string) *Ending {
 	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
 }
 
+// BlockedChildEnding is CycleEnding for a child.
+func BlockedChildEnding(id string) *Ending {
+	f := &Failure{Reason: string(reason.ChildBehindAncestor), Message: "through the order of a key or through dependencies, it waits for the task that waits for it"}
+	return (&Input{TaskID: id, State: Failed, Failure: f}).ending()
+}
+
 // OpenNote returns the note of a dependency that has no outcome.
 func OpenNote(index int, id string) Note {
 	return Note{DependencyNote(index), (&Input{TaskID: id}).encode()}

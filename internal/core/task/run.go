@@ -9,6 +9,8 @@ type Run struct {
 
 	// Origin is Record.Enqueued as of the first save. It stays if the clock is set.
 	Origin time.Time
+	// FirstSave is the first attempt that has saved something. All later ones continue its work.
+	FirstSave int
 	// The other fields sum up the task's Saves. Bytes is what they add to an assignment.
 	Names, Bytes int
 	// Open counts the children without an outcome, and Awaited those of them for which the task is suspended.

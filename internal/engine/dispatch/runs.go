@@ -257,3 +257,9 @@ func (h holder) LoadSaves(key uint64, saves *task.Saves) error {
 	defer h.d.settle()
 	return h.d.runs.load((Ticket{Task: key}).ref(), saves)
 }
+
+func (h holder) AwaitedChildren(id string) []string {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	return h.d.state.AwaitedChildren(id)
+}

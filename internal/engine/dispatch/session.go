@@ -231,7 +231,7 @@ func (s *session) Results(results []Result) {
 			}
 		}
 		if s.d.trails != nil {
-			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure})
+			s.d.trails.attemptEnded(s, r.Token, AttemptEnd{Kind: Answered, Failure: r.Failure, Suspended: len(r.Suspend) > 0})
 		}
 		foreign := s.d.shared() && s.d.state.Unknown(s.core, r)
 		s.endOutput(r)

@@ -46,6 +46,8 @@ type AttemptEnd struct {
 	Reason string
 	// Failure is the failure that the worker returned; nil for a result.
 	Failure *task.Failure
+	// Suspended says that the handler waits, so that Failure is none.
+	Suspended bool
 }
 
 // EndKind is the kind of an AttemptEnd.

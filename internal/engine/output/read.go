@@ -208,8 +208,8 @@ func (s *Streams) readMany(ctx context.Context, q task.NoteQuery) (map[string][]
 	return s.holder.Notes(ctx, q)
 }
 
-// LatestProgress returns, by ID, the latest progress of the last attempt of each task that has one. It
-// may block for one call of the store. A damaged note counts as none.
+// LatestProgress returns, by ID, the latest progress of the last attempt of each task that has one, or of
+// those that this attempt continues. It may block for one call of the store. A damaged note counts as none.
 func (s *Streams) LatestProgress(ctx context.Context, tasks []*task.Record) (map[string]Item, error) {
 	latest, q := map[string]Item{}, task.NoteQuery{From: progressNote, Before: progressNote + "!"}
 	s.mu.Lock()
@@ -233,7 +233,7 @@ func (s *Streams) LatestProgress(ctx context.Context, tasks []*task.Record) (map
 		}
 	}
 	for _, r := range tasks {
-		if int(latest[r.ID].Attempt) != r.LastAttempt().Number {
+		if of, first := int(latest[r.ID].Attempt), r.Run().FirstSave; of != r.LastAttempt().Number && (first == 0 || of < first) {
 			delete(latest, r.ID)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 // too. A retry puts a task behind newer ones, and can so close a cycle through any keys, functions and
 // balancers. Such a cycle contains the first of a line with an older task, so searches begin there.
 // The reuse of an ID can close one too, which contains a task that is older than its dependency.
+// So can a child, if it stands in a line or has dependencies.
 
 // cyclePause is the least time between two searches.
 const cyclePause = 2 * time.Second
@@ -34,7 +35,7 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 			if key.role == Dependency {
 				keys = append(keys, key.task)
 			}
-			if w.early && key.role == Dependency {
+			if w.early {
 				early = append(early, key)
 			}
 		}
@@ -52,13 +53,16 @@ func (t *Tracker) BreakCycles(ctx context.Context) {
 	}
 }
 
-// markEarly marks the tasks that wait for d although it is newer. The caller holds Tracker.mu.
+// markEarly marks the tasks that wait for d although it is newer, and its parent if d may wait for
+// other tasks. The caller holds Tracker.mu.
 func (d *dependency) markEarly(seen Sighting) {
-	if seen.Stored != nil {
-		seen.Enqueued = seen.Stored.Enqueued
+	mayWait := seen.InLine || seen.Waiting != nil
+	if r := seen.Stored; r != nil {
+		seen.Enqueued, mayWait = r.Enqueued, r.State == task.Scheduled
 	}
 	for _, s := range d.subscribers {
-		s.waiter.early = s.waiter.early || seen.Enqueued.After(s.waiter.Enqueued)
+		w := s.waiter
+		w.early = w.early || w.role == Dependency && seen.Enqueued.After(w.Enqueued) || w.role == Child && mayWait
 	}
 }
 
@@ -71,11 +75,18 @@ func (t *Tracker) breakCycle(ctx context.Context, key waiterKey) {
 		open = slices.Clone(w.open)
 	}
 	t.mu.Unlock()
+	var children []string
+	if w != nil && w.role == Child {
+		children = slices.Sorted(slices.Values(t.holder.AwaitedChildren(w.ID)))
+	}
 	// origin has, for each task that was reached, the index of the dependency that leads to it.
 	origin := map[string]int{}
 	var next []string
 	for i, d := range open {
-		if d != nil {
+		if d == nil {
+			continue
+		}
+		if _, awaited := slices.BinarySearch(children, d.id); awaited || w.role == Dependency {
 			origin[d.id], next = i, append(next, d.id)
 		}
 	}
@@ -112,6 +123,13 @@ func (t *Tracker) awaitedBy(ctx context.Context, id string, s Sighting) (ids []s
 	if first != "" {
 		ids = append(ids, first)
 	}
+	if s.Run.Awaited > 0 {
+		return append(ids, t.holder.AwaitedChildren(id)...), nil
+	}
+	if s.Stored != nil && s.Stored.AwaitsChildren() {
+		children, err := t.storedAwaited(ctx, id)
+		return append(ids, children...), err
+	}
 	if after == nil {
 		return ids, nil
 	}
@@ -139,6 +157,10 @@ func (t *Tracker) giveUp(s subscriber, d *dependency) {
 	t.mu.Unlock()
 	if live {
 		t.log.Warn("tasks wait for each other; the dependency counts as failed", "task_id", s.waiter.ID, "dependency", d.id)
-		t.holder.Resolve([]Resolution{{Key: s.waiter.Key, Index: s.index, Ending: task.CycleEnding(d.id)}})
+		end := task.CycleEnding
+		if s.waiter.role == Child {
+			end = task.BlockedChildEnding
+		}
+		t.holder.Resolve([]Resolution{{Key: s.waiter.Key, Role: s.waiter.role, Index: s.index, Ending: end(d.id)}})
 	}
 }

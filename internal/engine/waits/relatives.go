@@ -96,3 +96,16 @@ func (r *reading) readSaves(ctx context.Context, waiters []*waiter) (others []*w
 	}
 	return slices.DeleteFunc(waiters, func(w *waiter) bool { return w.role == Child }), nil
 }
+
+// storedAwaited is Holder.AwaitedChildren for a task that is only in the store.
+func (t *Tracker) storedAwaited(ctx context.Context, id string) ([]string, error) {
+	notes, err := t.holder.Notes(ctx, task.SaveNotes(id))
+	if err != nil {
+		return nil, err
+	}
+	saves, err := task.ParseSaves(notes[id])
+	if err != nil {
+		return nil, err
+	}
+	return saves.Awaited(), nil
+}

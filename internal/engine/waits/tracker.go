@@ -45,6 +45,8 @@ type Holder interface {
 	Resolve(resolved []Resolution)
 	// LoadSaves answers Tracker.ReadSaves. After an error, the notes are read again later.
 	LoadSaves(key uint64, saves *task.Saves) error
+	// AwaitedChildren returns the children for which a task in the Holder's memory is suspended.
+	AwaitedChildren(id string) []string
 	// Overtakers returns those of the waiting tasks that are first in a line with an older task.
 	Overtakers(keys []uint64) []uint64
 	// Ahead returns the ID of the first task in the line of another; empty if there is none, or if the
@@ -115,7 +117,7 @@ type waiter struct {
 	left  int           // how many of them are not nil
 	held  time.Time     // it gets no outcome before then; see Hold
 	role  Role          // for a Parent, Enqueued is task.Parent.Enqueued
-	early bool          // a dependency is newer: its ID was used again
+	early bool          // it may be part of a cycle; see markEarly
 }
 
 // dependency is a task that others wait for.

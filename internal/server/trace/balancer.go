@@ -135,6 +135,9 @@ func (t *trail) Ended(e dispatch.AttemptEnd) {
 		span.AddEvent("worker lost", trace.WithAttributes(attribute.String("reason", spans.Text(e.Reason))))
 		outcome(span, "lost")
 		spans.Fail(span, task.ReasonWorkerLost, e.Reason)
+	case e.Suspended:
+		t.again("suspended", task.ReasonSuspended)
+		outcome(span, "suspended")
 	case e.Kind == dispatch.NotSent:
 		t.again("not sent", e.Reason)
 		outcome(span, "not sent")

@@ -42,6 +42,7 @@ func runFields(c *coder, run *task.Run) {
 	number(c, 13|mustKnow, &run.Open)
 	number(c, 14|mustKnow, &run.Awaited)
 	flag(c, 15|mustKnow, &run.Retried)
+	number(c, 16|mustKnow, &run.FirstSave)
 }
 
 // tag is the number of a field, from 1 to 127, combined with maySkip or mustKnow.

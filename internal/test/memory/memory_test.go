@@ -54,6 +54,8 @@ var things = []thing{
 	{"callbacks", (*balancer).callbacks, "--memory"},
 	{"dependents", (*balancer).dependents, "--memory"},
 	{"dependencies", (*balancer).dependencies, "--memory"},
+	{"steps", (*balancer).steps, "--memory"},
+	{"children", (*balancer).children, "--memory"},
 	{"metadata", (*balancer).metadata, ""},
 	{"stacks", (*balancer).stacks, ""},
 }

@@ -240,3 +240,42 @@ func (b *balancer) workers() error {
 		return receive(1, stream)
 	})
 }
+
+// runs makes one task after another send a save and suspend for its child "c", until something is refused.
+func (b *balancer) runs(steps, children int) error {
+	stream, _ := testkit.Register(b.ctx, b.t, b.conn, &pb.Register{Functions: []string{"f"}, Slots: 1, Saves: true})
+	save := &pb.Save{Number: 1, Children: []*pb.Child{{Name: "c", Task: &pb.EnqueueTask{Function: "child"}}}}
+	for i := range steps {
+		save.Steps = append(save.Steps, &pb.Step{Name: name(i), Value: []byte(name(i))})
+	}
+	for i := range children {
+		save.Children = append(save.Children, &pb.Child{Name: name(i), Task: save.GetChildren()[0].GetTask()})
+	}
+	next := func() *pb.WorkResponse {
+		for {
+			frame, err := stream.Recv()
+			if b.must(err); len(frame.GetAssignTasks())+len(frame.GetSaved()) > 0 {
+				return frame
+			}
+		}
+	}
+	return repeat(1000, func(i int) error {
+		if err := b.enqueue(&pb.EnqueueTask{Function: "f", TaskId: name(i)}); err != nil {
+			return err
+		}
+		save.Token = next().GetAssignTasks()[0].GetToken()
+		b.must(stream.Send(&pb.WorkRequest{Saves: []*pb.Save{save}}))
+		saved := next().GetSaved()[0]
+		for _, c := range append(saved.GetChildren(), &pb.Enqueued{Error: saved.GetError()}) {
+			if c.GetError() != nil {
+				return errors.New(c.GetError().GetMessage())
+			}
+		}
+		return stream.Send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{{
+			TaskId: name(i), Token: save.GetToken(), Failure: &pb.Failure{Reason: "CANCELLED", Retry: true}, Suspend: []*pb.Suspend{{Children: []string{"c"}}},
+		}}})
+	})
+}
+
+func (b *balancer) steps() error    { return b.runs(500, 0) }
+func (b *balancer) children() error { return b.runs(0, 100) }

@@ -37,7 +37,7 @@ class Executor:
     ) -> None:
         self._settings = settings
         self._limits = limits
-        #: Whether the pool may call an async handler itself, instead of `run`.
+        #: Whether the pool may call a handler itself, instead of `run`.
         self.direct = not (settings.tracing or settings.hooks.middleware or settings.limits)
         self._unary = Unary(settings.endpoint, ConnectTimeout(60))
         self._blobs = Blobs(self._unary)
@@ -46,6 +46,9 @@ class Executor:
             for name, handler in handlers.items()
             if not handler.is_async
         }
+
+    def threads_of(self, handler: Handler) -> Threads:
+        return self._pools[handler.pool_owner]
 
     def close(self) -> None:
         for threads in self._pools.values():
@@ -132,7 +135,7 @@ class Executor:
         self, handler: Handler, ctx: Context, function: Callable[..., Any], *args: object
     ) -> Any:
         try:
-            return await self._pools[handler.pool_owner].run(_call_in_thread, ctx, function, *args)
+            return await self.threads_of(handler).run(call_in_thread, ctx, function, *args)
         finally:
             ctx._interruptible = True
 
@@ -165,7 +168,7 @@ def inputs_prefix(pid: int) -> str:
     return f"reparto-inputs-{pid}-"
 
 
-def _call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:
+def call_in_thread(ctx: Context, function: Callable[..., object], *args: object) -> object:
     while ctx._standing and not ctx._standing.sure() and not ctx.cancelled:
         time.sleep(0.05)
     ctx._standing = None

@@ -131,7 +131,7 @@ class Handler:
         """
         if not self.wraps_async:
             result = await in_thread(wrap(self._call), ctx, value)
-            return await _finish(ctx, result) if inspect.isawaitable(result) else result
+            return await await_returned(ctx, result) if inspect.isawaitable(result) else result
         variables = contextvars.copy_context()
         try:
             result = await in_thread(variables.run, self._call, ctx, value)
@@ -146,7 +146,7 @@ class Handler:
         self.is_async, self.call = True, self._call_on_loop
         for variable, setting in variables.items():  # the decorator may have set some
             variable.set(setting)
-        return await _finish(ctx, result)
+        return await await_returned(ctx, result)
 
     async def _call_on_loop(self, ctx: Context, value: Any) -> Any:
         result = self._call(ctx, value)
@@ -180,7 +180,7 @@ def _is_coroutine_function(function: Any) -> bool:
     return any(map(inspect.iscoroutinefunction, (function, function.__call__)))
 
 
-async def _finish(ctx: Context, result: Awaitable[Any]) -> Any:
+async def await_returned(ctx: Context, result: Awaitable[Any]) -> Any:
     """Await what a thread has returned, unless its task was cancelled meanwhile."""
     if ctx.cancelled and inspect.iscoroutine(result):
         result.close()

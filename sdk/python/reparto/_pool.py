@@ -17,6 +17,7 @@ from ._exits import from_signal
 from ._failure import STOPPING, cancellation, failure_of, is_snooze, log_error
 from ._handler import Handler
 from ._handler_clients import HandlerClients
+from ._handover import Handover
 from ._isolation import reuse_check
 from ._output import Outputs
 from ._processes.pool import Processes
@@ -37,7 +38,8 @@ class Pool:
 
     An asyncio task costs more than all other work for an assignment. So those that get a slot in
     the same turn of the loop form a batch, and one asyncio task calls their handlers in order.
-    Once a handler suspends or changes that task, the rest of the batch get one each.
+    Once a handler suspends or changes that task, the rest of the batch get one each. A task with a
+    plain handler leaves its batch for a thread, and joins another when the handler has returned.
     """
 
     serving: ClassVar[set["Pool"]] = set()  # those of the process that are installed
@@ -54,6 +56,7 @@ class Pool:
         self.answers = _answers.Answers()
         self._settings = settings
         self._executor = Executor(settings, handlers, self.answers, threads)
+        self._handover = Handover(settings, handlers, self._executor, self._join_batch)
         self.processes = Processes(settings, handlers, self.answers) if settings.limits else None
         self._clients = HandlerClients(settings.client_address, settings.client_options)
         self._loop = asyncio.get_running_loop()
@@ -112,6 +115,8 @@ class Pool:
             self.outputs.cancel(token)
             if ctx._task and ctx._interruptible:
                 ctx._task.cancel(reason)
+            elif ctx._interruptible:
+                self._handover.withdraw(ctx)
 
     def cancel_soon(self, token: int, reason: str) -> None:
         """Like `cancel`, but any thread may call it."""
@@ -226,9 +231,12 @@ class Pool:
         token, ctx = self._waiting.popitem(last=False)
         if not ctx.time_remaining:
             ctx._cancel(ctx._timeout_reason())
+        self._running[token] = ctx
+        self._join_batch(ctx)
+
+    def _join_batch(self, ctx: Context) -> None:
         if not self._batch:
             self._schedule_batch()
-        self._running[token] = ctx
         self._batch.append(ctx)
 
     def _schedule_batch(self) -> None:
@@ -250,6 +258,7 @@ class Pool:
         """Call handlers in order. `only` is set if this asyncio task was made for that one."""
         answers, with_output, direct = self.answers, self.outputs.tasks, self._executor.direct
         most = self._settings.max_payload or sys.maxsize
+        handover = self._handover
         this = only._task if only else asyncio.current_task(self._loop)
         reusable = None if only else reuse_check(self._loop)
         for ctx in batch:
@@ -258,21 +267,30 @@ class Pool:
             current.set(ctx)
             ctx._task, ctx._interruptible = this, True
             handler = self.handlers.get(task.function)
+            returned = False
+            if handler and not handler.is_async:
+                if handover.begin(handler, ctx):
+                    ctx._task = None
+                    continue
+                returned = ctx in handover.outcomes
             try:
-                if ctx._reason:
+                if ctx._reason and not returned:
                     ctx.raise_if_cancelled()
                 if handler is None:
                     message = f"the worker does not offer {task.function}"
                     raise Fail(message, reason="UNKNOWN_FUNCTION")
                 usual = handler.is_async and direct and not task.inputs
-                if usual and 0 < len(payload := task.payload) <= most:
+                if returned or usual and 0 < len(payload := task.payload) <= most:
                     # The usual case of Executor.run, without the cost of the others.
-                    value = payload if handler.takes_bytes else handler.decode(payload)
-                    if ctx._standing and not ctx._standing.sure():
-                        await ctx._standing.wait()
-                    ctx._standing = None
                     try:
-                        result = await handler.call(ctx, value)
+                        if returned:
+                            result = await handover.result(ctx)
+                        else:
+                            value = payload if handler.takes_bytes else handler.decode(payload)
+                            if ctx._standing and not ctx._standing.sure():
+                                await ctx._standing.wait()
+                            ctx._standing = None
+                            result = await handler.call(ctx, value)
                     finally:
                         if ctx._run:
                             await ctx._run.finish(ctx.cancelled)

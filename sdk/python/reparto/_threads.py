@@ -9,6 +9,9 @@ from typing import Any, Callable, TypeVar
 
 T = TypeVar("T")
 
+#: Gets what a call has returned, or what it has raised.
+Done = Callable[[Any, BaseException | None], None]
+
 
 def post(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args: object) -> None:
     """Call `callback` on the loop, from any thread. Do nothing if the loop is closed."""
@@ -34,37 +37,36 @@ class Threads:
     def __init__(self, name: str, most: int) -> None:
         self._most = most
         self._name = name
-        self._calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._calls: queue.SimpleQueue[tuple[Callable[[], Any], Done] | None] = queue.SimpleQueue()
         self._started = 0
         self._busy = 0
-        self._finished: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
+        self._finished: deque[tuple[Done, Any, BaseException | None]] = deque()
         self._posted = False  # the loop will collect what has finished
 
     async def run(self, function: Callable[..., T], *args: object) -> T:
         """Call `function` with the caller's context variables. Cancelling does not stop it."""
-        loop, variables = asyncio.get_running_loop(), contextvars.copy_context()
+        variables = contextvars.copy_context()
         # The exception is part of the result, since asyncio treats some exceptions specially.
-        outcome: asyncio.Future[tuple[T, BaseException | None]] = loop.create_future()
+        outcome: asyncio.Future[tuple[T, BaseException | None]] = asyncio.Future()
+        self.submit(
+            lambda: variables.run(function, *args),
+            lambda result, error: resolve(outcome, (result, error)),
+        )
+        result, error = await outcome
+        if error is not None:
+            raise error
+        return result
 
-        def call() -> None:
-            try:
-                self._finished.append((outcome, variables.run(function, *args), None))
-            except BaseException as error:
-                self._finished.append((outcome, None, error))
-            if not self._posted:
-                self._posted = True
-                post(loop, self._collect)
-
+    def submit(self, call: Callable[[], object], done: Done) -> None:
+        """Queue a call. The running loop then calls `done`, together with others that are due."""
+        if not self._busy:
+            self._loop = asyncio.get_running_loop()
         if self._busy >= self._started and self._started < self._most:
             name = f"reparto-{self._name}-{self._started}"
             threading.Thread(target=self._work, name=name, daemon=True).start()
             self._started += 1
         self._busy += 1
-        self._calls.put(call)
-        result, error = await outcome
-        if error is not None:
-            raise error
-        return result
+        self._calls.put((call, done))
 
     def close(self) -> None:
         """End each thread once it is idle."""
@@ -75,14 +77,20 @@ class Threads:
     def _collect(self) -> None:
         self._posted = False
         while self._finished:
-            outcome, result, error = self._finished.popleft()
+            done, result, error = self._finished.popleft()
             self._busy -= 1
-            resolve(outcome, (result, error))
+            done(result, error)
 
     def _work(self) -> None:
-        while call := self._calls.get():
-            call()
-            del call  # an idle thread keeps no payload in memory
+        while item := self._calls.get():
+            try:
+                self._finished.append((item[1], item[0](), None))
+            except BaseException as error:
+                self._finished.append((item[1], None, error))
+            if not self._posted:
+                self._posted = True
+                post(self._loop, self._collect)
+            del item  # an idle thread keeps no payload in memory
 
 
 class OwnThread(Threads):

@@ -118,3 +118,16 @@ async def test_handler_that_outlives_its_attempt_is_logged_once(monkeypatch, cap
     warning, info = caplog.messages
     assert "task t (f) still runs" in warning and "1 of 8 slots" in warning
     assert "task t (f) returned" in info
+
+
+async def test_blocked_plain_handler_delays_no_call_or_answer_and_has_no_asyncio_task():
+    release, frames, before = threading.Event(), [], asyncio.all_tasks()
+    handler = Handler(lambda ctx: ctx.attempt == 1 and release.wait(2 * PATIENCE), threads=2)
+    pool = Pool(Worker()._settings, {"f": handler})
+    pool.answers.attach(frames.append, pb.Ack())
+    pool.add([pb.AssignTask(token=n, attempt=n, function="f") for n in range(20)])
+    await until(lambda: len(frames) == 19)
+    assert asyncio.all_tasks() == before
+    release.set()
+    await until(lambda: len(frames) == 20)
+    await pool.close(0)

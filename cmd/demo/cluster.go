@@ -47,12 +47,12 @@ func cluster(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	a, err := startNode(ctx, "a", db.URL("postgres"))
+	a, err := startNode(ctx, "balancer", "a", db.URL("postgres"))
 	if err != nil {
 		return err
 	}
 	defer a.stop()
-	b, err := startNode(ctx, "b", db.URL("postgres"))
+	b, err := startNode(ctx, "balancer", "b", db.URL("postgres"))
 	if err != nil {
 		return err
 	}
@@ -205,20 +205,20 @@ func workAt(ctx context.Context, runs *atomic.Int64, addresses ...string) (stop 
 	return stop, nil
 }
 
-// node is a balancer in a process of its own, so that it can be killed.
+// node is a balancer or a worker in a process of its own, so that it can be killed.
 type node struct {
 	address string
 	cmd     *exec.Cmd
 	stdin   io.Closer
 }
 
-// startNode runs this program again as a balancer, and returns once that is listening.
-func startNode(ctx context.Context, name, store string) (*node, error) {
+// startNode runs this program again with these arguments, and returns once that has called beginNode.
+func startNode(ctx context.Context, args ...string) (*node, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, program, "balancer", name, store)
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Stderr = os.Stderr
 	cmd.Cancel = func() error { return nil } // it ends with its standard input
 	stdin, err := cmd.StdinPipe()
@@ -236,7 +236,7 @@ func startNode(ctx context.Context, name, store string) (*node, error) {
 	address, err := bufio.NewReader(stdout).ReadString('\n')
 	if err != nil {
 		n.stop()
-		return nil, fmt.Errorf("balancer %s did not start", name)
+		return nil, fmt.Errorf("%s %s did not start", args[0], args[1])
 	}
 	n.address = strings.TrimSpace(address)
 	return n, nil
@@ -244,13 +244,13 @@ func startNode(ctx context.Context, name, store string) (*node, error) {
 
 func (n *node) kill() { _ = n.cmd.Process.Kill() }
 
-// stop lets the balancer stop and waits for it.
+// stop lets the node stop and waits for it.
 func (n *node) stop() {
 	_ = n.stdin.Close()
 	_ = n.cmd.Wait()
 }
 
-// newNode returns the command that startNode runs.
+// newNode returns the command for a balancer of the cluster.
 func newNode() *cobra.Command {
 	cmd := &cobra.Command{Use: "balancer NAME STORE", Short: "be one of several balancers", Hidden: true, Args: cobra.ExactArgs(2)}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -263,13 +263,18 @@ func newNode() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(cmd.OutOrStdout(), s.Addr())
-		ctx, stop := context.WithCancel(cmd.Context())
-		go func() {
-			defer stop()
-			_, _ = io.Copy(io.Discard, cmd.InOrStdin()) // until the demo closes it, or ends
-		}()
-		return s.Run(ctx)
+		return s.Run(beginNode(cmd, s.Addr().String()))
 	}
 	return cmd
+}
+
+// beginNode passes the balancer's address to startNode, and returns the node's context.
+func beginNode(cmd *cobra.Command, address string) context.Context {
+	fmt.Fprintln(cmd.OutOrStdout(), address)
+	ctx, stop := context.WithCancel(cmd.Context())
+	go func() {
+		defer stop()
+		_, _ = io.Copy(io.Discard, cmd.InOrStdin()) // until the demo closes it, or ends
+	}()
+	return ctx
 }

@@ -54,7 +54,7 @@ func newCommand() *cobra.Command {
 	cli.PreferVariable(cmd.Flags(), "cluster", "REPARTO_WHOLE_CLUSTER")
 	var at addresses
 	at.addFlags(cmd.Flags())
-	cmd.AddCommand(newNode())
+	cmd.AddCommand(newNode(), newOrderWorker())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *several && at.anyChosen() {
 			return cli.Usagef("--cluster takes free ports: leave out the addresses")
@@ -101,6 +101,9 @@ func demo(ctx context.Context, at *addresses, stdout, stderr io.Writer, once boo
 	}
 	if err == nil {
 		err = playGraph(ctx, s, stdout)
+	}
+	if err == nil {
+		err = playSteps(ctx, s, stdout)
 	}
 	if err == nil && !once {
 		tryNext(stdout, s)

@@ -150,5 +150,8 @@ type ChildError struct {
 }
 
 func (e *ChildError) Error() string {
+	if e.Reason == string(reason.DependencyFailed) { // messages are cut at their end, and the cause must reach the root
+		return fmt.Sprintf("%s, below %q", e.Message, e.Name)
+	}
 	return fmt.Sprintf("the child %q (task %s) is %s: %s: %s", e.Name, e.ID, e.State, e.Reason, e.Message)
 }

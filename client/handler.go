@@ -14,7 +14,7 @@ import (
 // right to submit, and owns the tasks. All handlers of a worker.Run share it, and only Run closes it.
 //
 // A handler must not wait for the tasks that it enqueues: once such handlers fill the slots, those
-// tasks never run. Enqueue a task that comes After them; see MapJoin and worker.Task.ChildID.
+// tasks never run. To wait without a slot, start them with worker.Start instead.
 func FromContext(ctx context.Context) *Client {
 	shared := dial.SharedIn(ctx)
 	if shared == nil {

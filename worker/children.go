@@ -56,11 +56,10 @@ func (t ChildTask) wire(name string) *pb.Child {
 	durable := convert.PlainDurable{
 		Function: t.Function, Payload: slices.Clone(t.Payload), Metadata: maps.Clone(t.Metadata), RunAt: t.RunAt, Delay: t.Delay,
 		Priority: t.Priority, Key: t.Key, MaxAttempts: t.MaxAttempts, Backoff: t.Backoff, AttemptTimeout: t.AttemptTimeout,
-		ExpireAt: t.ExpireAt, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish,
+		ExpireAt: t.ExpireAt, TTL: t.TTL, Retention: t.Retention, FailedRetention: t.FailedRetention, OnFinish: t.OnFinish, Manual: t.Manual,
 	}
 	c := &pb.Child{Name: name, Task: &pb.EnqueueTask{}, Detach: t.Detach}
 	durable.Enqueue(c.Task)
-	c.Task.Manual = t.Manual
 	return c
 }
 

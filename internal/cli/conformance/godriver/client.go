@@ -30,8 +30,14 @@ func (d *driver) call(ctx context.Context, op script.Op) {
 		})
 	case "enqueue":
 		out.TaskID, err = d.client.Enqueue(ctx, client.DurableTask{
-			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs),
+			Function: op.Function, Payload: []byte(op.Payload), ID: op.ID, Delay: duration(op.DelayMs), Manual: op.Manual,
 		})
+	case "answer":
+		if op.Reason != "" {
+			_, err = d.client.Reject(ctx, op.ID, op.Reason, "")
+		} else {
+			_, err = d.client.Answer(ctx, op.ID, []byte(op.Payload))
+		}
 	case "chain":
 		tasks := slices.Repeat([]client.DurableTask{{Function: op.Function}}, op.Steps)
 		tasks[0].Payload, tasks[op.Steps-1].ID = []byte(op.Payload), op.ID

@@ -160,6 +160,27 @@ func TestGuide_Output_HasOnlyTheLastAttempt(t *testing.T) {
 	}
 }
 
+func TestGuide_StepsAndChildren(t *testing.T) {
+	count := typed.Define[string, int]("count")
+	fetch := func(context.Context) ([]string, error) { return []string{"one", "three"}, nil }
+	b := repartotest.Start(t)
+	b.Work(count.Handlers(func(_ context.Context, _ worker.Task, page string) (int, error) { return len(page), nil }), worker.Options{})
+	b.Work(worker.Handlers{"book": worker.JSON(func(ctx context.Context, _ worker.Task, _ any) ([]int, error) {
+		pages, err := worker.Step(ctx, "fetch", fetch) // saved as JSON
+		if err != nil {
+			return nil, err
+		}
+		counts, err := count.StartAll(ctx, "page", pages, worker.ChildTask{})
+		if err != nil {
+			return nil, err
+		}
+		return worker.WaitAll(ctx, counts...)
+	})}, worker.Options{})
+	if o, err := b.Client().Run(t.Context(), client.DurableTask{Function: "book", Payload: []byte("null")}); err != nil || string(o.Result) != "[3,5]" {
+		t.Errorf("got %s, %v", o.Result, err)
+	}
+}
+
 func TestGuide_EachBlockOfCode_IsInThisFile(t *testing.T) {
 	read := func(name string) string {
 		content, err := os.ReadFile(name)

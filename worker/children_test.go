@@ -86,7 +86,7 @@ func TestWaitAny_LoserEndsLater_KeepsItsWinnerAndCancelsTheRest(t *testing.T) {
 		children := *started.Load()
 		s.ok(errorOf(s.Wait(s.Context(), children[3].ID)))
 		info, err := s.Get(s.Context(), children[2].ID)
-		if e, ok := errors.AsType[*client.TaskError](info.Err); !ok || e.Reason != "PARENT_FINISHED" {
+		if e, ok := errors.AsType[*client.Error](info.Err); !ok || e.Reason != "PARENT_FINISHED" {
 			s.Errorf("the open child: got %+v, %v", info, err)
 		}
 	})

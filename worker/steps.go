@@ -29,7 +29,7 @@ type StepError = steps.Error
 // f is returned and not saved, so the name stays free. f runs again if the worker dies before saving.
 //
 // A name has 1 to 128 bytes. A handler uses it once, for a step, a sleep or a child; the order of
-// these calls may change between its runs. They may be concurrent.
+// these calls may change between its runs. They may be concurrent. Calls inside f must use its context.
 func Step[T any](ctx context.Context, name string, f func(context.Context) (T, error)) (zero T, _ error) {
 	run, err := runOf(ctx, name)
 	if err != nil {

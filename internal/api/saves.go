@@ -50,6 +50,7 @@ func (s *Tasks) SavesFromWire(ctx context.Context, all []*pb.Save) ([]dispatch.S
 				s.Refusals.Task(ctx, c.Err, 1)
 			}
 		}
+		to.Encode = saveEncoder(f, to.Children)
 		if f.GetWait() != nil {
 			to.Wait = new(suspendFromWire(f.GetWait()))
 		}
@@ -100,6 +101,10 @@ func StepsToWire(steps []task.Step) (list []*pb.Step) {
 func SavedToWire(all []dispatch.Saved) (list []*pb.Saved) {
 	for i := range all {
 		s := &all[i]
+		if s.Encoded != nil {
+			list = append(list, decodeSaved(s))
+			continue
+		}
 		to := &pb.Saved{Token: s.Token, Number: s.Number, Ready: s.Ready, Inputs: InputsToWire(s.Inputs)}
 		if list = append(list, to); s.Err != nil {
 			to.Error = FrameError(Refuse(s.Err))

@@ -254,16 +254,16 @@ func (s *Server) open(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, s.endStore(), s.endBlobs())
 	}
-	if err := s.openLink(); err != nil {
-		s.dispatch.Close()
-		return errors.Join(err, s.endStore(), s.endBlobs())
-	}
 	s.o.API.Nodes, s.o.API.LinkError = s.nodes, s.LinkError
 	if s.o.API.Node = s.o.Cluster.Node; s.o.API.Node == "" && strings.HasPrefix(s.o.Store, "file:") {
 		s.o.API.Node, _ = os.Hostname() // without a name, workers know the balancer by its store
 	}
 	s.o.API.Account = s.dispatch.Account()
 	s.services = api.New(backend, s.o.API)
+	if err := s.openLink(); err != nil {
+		s.dispatch.Close()
+		return errors.Join(err, s.endStore(), s.endBlobs())
+	}
 	s.rpc = grpcport.NewServer(s.services, s.o.RPC)
 	s.openBorder()
 	if s.legacy != nil {

@@ -496,6 +496,7 @@ func (w *writer) hintOfLinkAssign(m *linkpb.Assign) int {
 		n += 4 + w.hintOfLinkBids(m.Bids)
 	}
 	n += 2 * baseHint * len(m.OutputAcks)
+	n += 2 * baseHint * len(m.Saved)
 	return n
 }
 
@@ -533,6 +534,9 @@ func (w *writer) writeLinkAssign(m *linkpb.Assign) {
 	for _, e := range m.OutputAcks {
 		w.flat(9, e)
 	}
+	for _, e := range m.Saved {
+		w.flat(10, e)
+	}
 }
 
 func (d *decoder) readLinkAssign(m *linkpb.Assign) {
@@ -567,6 +571,10 @@ func (d *decoder) readLinkAssign(m *linkpb.Assign) {
 			var e *linkpb.OutputAck
 			d.flat(orNew(&e), v)
 			m.OutputAcks = append(m.OutputAcks, e)
+		case 10<<3 | bytes:
+			var e *linkpb.Saved
+			d.flat(orNew(&e), v)
+			m.Saved = append(m.Saved, e)
 		default:
 			d.useLibrary = true
 			return
@@ -588,6 +596,7 @@ func (w *writer) hintOfLinkResults(m *linkpb.Results) int {
 	for _, e := range m.Output {
 		n += taskHint + w.hintOfLinkOutput(e)
 	}
+	n += 2 * baseHint * len(m.Saves)
 	return n
 }
 
@@ -627,6 +636,9 @@ func (w *writer) writeLinkResults(m *linkpb.Results) {
 		at := w.open(9, hint)
 		w.writeLinkOutput(e)
 		w.close(at, hint)
+	}
+	for _, e := range m.Saves {
+		w.flat(10, e)
 	}
 }
 
@@ -668,6 +680,10 @@ func (d *decoder) readLinkResults(m *linkpb.Results) {
 			var e *linkpb.Output
 			d.readLinkOutput(orNew(&e), v)
 			m.Output = append(m.Output, e)
+		case 10<<3 | bytes:
+			var e *linkpb.Save
+			d.flat(orNew(&e), v)
+			m.Saves = append(m.Saves, e)
 		default:
 			d.useLibrary = true
 			return
@@ -1470,7 +1486,7 @@ func (d *decoder) readEnqueued(m *pb.Enqueued, b []byte) {
 }
 
 func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
-	n := 33
+	n := 35
 	n += len(m.TaskId)
 	n += len(m.Function)
 	n += len(m.Payload)
@@ -1483,6 +1499,7 @@ func (w *writer) hintOfLinkTask(m *linkpb.Task) int {
 	for _, e := range m.Inputs {
 		n += taskHint + w.hintOfLinkInput(e)
 	}
+	n += 2 * baseHint * len(m.Steps)
 	return n
 }
 
@@ -1541,6 +1558,15 @@ func (w *writer) writeLinkTask(m *linkpb.Task) {
 		w.writeLinkInput(e)
 		w.close(at, hint)
 	}
+	if m.TakesSaves {
+		w.varint(41, protowire.EncodeBool(m.TakesSaves))
+	}
+	if m.HasSaves {
+		w.varint(42, protowire.EncodeBool(m.HasSaves))
+	}
+	for _, e := range m.Steps {
+		w.flat(43, e)
+	}
 }
 
 func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
@@ -1587,6 +1613,17 @@ func (d *decoder) readLinkTask(m *linkpb.Task, b []byte) {
 			var e *linkpb.Input
 			d.readLinkInput(orNew(&e), v)
 			m.Inputs = append(m.Inputs, e)
+		case 41<<3 | varint:
+			m.TakesSaves = n != 0
+		case 42<<3 | varint:
+			m.HasSaves = n != 0
+		case 43<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.Step
+			d.flat(orNew(&e), v)
+			m.Steps = append(m.Steps, e)
 		default:
 			d.useLibrary = true
 			return
@@ -1652,6 +1689,9 @@ func (w *writer) hintOfLinkResult(m *linkpb.Result) int {
 	if m.OutputBlob != nil {
 		n += flatHint
 	}
+	for _, e := range m.Suspend {
+		n += taskHint + w.hintOfLinkSuspend(e)
+	}
 	n += hintOfMap(m.Metadata)
 	return n
 }
@@ -1684,6 +1724,12 @@ func (w *writer) writeLinkResult(m *linkpb.Result) {
 	if m.OutputItems != 0 {
 		w.varint(9, m.OutputItems)
 	}
+	for _, e := range m.Suspend {
+		hint := w.hintOfLinkSuspend(e)
+		at := w.open(10, hint)
+		w.writeLinkSuspend(e)
+		w.close(at, hint)
+	}
 	if len(m.Metadata) > 0 {
 		w.entries(35, m.Metadata)
 	}
@@ -1712,6 +1758,13 @@ func (d *decoder) readLinkResult(m *linkpb.Result, b []byte) {
 			d.flat(orNew(&m.OutputBlob), v)
 		case 9<<3 | varint:
 			m.OutputItems = n
+		case 10<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			var e *linkpb.Suspend
+			d.readLinkSuspend(orNew(&e), v)
+			m.Suspend = append(m.Suspend, e)
 		case 35<<3 | bytes:
 			d.entry(&m.Metadata, v)
 		default:
@@ -2123,7 +2176,7 @@ func (d *decoder) readAfter(m *pb.After, b []byte) {
 }
 
 func (w *writer) hintOfLinkInput(m *linkpb.Input) int {
-	n := 7
+	n := 9
 	n += len(m.TaskId)
 	n += len(m.Result)
 	if m.ResultBlob != nil {
@@ -2134,6 +2187,7 @@ func (w *writer) hintOfLinkInput(m *linkpb.Input) int {
 	if m.Failure != nil {
 		n += flatHint
 	}
+	n += len(m.Name)
 	return n
 }
 
@@ -2159,6 +2213,9 @@ func (w *writer) writeLinkInput(m *linkpb.Input) {
 	if m.Failure != nil {
 		w.flat(5, m.Failure)
 	}
+	if len(m.Name) > 0 {
+		w.string(8, m.Name)
+	}
 }
 
 func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
@@ -2180,6 +2237,55 @@ func (d *decoder) readLinkInput(m *linkpb.Input, b []byte) {
 			d.entry(&m.ResultHeaders, v)
 		case 5<<3 | bytes:
 			d.flat(orNew(&m.Failure), v)
+		case 8<<3 | bytes:
+			m.Name = d.string(v)
+		default:
+			d.useLibrary = true
+			return
+		}
+	}
+}
+
+func (w *writer) hintOfLinkSuspend(m *linkpb.Suspend) int {
+	n := 7
+	for _, e := range m.Children {
+		n += 4 + len(e)
+	}
+	n += len(m.SleepName)
+	return n
+}
+
+func (w *writer) writeLinkSuspend(m *linkpb.Suspend) {
+	for _, e := range m.Children {
+		w.string(1, e)
+	}
+	if m.Any {
+		w.varint(2, protowire.EncodeBool(m.Any))
+	}
+	if len(m.SleepName) > 0 {
+		w.string(3, m.SleepName)
+	}
+	if m.SleepUs != 0 {
+		w.varint(4, uint64(m.SleepUs))
+	}
+}
+
+func (d *decoder) readLinkSuspend(m *linkpb.Suspend, b []byte) {
+	for len(b) > 0 {
+		tag, n, v, rest := next(b)
+		b = rest
+		switch tag {
+		case 1<<3 | bytes:
+			if !d.countElement() {
+				return
+			}
+			m.Children = append(m.Children, d.string(v))
+		case 2<<3 | varint:
+			m.Any = n != 0
+		case 3<<3 | bytes:
+			m.SleepName = d.string(v)
+		case 4<<3 | varint:
+			m.SleepUs = int64(n)
 		default:
 			d.useLibrary = true
 			return

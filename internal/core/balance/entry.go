@@ -18,6 +18,7 @@ type entry struct {
 	keepsPlace     bool  // after its wait it goes back to its old place in the queue, not to the end
 	replaced       bool  // a newer task of its key has started, so it gets no further attempt
 	big            bool  // larger than the limit of its function when it was last QUEUED; see payloadLimits
+	ownerSaves     bool  // see ForwardSaves
 	awaitedAttempt int32 // the past attempt (from 1) that its worker may reclaim until due; 0: none
 	timer          int32 // its place in taskTable.timers, from 1; 0: none
 	size           int32 // bytes of the payload, even if that is not in memory

@@ -30,6 +30,22 @@ func (s *State) Stop(now time.Time, ref Ref, reason string) {
 	}
 }
 
+// ForwardSaves records that the owner of a foreign task takes the saves of its handler.
+func (s *State) ForwardSaves(ref Ref) {
+	if e := s.tasks.get(ref); e != nil {
+		e.ownerSaves = true
+	}
+}
+
+// ForeignSaves returns the waiter of a running task after ForwardSaves. For any other token, it returns
+// the zero Waiter.
+func (s *State) ForeignSaves(ses *Session, token uint64) Waiter {
+	if e := s.running(ses, token); e != nil && e.ownerSaves {
+		return e.waiter
+	}
+	return Waiter{}
+}
+
 func (s *State) countForeign(e *entry) {
 	e.fn.totals.Foreign++
 	s.measures.all.Foreign++

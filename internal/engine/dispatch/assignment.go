@@ -23,8 +23,8 @@ type Assignment struct {
 	Inputs []Input
 	// Steps are the saved steps and checkpoints, and the sleeps that are over.
 	Steps []task.Step
-	// TakesSaves means that the worker may send saves.
-	TakesSaves bool
+	// TakesSaves means that the worker may send saves, and HasSaves that an earlier one has.
+	TakesSaves, HasSaves bool
 	// TakesBlob means that the worker may upload the result to the blob store.
 	TakesBlob bool
 	// TakesOutput means that the worker may send output.
@@ -69,10 +69,10 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		Function: e.Task.Function, Payload: e.Task.Payload, Metadata: metadata, Deadline: d.clock.real(e.Task.Deadline),
 		AttemptMargin: e.Task.AttemptMargin, Origin: e.Task.Origin, Key: e.Task.Key, Priority: e.Task.Priority,
 		TakesBlob: e.Task.TakesBlob && ses.core.Blobs && d.opt.Blobs != nil, Blob: e.Task.Blob, TakesOutput: d.takesOutput(e),
-		TakesSaves: e.Durable && ses.core.Saves,
+		TakesSaves: ses.core.Saves && (e.Durable || e.Foreign && d.state.ForeignSaves(ses.core, e.Token).Receiver != nil), HasSaves: e.Task.HasSaves,
 	}
 	if e.Ref == d.delivery.foreign.task {
-		a.Inputs = d.delivery.foreign.inputs
+		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps
 	}
 	switch after, run := neededNotes(e), d.runs.neededSaves(e); {
 	case e.Task.Absent || after != nil || run != nil:

@@ -157,12 +157,13 @@ func (d *Dispatcher) signInputs(ctx context.Context, a *Assignment) (err error) 
 type foreignInputs struct {
 	task   balance.Ref
 	inputs []Input
+	steps  []task.Step
 }
 
 // settleWithInputs is settle after a foreign task was submitted. Such a task is assigned at once
 // and never again, so the state need not hold its inputs. The caller holds d.mu.
-func (d *Dispatcher) settleWithInputs(ref balance.Ref, inputs []Input) {
-	d.delivery.foreign = foreignInputs{ref, inputs}
+func (d *Dispatcher) settleWithInputs(ref balance.Ref, b *Submission) {
+	d.delivery.foreign = foreignInputs{ref, b.Inputs, b.Steps}
 	d.settle()
 	d.delivery.foreign = foreignInputs{}
 }

@@ -74,6 +74,10 @@ func (r *runs) saver(ses *session, token uint64) (balance.Saver, error) {
 
 // accept queues a save.
 func (r *runs) accept(ses *session, save *Save) error {
+	if w, number := ses.saveWaiter(save.Token); w != nil {
+		return ses.forwardSave(w, number, save)
+	}
+	save.Encode = nil // it keeps the worker's message
 	v, err := r.saver(ses, save.Token)
 	if err != nil {
 		return err

@@ -15,6 +15,8 @@ type Save struct {
 	Steps    []task.Step
 	Children []Child
 	Wait     *task.Suspend
+	// Encode returns the save, and the errors of its children, for the owner of a foreign task.
+	Encode func() (request, refusals []byte)
 }
 
 // Child is a task that a handler starts.
@@ -37,6 +39,8 @@ type Saved struct {
 	// Ready says that the wait is over. Inputs are then the awaited children that have outcomes.
 	Ready  bool
 	Inputs []Input
+	// Encoded is the answer of the owner of a foreign task. It replaces all but Token and Number.
+	Encoded []byte
 }
 
 // enqueuedBytes is the size of a child's result in a frame, and refusalBytes that of an error, at most.
@@ -44,7 +48,7 @@ const enqueuedBytes, refusalBytes = 256, 2048
 
 // size returns about what the answer adds to a frame.
 func (s *Saved) size() int {
-	n := refusalBytes + len(s.Children)*enqueuedBytes + InputBytes(s.Inputs)
+	n := refusalBytes + len(s.Children)*enqueuedBytes + InputBytes(s.Inputs) + len(s.Encoded)
 	for i := range s.Children {
 		if s.Children[i].Err != nil {
 			n += refusalBytes

@@ -226,6 +226,9 @@ func (s *session) Results(results []Result) {
 			s.d.log.Debug("result received", "task_id", r.TaskID, "worker_id", s.workerID)
 		}
 		if len(r.Suspend) > 0 {
+			if w, number := s.saveWaiter(r.Token); w != nil {
+				w.Suspend(number, r.Suspend)
+			}
 			if _, err := s.d.runs.saver(s, r.Token); errors.Is(err, errNoSaves) {
 				r.Suspend = nil
 			}

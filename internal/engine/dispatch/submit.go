@@ -36,8 +36,11 @@ type Submission struct {
 	// free slot for it now. Metrics do not count such a rejection. A Foreign task is always
 	// treated like that.
 	OnlyIfFree bool
-	// Inputs come with a Foreign task; see task.Task.ForeignInputs.
+	// TakesSaves passes the saves of a Foreign task to its waiter, a SaveWaiter.
+	TakesSaves bool
+	// Inputs and Steps come with a Foreign task; see task.Task.ForeignInputs.
 	Inputs []Input
+	Steps  []task.Step
 	// Bidder is the owner of a Foreign task, which may take a slot that is reserved for it.
 	Bidder Bidder
 	Ticket Ticket
@@ -117,8 +120,11 @@ func (d *Dispatcher) Submit(w Waiter, batch []Submission) {
 				d.trails.follow(&b.Task, started)
 			}
 		}
-		if len(b.Inputs) > 0 {
-			d.settleWithInputs(ref, b.Inputs)
+		if b.TakesSaves {
+			d.state.ForwardSaves(ref)
+		}
+		if len(b.Inputs)+len(b.Steps) > 0 {
+			d.settleWithInputs(ref, b)
 		}
 		if d.logTasks && !d.state.Offered(b.Task.Function) {
 			d.log.Debug("no worker available", "task_id", b.Task.ID, "function", b.Task.Function)

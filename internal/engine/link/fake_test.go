@@ -421,7 +421,7 @@ func startMember(t testing.TB, n *network, name string, shared *memory.Store) *n
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := start(t, n, name, dispatch.Options{Store: s, Peers: c}, Options{Journals: c.Journals})
+	b := start(t, n, name, dispatch.Options{Store: s, Peers: c}, Options{Journals: c.Journals, Saves: stepCodec{}})
 	b.store = s
 	c.Join(b.Dispatcher)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))

@@ -22,8 +22,9 @@ type foreign struct {
 	claimed  bool   // it was assigned in an earlier conversation
 	number   uint64 // in Link.running; 0: it has ended
 	ticket   dispatch.Ticket
-	progress dispatch.Progress // as the owner knows it
-	transit  *output.Transit   // nil until it has output
+	progress dispatch.Progress                // as the owner knows it
+	transit  *output.Transit                  // nil until it has output
+	saves    map[uint32]*dispatch.ForeignSave // the unanswered ones, by number
 
 	// How it has ended; result and lost are nil if it was returned.
 	result *linkpb.Result // points to answer
@@ -45,6 +46,12 @@ func (l *Link) newForeign() *foreign {
 	return f
 }
 
+// release frees what a task holds, before it is deleted.
+func (f *foreign) release() {
+	f.dropOutput()
+	f.refuseSaves(errEnded)
+}
+
 // acknowledged deletes the results that the owner does not need any more.
 func (o *owner) acknowledged(tokens []uint64) {
 	for _, token := range tokens {
@@ -52,7 +59,7 @@ func (o *owner) acknowledged(tokens []uint64) {
 		if f == nil || f.number != 0 {
 			continue
 		}
-		f.dropOutput()
+		f.release()
 		delete(o.tasks, token)
 		if len(o.ended) == 0 && len(o.l.unused) < maxUnusedTasks { // o.ended may refer to it
 			*f = foreign{}
@@ -84,18 +91,19 @@ func (o *owner) run(m *linkpb.Assign) {
 		l.numbers++
 		f.number = l.numbers
 		*l.running.Add(f.number) = f
-		inputs := inputsFromWire(t.Inputs)
-		attempts := 2 // only the owner retries; here the limit decides dispatch.Assignment.Last
+		inputs, steps := inputsFromWire(t.Inputs), stepsFromWire(t.Steps)
+		saves := t.TakesSaves || o.noSaves != nil // so that the handler learns why it can't save
+		attempts := 2                             // only the owner retries; here the limit decides dispatch.Assignment.Last
 		if t.LastAttempt {
 			attempts = 1
 		}
-		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Task: task.Task{
-			ForeignInputs: int32(dispatch.InputBytes(inputs)),
-			ID:            t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
+		batch = append(batch, dispatch.Submission{Number: f.number, OnlyIfFree: true, Bidder: o.bidder, Inputs: inputs, Steps: steps, TakesSaves: saves, Task: task.Task{
+			ForeignInputs: int32(dispatch.InputBytes(inputs) + dispatch.StepBytes(steps)), HasSaves: t.HasSaves,
+			ID: t.TaskId, Foreign: t.Attempt, Owner: t.Principal, Key: t.Key, Priority: int(t.Priority), MaxAttempts: attempts,
 			Function: t.Function, Payload: t.Payload, Blob: blobFromWire(t.PayloadBlob), TakesBlob: t.TakesBlob, HasOutput: t.TakesOutput, Metadata: t.Metadata,
 			Deadline: now.Add(time.Duration(t.RemainingUs) * time.Microsecond), AttemptTimeout: time.Duration(t.AttemptRemainingUs) * time.Microsecond,
 		}})
-		t.Payload, t.Metadata, t.Inputs = nil, nil, nil // l.reader keeps the message
+		t.Payload, t.Metadata, t.Inputs, t.Steps = nil, nil, nil, nil // l.reader keeps the message
 	}
 	l.backend.Submit(&l.outcomes, batch)
 	for i := range batch {
@@ -155,6 +163,7 @@ type outcomes struct {
 	finished []dispatch.Finished
 	taken    []dispatch.Finished // reused by take
 	emitted  []emitted
+	requests []request
 }
 
 // Done implements dispatch.Waiter.
@@ -165,21 +174,23 @@ func (o *outcomes) Done(finished []dispatch.Finished) {
 	loop.Wake(o.ready)
 }
 
-// take returns the output and the outcomes since the last call. They are valid until the next one.
-func (o *outcomes) take() (out []emitted, _ []dispatch.Finished) {
+// take returns the output, the requests and the outcomes since the last call. They are valid until the next one.
+func (o *outcomes) take() (out []emitted, requests []request, _ []dispatch.Finished) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.finished, o.taken = o.taken[:0], o.finished
 	out, o.emitted = o.emitted, nil
-	return out, o.taken
+	requests, o.requests = o.requests, nil
+	return out, requests, o.taken
 }
 
 // finish sends the outcomes of foreign tasks to their owners.
 func (l *Link) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out, finished := l.outcomes.take()
+	out, requests, finished := l.outcomes.take()
 	l.keepOutput(out)
+	l.keepRequests(requests)
 	for i := range finished {
 		if f := l.running.Find(finished[i].Number); f != nil {
 			(*f).finish(&finished[i].Outcome)
@@ -189,8 +200,8 @@ func (l *Link) finish() {
 	for _, o := range l.owners {
 		if len(o.ended) > 0 {
 			o.answer()
-		} else if o.reachable() {
-			o.sendOutput()
+		} else if o.reachable() && o.sendOutput() {
+			o.sendSaves()
 		}
 	}
 }
@@ -198,6 +209,9 @@ func (l *Link) finish() {
 // finish records the outcome of the task.
 func (f *foreign) finish(o *task.Outcome) {
 	f.worker, f.answer.Metadata = o.WorkerID, o.Metadata
+	if o.Failure == nil || o.Failure.Reason == task.ReasonAttemptTimeout {
+		f.answer.Suspend = nil
+	}
 	switch x := o.Failure; {
 	case o.State == task.Succeeded:
 		f.answer.Output, f.answer.OutputBlob = o.Result, blobToWire(o.Blob)
@@ -221,9 +235,9 @@ func (f *foreign) finish(o *task.Outcome) {
 
 func (o *owner) reachable() bool { return o.conversation != 0 && !o.l.up.IsZero() }
 
-// answer sends Results: output, what has ended, and the free slots.
+// answer sends Results: output, saves, what has ended, and the free slots.
 func (o *owner) answer(progress ...*linkpb.Progress) {
-	if !o.reachable() || !o.sendOutput() {
+	if !o.reachable() || !o.sendOutput() || !o.sendSaves() {
 		return
 	}
 	for last := false; !last; {
@@ -254,7 +268,7 @@ func (o *owner) answer(progress ...*linkpb.Progress) {
 		progress = nil
 		for _, f := range o.ended[:n] {
 			if f.result == nil { // the owner need not acknowledge it
-				f.dropOutput()
+				f.release()
 				delete(o.tasks, f.token)
 			}
 		}
@@ -285,7 +299,7 @@ func (o *owner) fill(m *linkpb.Results) (n int) {
 		}
 		n++
 		size += len(f.result.GetOutput()) + len(f.result.GetFailure().GetStatus()) + task.MetadataBytes(f.result.GetMetadata())
-		size += len(f.result.GetFailure().GetMessage()) + len(f.result.GetFailure().GetStack())
+		size += len(f.result.GetFailure().GetMessage()) + len(f.result.GetFailure().GetStack()) + waitBytes(f.result.GetSuspend())
 		switch {
 		case f.result != nil:
 			m.Results = append(m.Results, f.resultAfter(worker))

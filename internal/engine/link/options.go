@@ -27,6 +27,8 @@ type Options struct {
 	Blobs string
 	// Descriptors are exchanged with the other balancers. Default: none are.
 	Descriptors Descriptors
+	// Saves reads the saves that peers pass on. Default: peers refuse them, as for an older balancer.
+	Saves SaveCodec
 	// Log receives a line for every event that an operator may act on. Default: none.
 	Log *slog.Logger
 }

@@ -14,6 +14,8 @@ type owner struct {
 	l       *Link
 	address string
 	heard   time.Time
+	// noSaves refuses the saves of its tasks; nil unless it is an older balancer.
+	noSaves error
 
 	conversation uint64
 	seen, sent   uint64 // the numbers of the last Assign and of the last Results
@@ -23,6 +25,7 @@ type owner struct {
 	shares   map[uint32]*share   // by offer
 	ended    []*foreign          // what became of these must be sent
 	emitting map[uint64]struct{} // the tokens of tasks that may have unsent output
+	unsent   []saveKey           // saves, in the order of their arrival
 	active   bool                // it has had tasks since it last got the free slots
 
 	bidder    dispatch.Bidder
@@ -52,6 +55,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	l.introduce(from)
 	l.adopt(o, h.Journals)
 	o.conversation, o.seen, o.sent, o.broken = h.Conversation, 0, 0, false
+	o.noSaves, o.unsent = refusalOfSaves(h), nil
 	l.backend.DropBids(o.bidder)
 	l.readOffers()
 	maps.DeleteFunc(o.shares, func(_ uint32, s *share) bool { return s.running == 0 })
@@ -60,6 +64,7 @@ func (l *Link) heardHello(from string, h *linkpb.Hello) {
 	for _, f := range o.tasks {
 		f.claimed = true
 		f.resendOutput()
+		f.resendSaves()
 		m.Tasks = append(m.Tasks, &linkpb.RunningTask{TaskId: f.id, Attempt: f.attempt, Token: f.token, Offer: f.share.offer.Id, Finished: f.result != nil})
 		if !slices.Contains(m.Offers, f.share.offer) {
 			m.Offers = append(m.Offers, f.share.offer)
@@ -116,6 +121,7 @@ func (l *Link) heardAssign(from string, m *linkpb.Assign) {
 	}
 	o.seen = m.Number
 	o.outputAcknowledged(m.OutputAcks)
+	o.savesAnswered(m.Saved)
 	o.acknowledged(m.Acked)
 	o.run(m)
 	if m.Bids != nil {
@@ -182,7 +188,7 @@ func (o *owner) reportProgress() {
 			}
 		}
 	}
-	if len(changed) > 0 || len(o.ended)+len(o.emitting) > 0 || o.active {
+	if len(changed) > 0 || len(o.ended)+len(o.emitting)+len(o.unsent) > 0 || o.active {
 		o.answer(changed...)
 	}
 }
@@ -198,7 +204,7 @@ func (o *owner) forget(which func(*foreign) bool) {
 			tickets = append(tickets, f.ticket)
 			o.l.running.Remove(f.number)
 		}
-		f.dropOutput()
+		f.release()
 		o.remove(f)
 	}
 	o.removed()

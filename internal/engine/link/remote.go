@@ -28,6 +28,7 @@ type remote struct {
 
 	// Collected from one Results:
 	output   []dispatch.Output
+	saves    []*linkpb.Save
 	results  []dispatch.Result
 	lost     []dispatch.Loss
 	returned []uint64
@@ -61,12 +62,12 @@ const maxWaitingAcks = 2 * dispatch.MaxLinkTasks
 func (r *remote) write() {
 	var f dispatch.Frame
 	for r.ses.Next(&f) == nil {
-		if len(f.Assign)+len(f.Cancel)+len(f.Acked)+len(f.OutputAcks) == 0 {
+		if len(f.Assign)+len(f.Cancel)+len(f.Acked)+len(f.OutputAcks)+len(f.Saved) == 0 {
 			continue
 		}
 		r.p.l.mu.Lock()
 		r.acked = append(r.acked, f.Acked...)
-		if len(f.Assign)+len(f.Cancel)+len(f.OutputAcks) > 0 || len(r.acked) >= maxWaitingAcks || r.received >= dispatch.MaxFrameBytes {
+		if len(f.Assign)+len(f.Cancel)+len(f.OutputAcks)+len(f.Saved) > 0 || len(r.acked) >= maxWaitingAcks || r.received >= dispatch.MaxFrameBytes {
 			r.send(&f)
 		} // otherwise the next message or peer.check does it
 		r.p.l.mu.Unlock()
@@ -79,12 +80,13 @@ func (r *remote) send(f *dispatch.Frame) {
 	if p.sessions[r.offer] == r && p.open {
 		m := &linkpb.Assign{Conversation: p.conversation, Number: p.sent + 1, Offer: r.offer, Acked: r.acked, OutputAcks: outputAcksToWire(f.OutputAcks)}
 		r.fill(m, f.Assign)
+		m.Saved = l.savedToWire(f.Saved)
 		for _, c := range f.Cancel {
 			m.Cancels = append(m.Cancels, &linkpb.Cancel{Token: c.Token, Reason: c.Reason})
 		}
 		sent := l.send(p.address, &linkpb.Message{Assign: m})
 		for _, t := range m.Tasks {
-			t.Payload, t.Metadata, t.Inputs = nil, nil, nil
+			t.Payload, t.Metadata, t.Inputs, t.Steps = nil, nil, nil, nil
 		}
 		if sent {
 			p.sent++
@@ -125,6 +127,8 @@ func (r *remote) fill(m *linkpb.Assign, all []dispatch.Assignment) {
 		t.Function, t.Payload, t.Metadata = a.Function, a.Payload, a.Metadata
 		t.PayloadBlob, t.TakesBlob, t.Inputs = nil, a.TakesBlob, inputsToWire(a.Inputs)
 		t.TakesOutput, t.LastAttempt = a.TakesOutput, a.Last
+		// Not a.TakesSaves, which is that of the offer: the peer may choose a worker of another one.
+		t.TakesSaves, t.HasSaves, t.Steps = a.Origin.Durable, a.HasSaves, stepsToWire(a.Steps)
 		if a.Download != nil { // else the dispatcher has copied it
 			t.PayloadBlob = blobToWire(a.Blob)
 		}
@@ -182,6 +186,11 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.output = append(r.output, outputFromWire(x))
 		}
 	}
+	for _, x := range m.Saves {
+		if find(x.Offer) {
+			r.saves = append(r.saves, x)
+		}
+	}
 	worker := ""
 	for _, x := range m.Results {
 		if x.WorkerId != "" || x.Failure != nil {
@@ -192,9 +201,9 @@ func (p *peer) sort(m *linkpb.Results) (touched []*remote) {
 			r.kept[x.Token] = struct{}{}
 			r.results = append(r.results, dispatch.Result{
 				TaskID: x.TaskId, Attempt: int(x.Attempt), Token: x.Token, Output: x.Output, Blob: blobFromWire(x.OutputBlob), Failure: failureFromWire(x.Failure), WorkerID: worker,
-				Metadata: x.Metadata, OutputItems: x.OutputItems,
+				Metadata: x.Metadata, OutputItems: x.OutputItems, Suspend: waitsFromWire(x.Suspend),
 			})
-			x.Output = nil // l.reader keeps the message
+			x.Output, x.Suspend = nil, nil // l.reader keeps the message
 		}
 	}
 	for _, x := range m.Returned {
@@ -226,6 +235,7 @@ func (r *remote) apply() {
 		r.ses.Output(r.output)
 		r.output = nil
 	}
+	r.applySaves()
 	if len(r.results) > 0 {
 		r.ses.Results(r.results)
 	}

@@ -23,6 +23,9 @@
 // result. It acknowledges items to the worker only when the owner has, and sends the others again
 // in each new conversation. An older peer sends none.
 //
+// SAVES. The peer passes on the saves of its workers, after their output and before their results,
+// and the owner's answers back. It sends the unanswered ones again in each new conversation.
+//
 // REPAIR. Any message may be lost. When a number is missing, the receiver ignores the rest
 // of the conversation, and the owner opens a new one with a higher number. What Running
 // does not list never arrived, or has been forgotten, so the owner takes those tasks back.
@@ -281,7 +284,9 @@ type Offer struct {
 	// The gRPC methods that may run again after a loss.
 	Repeatable []string `protobuf:"bytes,35,rep,name=repeatable,proto3" json:"repeatable,omitempty"`
 	// The workers and their balancer take Task.inputs.
-	Notes         bool `protobuf:"varint,40,opt,name=notes,proto3" json:"notes,omitempty"`
+	Notes bool `protobuf:"varint,40,opt,name=notes,proto3" json:"notes,omitempty"`
+	// They take tasks with `has_saves`.
+	Saves         bool `protobuf:"varint,41,opt,name=saves,proto3" json:"saves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,6 +370,13 @@ func (x *Offer) GetNotes() bool {
 	return false
 }
 
+func (x *Offer) GetSaves() bool {
+	if x != nil {
+		return x.Saves
+	}
+	return false
+}
+
 // Hello opens a conversation with a peer, and ends the one before.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -373,7 +385,9 @@ type Hello struct {
 	Name         string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The journals that the balancer holds, in a store that several balancers share. It
 	// takes over the tasks that the peer runs for an earlier holder.
-	Journals      []*Journal `protobuf:"bytes,3,rep,name=journals,proto3" json:"journals,omitempty"`
+	Journals []*Journal `protobuf:"bytes,3,rep,name=journals,proto3" json:"journals,omitempty"`
+	// The balancer knows SAVES. Otherwise the peer refuses the saves of its tasks.
+	Saves         bool `protobuf:"varint,4,opt,name=saves,proto3" json:"saves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +441,13 @@ func (x *Hello) GetJournals() []*Journal {
 		return x.Journals
 	}
 	return nil
+}
+
+func (x *Hello) GetSaves() bool {
+	if x != nil {
+		return x.Saves
+	}
+	return false
 }
 
 // Journal is a part of a shared store.
@@ -640,6 +661,7 @@ type Assign struct {
 	// If set, it replaces the earlier bids of this conversation, for all offers.
 	Bids          *Bids        `protobuf:"bytes,8,opt,name=bids,proto3" json:"bids,omitempty"`
 	OutputAcks    []*OutputAck `protobuf:"bytes,9,rep,name=output_acks,json=outputAcks,proto3" json:"output_acks,omitempty"`
+	Saved         []*Saved     `protobuf:"bytes,10,rep,name=saved,proto3" json:"saved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -733,6 +755,13 @@ func (x *Assign) GetBids() *Bids {
 func (x *Assign) GetOutputAcks() []*OutputAck {
 	if x != nil {
 		return x.OutputAcks
+	}
+	return nil
+}
+
+func (x *Assign) GetSaved() []*Saved {
+	if x != nil {
+		return x.Saved
 	}
 	return nil
 }
@@ -935,8 +964,13 @@ type Task struct {
 	LastAttempt bool `protobuf:"varint,15,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
 	// The key of the task. Only the owner applies limits to it.
 	Key string `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"`
-	// The outcomes of the task's dependencies. Only for an offer with `notes`.
-	Inputs        []*Input `protobuf:"bytes,40,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// The outcomes of the task's dependencies, and its children. Only for an offer with `notes`.
+	Inputs []*Input `protobuf:"bytes,40,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// The task is durable, so its handler may save.
+	TakesSaves bool `protobuf:"varint,41,opt,name=takes_saves,json=takesSaves,proto3" json:"takes_saves,omitempty"`
+	// It has done so, and only a worker that knows steps may get it.
+	HasSaves      bool    `protobuf:"varint,42,opt,name=has_saves,json=hasSaves,proto3" json:"has_saves,omitempty"`
+	Steps         []*Step `protobuf:"bytes,43,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1090,6 +1124,300 @@ func (x *Task) GetInputs() []*Input {
 	return nil
 }
 
+func (x *Task) GetTakesSaves() bool {
+	if x != nil {
+		return x.TakesSaves
+	}
+	return false
+}
+
+func (x *Task) GetHasSaves() bool {
+	if x != nil {
+		return x.HasSaves
+	}
+	return false
+}
+
+func (x *Task) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// Step is what an earlier attempt has saved.
+type Step struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A reparto.v1.StepKind.
+	Kind          uint32 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Value         []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Step) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Step) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *Step) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+// Save is a request of a running handler. The owner applies its own defaults and limits to it.
+type Save struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Token  uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Offer  uint32                 `protobuf:"varint,2,opt,name=offer,proto3" json:"offer,omitempty"`
+	Number uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// The worker's reparto.v1.Save.
+	Request []byte `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`
+	// A reparto.v1.Saved, with an error for each child that the peer refuses. Only the peer knows the
+	// worker's rights.
+	Refusals      []byte `protobuf:"bytes,5,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Save) Reset() {
+	*x = Save{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Save) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Save) ProtoMessage() {}
+
+func (x *Save) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Save.ProtoReflect.Descriptor instead.
+func (*Save) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Save) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Save) GetOffer() uint32 {
+	if x != nil {
+		return x.Offer
+	}
+	return 0
+}
+
+func (x *Save) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Save) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Save) GetRefusals() []byte {
+	if x != nil {
+		return x.Refusals
+	}
+	return nil
+}
+
+// Saved answers a Save.
+type Saved struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Token  uint64                 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
+	Number uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// A reparto.v1.Saved for the worker. The peer replaces its token.
+	Answer        []byte `protobuf:"bytes,3,opt,name=answer,proto3" json:"answer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Saved) Reset() {
+	*x = Saved{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Saved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Saved) ProtoMessage() {}
+
+func (x *Saved) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Saved.ProtoReflect.Descriptor instead.
+func (*Saved) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Saved) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Saved) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Saved) GetAnswer() []byte {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
+// Suspend is as reparto.v1.Suspend.
+type Suspend struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Children      []string               `protobuf:"bytes,1,rep,name=children,proto3" json:"children,omitempty"`
+	Any           bool                   `protobuf:"varint,2,opt,name=any,proto3" json:"any,omitempty"`
+	SleepName     string                 `protobuf:"bytes,3,opt,name=sleep_name,json=sleepName,proto3" json:"sleep_name,omitempty"`
+	SleepUs       int64                  `protobuf:"varint,4,opt,name=sleep_us,json=sleepUs,proto3" json:"sleep_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Suspend) Reset() {
+	*x = Suspend{}
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Suspend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Suspend) ProtoMessage() {}
+
+func (x *Suspend) ProtoReflect() protoreflect.Message {
+	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Suspend.ProtoReflect.Descriptor instead.
+func (*Suspend) Descriptor() ([]byte, []int) {
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Suspend) GetChildren() []string {
+	if x != nil {
+		return x.Children
+	}
+	return nil
+}
+
+func (x *Suspend) GetAny() bool {
+	if x != nil {
+		return x.Any
+	}
+	return false
+}
+
+func (x *Suspend) GetSleepName() string {
+	if x != nil {
+		return x.SleepName
+	}
+	return ""
+}
+
+func (x *Suspend) GetSleepUs() int64 {
+	if x != nil {
+		return x.SleepUs
+	}
+	return 0
+}
+
 // Input is as reparto.v1.Input.
 type Input struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1102,13 +1430,14 @@ type Input struct {
 	ResultUrl     string            `protobuf:"bytes,6,opt,name=result_url,json=resultUrl,proto3" json:"result_url,omitempty"`
 	ResultHeaders map[string]string `protobuf:"bytes,7,rep,name=result_headers,json=resultHeaders,proto3" json:"result_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Failure       *Failure          `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	Name          string            `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1449,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[11]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1462,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{11}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Input) GetTaskId() string {
@@ -1185,6 +1514,13 @@ func (x *Input) GetFailure() *Failure {
 	return nil
 }
 
+func (x *Input) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Blob is an object in the blob store.
 type Blob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1197,7 +1533,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1545,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[12]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1558,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{12}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Blob) GetKey() string {
@@ -1258,7 +1594,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1606,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[13]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1619,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{13}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Cancel) GetToken() uint64 {
@@ -1314,14 +1650,16 @@ type Results struct {
 	Progress []*Progress `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
 	Slots    []*Slots    `protobuf:"bytes,8,rep,name=slots,proto3" json:"slots,omitempty"`
 	// Handled before `results`. At most 4096 items, and about 1 MiB of them.
-	Output        []*Output `protobuf:"bytes,9,rep,name=output,proto3" json:"output,omitempty"`
+	Output []*Output `protobuf:"bytes,9,rep,name=output,proto3" json:"output,omitempty"`
+	// Handled after `output` and before `results`. At most 1024, and at most 1 MiB unless there is only one.
+	Saves         []*Save `protobuf:"bytes,10,rep,name=saves,proto3" json:"saves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Results) Reset() {
 	*x = Results{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1671,7 @@ func (x *Results) String() string {
 func (*Results) ProtoMessage() {}
 
 func (x *Results) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[14]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1684,7 @@ func (x *Results) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Results.ProtoReflect.Descriptor instead.
 func (*Results) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{14}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Results) GetConversation() uint64 {
@@ -1412,6 +1750,13 @@ func (x *Results) GetOutput() []*Output {
 	return nil
 }
 
+func (x *Results) GetSaves() []*Save {
+	if x != nil {
+		return x.Saves
+	}
+	return nil
+}
+
 // Output is consecutive items of one task.
 type Output struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1424,7 +1769,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1781,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[15]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1794,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{15}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Output) GetToken() uint64 {
@@ -1487,7 +1832,7 @@ type OutputItem struct {
 
 func (x *OutputItem) Reset() {
 	*x = OutputItem{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1844,7 @@ func (x *OutputItem) String() string {
 func (*OutputItem) ProtoMessage() {}
 
 func (x *OutputItem) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[16]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1857,7 @@ func (x *OutputItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputItem.ProtoReflect.Descriptor instead.
 func (*OutputItem) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{16}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *OutputItem) GetNumber() uint64 {
@@ -1547,7 +1892,7 @@ type OutputAck struct {
 
 func (x *OutputAck) Reset() {
 	*x = OutputAck{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1904,7 @@ func (x *OutputAck) String() string {
 func (*OutputAck) ProtoMessage() {}
 
 func (x *OutputAck) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[17]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1917,7 @@ func (x *OutputAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputAck.ProtoReflect.Descriptor instead.
 func (*OutputAck) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{17}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OutputAck) GetToken() uint64 {
@@ -1607,6 +1952,8 @@ type Result struct {
 	OutputBlob *Blob `protobuf:"bytes,8,opt,name=output_blob,json=outputBlob,proto3" json:"output_blob,omitempty"`
 	// As reparto.v1.TaskResult.output_items.
 	OutputItems uint64 `protobuf:"varint,9,opt,name=output_items,json=outputItems,proto3" json:"output_items,omitempty"`
+	// As reparto.v1.TaskResult.suspend.
+	Suspend []*Suspend `protobuf:"bytes,10,rep,name=suspend,proto3" json:"suspend,omitempty"`
 	// As reparto.v1.TaskResult.result_metadata.
 	Metadata      map[string]string `protobuf:"bytes,35,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -1615,7 +1962,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1974,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[18]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1987,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{18}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Result) GetTaskId() string {
@@ -1706,6 +2053,13 @@ func (x *Result) GetOutputItems() uint64 {
 	return 0
 }
 
+func (x *Result) GetSuspend() []*Suspend {
+	if x != nil {
+		return x.Suspend
+	}
+	return nil
+}
+
 func (x *Result) GetMetadata() map[string]string {
 	if x != nil {
 		return x.Metadata
@@ -1730,7 +2084,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +2096,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[19]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +2109,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{19}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Failure) GetReason() string {
@@ -1818,7 +2172,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +2184,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[20]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +2197,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{20}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Returned) GetToken() uint64 {
@@ -1874,7 +2228,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2240,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[21]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2253,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{21}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Lost) GetToken() uint64 {
@@ -1944,7 +2298,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2310,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[22]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2323,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{22}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Progress) GetToken() uint64 {
@@ -2022,7 +2376,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2388,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[23]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2401,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{23}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Slots) GetOffer() uint32 {
@@ -2088,7 +2442,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2454,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[24]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2467,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{24}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Resume) GetConversation() uint64 {
@@ -2132,7 +2486,7 @@ type Describe struct {
 
 func (x *Describe) Reset() {
 	*x = Describe{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2498,7 @@ func (x *Describe) String() string {
 func (*Describe) ProtoMessage() {}
 
 func (x *Describe) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[25]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2511,7 @@ func (x *Describe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Describe.ProtoReflect.Descriptor instead.
 func (*Describe) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{25}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{29}
 }
 
 // Descriptions answers Describe with the descriptors of the balancer's own workers, for reflection.
@@ -2172,7 +2526,7 @@ type Descriptions struct {
 
 func (x *Descriptions) Reset() {
 	*x = Descriptions{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2538,7 @@ func (x *Descriptions) String() string {
 func (*Descriptions) ProtoMessage() {}
 
 func (x *Descriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[26]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2551,7 @@ func (x *Descriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Descriptions.ProtoReflect.Descriptor instead.
 func (*Descriptions) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{26}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Descriptions) GetVersion() uint64 {
@@ -2226,7 +2580,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2592,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_reparto_link_v1_link_proto_msgTypes[27]
+	mi := &file_reparto_link_v1_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2605,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{27}
+	return file_reparto_link_v1_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Description) GetDescriptors() []byte {
@@ -2292,7 +2646,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"takes_bids\x18\x06 \x01(\bR\ttakesBids\x12\x19\n" +
 	"\bquiet_ms\x18\a \x01(\rR\aquietMs\x12\"\n" +
-	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xd1\x01\n" +
+	"\fdescriptions\x18\x14 \x01(\x04R\fdescriptions\"\xe7\x01\n" +
 	"\x05Offer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1c\n" +
 	"\tfunctions\x18\x02 \x03(\tR\tfunctions\x12\x12\n" +
@@ -2302,11 +2656,13 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"repeatable\x18# \x03(\tR\n" +
 	"repeatable\x12\x14\n" +
-	"\x05notes\x18( \x01(\bR\x05notes\"u\n" +
+	"\x05notes\x18( \x01(\bR\x05notes\x12\x14\n" +
+	"\x05saves\x18) \x01(\bR\x05saves\"\x8b\x01\n" +
 	"\x05Hello\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x124\n" +
-	"\bjournals\x18\x03 \x03(\v2\x18.reparto.link.v1.JournalR\bjournals\"/\n" +
+	"\bjournals\x18\x03 \x03(\v2\x18.reparto.link.v1.JournalR\bjournals\x12\x14\n" +
+	"\x05saves\x18\x04 \x01(\bR\x05saves\"/\n" +
 	"\aJournal\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\x91\x01\n" +
@@ -2319,7 +2675,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x04 \x01(\rR\x05offer\x12\x1a\n" +
-	"\bfinished\x18\x05 \x01(\bR\bfinished\"\xd0\x02\n" +
+	"\bfinished\x18\x05 \x01(\bR\bfinished\"\xfe\x02\n" +
 	"\x06Assign\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
@@ -2330,7 +2686,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06answer\x18\a \x01(\bR\x06answer\x12)\n" +
 	"\x04bids\x18\b \x01(\v2\x15.reparto.link.v1.BidsR\x04bids\x12;\n" +
 	"\voutput_acks\x18\t \x03(\v2\x1a.reparto.link.v1.OutputAckR\n" +
-	"outputAcks\"d\n" +
+	"outputAcks\x12,\n" +
+	"\x05saved\x18\n" +
+	" \x03(\v2\x16.reparto.link.v1.SavedR\x05saved\"d\n" +
 	"\x04Bids\x12(\n" +
 	"\x04bids\x18\x01 \x03(\v2\x14.reparto.link.v1.BidR\x04bids\x122\n" +
 	"\breleased\x18\x02 \x03(\v2\x16.reparto.link.v1.SlotsR\breleased\"\x82\x02\n" +
@@ -2345,7 +2703,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"longest_us\x18\a \x01(\x03R\tlongestUs\x12\x1f\n" +
 	"\vshortest_us\x18\b \x01(\x03R\n" +
 	"shortestUs\x12#\n" +
-	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\x8d\x05\n" +
+	"\rpayload_bytes\x18\t \x01(\x05R\fpayloadBytes\"\xf8\x05\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2365,10 +2723,34 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\ftakes_output\x18\x0e \x01(\bR\vtakesOutput\x12!\n" +
 	"\flast_attempt\x18\x0f \x01(\bR\vlastAttempt\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x12.\n" +
-	"\x06inputs\x18( \x03(\v2\x16.reparto.link.v1.InputR\x06inputs\x1a;\n" +
+	"\x06inputs\x18( \x03(\v2\x16.reparto.link.v1.InputR\x06inputs\x12\x1f\n" +
+	"\vtakes_saves\x18) \x01(\bR\n" +
+	"takesSaves\x12\x1b\n" +
+	"\thas_saves\x18* \x01(\bR\bhasSaves\x12+\n" +
+	"\x05steps\x18+ \x03(\v2\x15.reparto.link.v1.StepR\x05steps\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xed\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\x80\x01\n" +
+	"\x04Save\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
+	"\x05offer\x18\x02 \x01(\rR\x05offer\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\rR\x06number\x12\x18\n" +
+	"\arequest\x18\x04 \x01(\fR\arequest\x12\x1a\n" +
+	"\brefusals\x18\x05 \x01(\fR\brefusals\"M\n" +
+	"\x05Saved\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
+	"\x06answer\x18\x03 \x01(\fR\x06answer\"q\n" +
+	"\aSuspend\x12\x1a\n" +
+	"\bchildren\x18\x01 \x03(\tR\bchildren\x12\x10\n" +
+	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1d\n" +
+	"\n" +
+	"sleep_name\x18\x03 \x01(\tR\tsleepName\x12\x19\n" +
+	"\bsleep_us\x18\x04 \x01(\x03R\asleepUs\"\x81\x03\n" +
 	"\x05Input\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\x05R\x05state\x12\x16\n" +
@@ -2378,7 +2760,8 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\n" +
 	"result_url\x18\x06 \x01(\tR\tresultUrl\x12P\n" +
 	"\x0eresult_headers\x18\a \x03(\v2).reparto.link.v1.Input.ResultHeadersEntryR\rresultHeaders\x122\n" +
-	"\afailure\x18\x05 \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x1a@\n" +
+	"\afailure\x18\x05 \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x12\x12\n" +
+	"\x04name\x18\b \x01(\tR\x04name\x1a@\n" +
 	"\x12ResultHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
@@ -2389,7 +2772,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x06sha256\x18\x03 \x01(\fR\x06sha256\"6\n" +
 	"\x06Cancel\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x84\x03\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xb1\x03\n" +
 	"\aResults\x12\"\n" +
 	"\fconversation\x18\x01 \x01(\x04R\fconversation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -2399,7 +2782,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x04lost\x18\x06 \x03(\v2\x15.reparto.link.v1.LostR\x04lost\x125\n" +
 	"\bprogress\x18\a \x03(\v2\x19.reparto.link.v1.ProgressR\bprogress\x12,\n" +
 	"\x05slots\x18\b \x03(\v2\x16.reparto.link.v1.SlotsR\x05slots\x12/\n" +
-	"\x06output\x18\t \x03(\v2\x17.reparto.link.v1.OutputR\x06output\"g\n" +
+	"\x06output\x18\t \x03(\v2\x17.reparto.link.v1.OutputR\x06output\x12+\n" +
+	"\x05saves\x18\n" +
+	" \x03(\v2\x15.reparto.link.v1.SaveR\x05saves\"g\n" +
 	"\x06Output\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x14\n" +
 	"\x05offer\x18\x02 \x01(\rR\x05offer\x121\n" +
@@ -2411,7 +2796,7 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\x04body\x18\x03 \x01(\fR\x04body\"9\n" +
 	"\tOutputAck\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xab\x03\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xdf\x03\n" +
 	"\x06Result\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x14\n" +
@@ -2422,7 +2807,9 @@ const file_reparto_link_v1_link_proto_rawDesc = "" +
 	"\afailure\x18\a \x01(\v2\x18.reparto.link.v1.FailureR\afailure\x126\n" +
 	"\voutput_blob\x18\b \x01(\v2\x15.reparto.link.v1.BlobR\n" +
 	"outputBlob\x12!\n" +
-	"\foutput_items\x18\t \x01(\x04R\voutputItems\x12A\n" +
+	"\foutput_items\x18\t \x01(\x04R\voutputItems\x122\n" +
+	"\asuspend\x18\n" +
+	" \x03(\v2\x18.reparto.link.v1.SuspendR\asuspend\x12A\n" +
 	"\bmetadata\x18# \x03(\v2%.reparto.link.v1.Result.MetadataEntryR\bmetadata\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2478,7 +2865,7 @@ func file_reparto_link_v1_link_proto_rawDescGZIP() []byte {
 	return file_reparto_link_v1_link_proto_rawDescData
 }
 
-var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_reparto_link_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Message)(nil),      // 0: reparto.link.v1.Message
 	(*Report)(nil),       // 1: reparto.link.v1.Report
@@ -2491,68 +2878,76 @@ var file_reparto_link_v1_link_proto_goTypes = []any{
 	(*Bids)(nil),         // 8: reparto.link.v1.Bids
 	(*Bid)(nil),          // 9: reparto.link.v1.Bid
 	(*Task)(nil),         // 10: reparto.link.v1.Task
-	(*Input)(nil),        // 11: reparto.link.v1.Input
-	(*Blob)(nil),         // 12: reparto.link.v1.Blob
-	(*Cancel)(nil),       // 13: reparto.link.v1.Cancel
-	(*Results)(nil),      // 14: reparto.link.v1.Results
-	(*Output)(nil),       // 15: reparto.link.v1.Output
-	(*OutputItem)(nil),   // 16: reparto.link.v1.OutputItem
-	(*OutputAck)(nil),    // 17: reparto.link.v1.OutputAck
-	(*Result)(nil),       // 18: reparto.link.v1.Result
-	(*Failure)(nil),      // 19: reparto.link.v1.Failure
-	(*Returned)(nil),     // 20: reparto.link.v1.Returned
-	(*Lost)(nil),         // 21: reparto.link.v1.Lost
-	(*Progress)(nil),     // 22: reparto.link.v1.Progress
-	(*Slots)(nil),        // 23: reparto.link.v1.Slots
-	(*Resume)(nil),       // 24: reparto.link.v1.Resume
-	(*Describe)(nil),     // 25: reparto.link.v1.Describe
-	(*Descriptions)(nil), // 26: reparto.link.v1.Descriptions
-	(*Description)(nil),  // 27: reparto.link.v1.Description
-	nil,                  // 28: reparto.link.v1.Task.MetadataEntry
-	nil,                  // 29: reparto.link.v1.Input.ResultHeadersEntry
-	nil,                  // 30: reparto.link.v1.Result.MetadataEntry
+	(*Step)(nil),         // 11: reparto.link.v1.Step
+	(*Save)(nil),         // 12: reparto.link.v1.Save
+	(*Saved)(nil),        // 13: reparto.link.v1.Saved
+	(*Suspend)(nil),      // 14: reparto.link.v1.Suspend
+	(*Input)(nil),        // 15: reparto.link.v1.Input
+	(*Blob)(nil),         // 16: reparto.link.v1.Blob
+	(*Cancel)(nil),       // 17: reparto.link.v1.Cancel
+	(*Results)(nil),      // 18: reparto.link.v1.Results
+	(*Output)(nil),       // 19: reparto.link.v1.Output
+	(*OutputItem)(nil),   // 20: reparto.link.v1.OutputItem
+	(*OutputAck)(nil),    // 21: reparto.link.v1.OutputAck
+	(*Result)(nil),       // 22: reparto.link.v1.Result
+	(*Failure)(nil),      // 23: reparto.link.v1.Failure
+	(*Returned)(nil),     // 24: reparto.link.v1.Returned
+	(*Lost)(nil),         // 25: reparto.link.v1.Lost
+	(*Progress)(nil),     // 26: reparto.link.v1.Progress
+	(*Slots)(nil),        // 27: reparto.link.v1.Slots
+	(*Resume)(nil),       // 28: reparto.link.v1.Resume
+	(*Describe)(nil),     // 29: reparto.link.v1.Describe
+	(*Descriptions)(nil), // 30: reparto.link.v1.Descriptions
+	(*Description)(nil),  // 31: reparto.link.v1.Description
+	nil,                  // 32: reparto.link.v1.Task.MetadataEntry
+	nil,                  // 33: reparto.link.v1.Input.ResultHeadersEntry
+	nil,                  // 34: reparto.link.v1.Result.MetadataEntry
 }
 var file_reparto_link_v1_link_proto_depIdxs = []int32{
 	1,  // 0: reparto.link.v1.Message.report:type_name -> reparto.link.v1.Report
 	3,  // 1: reparto.link.v1.Message.hello:type_name -> reparto.link.v1.Hello
 	5,  // 2: reparto.link.v1.Message.running:type_name -> reparto.link.v1.Running
 	7,  // 3: reparto.link.v1.Message.assign:type_name -> reparto.link.v1.Assign
-	14, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
-	24, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
-	25, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
-	26, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
+	18, // 4: reparto.link.v1.Message.results:type_name -> reparto.link.v1.Results
+	28, // 5: reparto.link.v1.Message.resume:type_name -> reparto.link.v1.Resume
+	29, // 6: reparto.link.v1.Message.describe:type_name -> reparto.link.v1.Describe
+	30, // 7: reparto.link.v1.Message.descriptions:type_name -> reparto.link.v1.Descriptions
 	2,  // 8: reparto.link.v1.Report.offers:type_name -> reparto.link.v1.Offer
 	4,  // 9: reparto.link.v1.Hello.journals:type_name -> reparto.link.v1.Journal
 	2,  // 10: reparto.link.v1.Running.offers:type_name -> reparto.link.v1.Offer
 	6,  // 11: reparto.link.v1.Running.tasks:type_name -> reparto.link.v1.RunningTask
 	10, // 12: reparto.link.v1.Assign.tasks:type_name -> reparto.link.v1.Task
-	13, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
+	17, // 13: reparto.link.v1.Assign.cancels:type_name -> reparto.link.v1.Cancel
 	8,  // 14: reparto.link.v1.Assign.bids:type_name -> reparto.link.v1.Bids
-	17, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
-	9,  // 16: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
-	23, // 17: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
-	28, // 18: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
-	12, // 19: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
-	11, // 20: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
-	12, // 21: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
-	29, // 22: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
-	19, // 23: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
-	18, // 24: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
-	20, // 25: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
-	21, // 26: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
-	22, // 27: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
-	23, // 28: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
-	15, // 29: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
-	16, // 30: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
-	19, // 31: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
-	12, // 32: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
-	30, // 33: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
-	27, // 34: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	21, // 15: reparto.link.v1.Assign.output_acks:type_name -> reparto.link.v1.OutputAck
+	13, // 16: reparto.link.v1.Assign.saved:type_name -> reparto.link.v1.Saved
+	9,  // 17: reparto.link.v1.Bids.bids:type_name -> reparto.link.v1.Bid
+	27, // 18: reparto.link.v1.Bids.released:type_name -> reparto.link.v1.Slots
+	32, // 19: reparto.link.v1.Task.metadata:type_name -> reparto.link.v1.Task.MetadataEntry
+	16, // 20: reparto.link.v1.Task.payload_blob:type_name -> reparto.link.v1.Blob
+	15, // 21: reparto.link.v1.Task.inputs:type_name -> reparto.link.v1.Input
+	11, // 22: reparto.link.v1.Task.steps:type_name -> reparto.link.v1.Step
+	16, // 23: reparto.link.v1.Input.result_blob:type_name -> reparto.link.v1.Blob
+	33, // 24: reparto.link.v1.Input.result_headers:type_name -> reparto.link.v1.Input.ResultHeadersEntry
+	23, // 25: reparto.link.v1.Input.failure:type_name -> reparto.link.v1.Failure
+	22, // 26: reparto.link.v1.Results.results:type_name -> reparto.link.v1.Result
+	24, // 27: reparto.link.v1.Results.returned:type_name -> reparto.link.v1.Returned
+	25, // 28: reparto.link.v1.Results.lost:type_name -> reparto.link.v1.Lost
+	26, // 29: reparto.link.v1.Results.progress:type_name -> reparto.link.v1.Progress
+	27, // 30: reparto.link.v1.Results.slots:type_name -> reparto.link.v1.Slots
+	19, // 31: reparto.link.v1.Results.output:type_name -> reparto.link.v1.Output
+	12, // 32: reparto.link.v1.Results.saves:type_name -> reparto.link.v1.Save
+	20, // 33: reparto.link.v1.Output.items:type_name -> reparto.link.v1.OutputItem
+	23, // 34: reparto.link.v1.Result.failure:type_name -> reparto.link.v1.Failure
+	16, // 35: reparto.link.v1.Result.output_blob:type_name -> reparto.link.v1.Blob
+	14, // 36: reparto.link.v1.Result.suspend:type_name -> reparto.link.v1.Suspend
+	34, // 37: reparto.link.v1.Result.metadata:type_name -> reparto.link.v1.Result.MetadataEntry
+	31, // 38: reparto.link.v1.Descriptions.workers:type_name -> reparto.link.v1.Description
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_reparto_link_v1_link_proto_init() }
@@ -2566,7 +2961,7 @@ func file_reparto_link_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reparto_link_v1_link_proto_rawDesc), len(file_reparto_link_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -179,6 +179,25 @@ func TestStep_FaultDuringTheSecond_RepeatsNoSavedStep(t *testing.T) {
 	}
 }
 
+func TestStep_MoreAtOnceThanAFrameTakes_AreAllSaved(t *testing.T) {
+	atSite(t, func(s *site) {
+		w := s.work(runs(func(ctx context.Context) error {
+			time.Sleep(time.Second)
+			var g errgroup.Group
+			for i := range 600 {
+				g.Go(func() error { return save(ctx, fmt.Sprint(i), i) })
+			}
+			return g.Wait()
+		}), worker.Options{})
+		s.begin("")
+		time.Sleep(time.Second - 1)
+		w.Break() // so that the next session finds them all
+		if o := s.wantResult("ok"); o.Attempt != 1 {
+			s.Errorf("it took %d attempts", o.Attempt)
+		}
+	})
+}
+
 func TestStep_EachFailsTwice_HasItsOwnAttempts(t *testing.T) {
 	atSite(t, func(s *site) {
 		var calls atomic.Int32

@@ -1,6 +1,7 @@
 // Command demo shows all of Reparto in one process: a balancer with the text adapter,
-// three workers, and sample tasks over gRPC and the text protocol. With --cluster it shows
-// instead how one of two balancers finishes the tasks of the other.
+// three workers, and sample tasks over gRPC and the text protocol. It also kills a worker process
+// in the middle of a task with steps. With --cluster it shows instead how one of two balancers
+// finishes the tasks of the other.
 //
 // Building it needs Go 1.26 or later. The first "go run ./cmd/demo" downloads and compiles
 // the dependencies, which takes a minute or two; later runs use Go's build cache.

@@ -150,3 +150,24 @@ func (s *State) leaveRun(e *entry) {
 		s.runEffect(LeaveRun, e)
 	}
 }
+
+// crowded reports whether runs that have begun should go before a backlog. Otherwise each task of the
+// backlog would begin first, and add itself and its children to memory.
+func (s *State) crowded() bool { return s.occupied() >= s.sixteenths(8) || s.memoryUsed() >= 8 }
+
+// followParent moves a new child to the place in its queue that its parent had, by their priorities.
+func (s *State) followParent(e *entry) {
+	parent := s.tasks.byID[e.task.ParentID()]
+	if e.state != task.Queued || !parent.isUnsettled() || parent.ledger() == nil {
+		return
+	}
+	l := parent.ledger()
+	near := s.tasks.get(l.lastChild)
+	if near != nil && !near.sharesQueue(e) {
+		near = nil
+	}
+	e.fn.queue.remove(e)
+	e.rank -= s.rankOf(&parent.task, e.due) - parent.rank + 1 // before the parent, which would otherwise wake for each child
+	e.fn.queue.insert(e, near)
+	l.lastChild = e.ref
+}

@@ -23,7 +23,8 @@ type ledger struct {
 	saving  int         // how many of them the last call of Changes returned
 	written uint64      // counts those that were before them
 
-	trace map[string]string // see RunInfo
+	trace     map[string]string // see RunInfo
+	lastChild Ref               // that followParent has moved
 }
 
 // savedName is a step without its Value.

@@ -136,7 +136,9 @@ func (s *State) acceptDurable(now time.Time, e *entry) {
 		return
 	}
 	e.due = now
-	s.enqueue(e)
+	if s.enqueue(e); e.task.EndsWithParent() && s.crowded() {
+		s.followParent(e)
+	}
 }
 
 // joinExisting handles a task with an ID that is already in the tables.

@@ -151,7 +151,7 @@ func (s *State) suspend(now time.Time, e *entry, r *Result, failed task.Outcome)
 	if over || !until.After(now) || !e.ledger().await(waits) {
 		// A handler that keeps suspending for nothing must not circulate without rest.
 		if s.schedule(e, now.Add(s.reassignAfter(int(e.returned)))); e.returned == 0 {
-			s.due(now, e)
+			s.wake(now, e)
 		}
 		e.returned++
 		return
@@ -197,6 +197,7 @@ func (l *ledger) await(waits []task.ChildWait) bool {
 // wake queues a suspended task.
 func (s *State) wake(now time.Time, e *entry) {
 	e.endSuspension()
+	e.keepsPlace = watchesRelatives(&e.task) && s.crowded()
 	s.due(now, e)
 }
 

@@ -455,3 +455,23 @@ func TestSendQueue_LargeAnswers_ShareNoFrame(t *testing.T) {
 		t.Errorf("frames of assignments and answers: %s, want %s", got, want)
 	}
 }
+
+func TestChildren_BacklogOfRunsExceedsMemory_NoneIsRefused(t *testing.T) {
+	withRun(t, Options{Balance: balance.Options{Window: 4, MaxWarmTasks: 64}}, func(t *testing.T, w *stepper) {
+		const runs = 80
+		for i := range runs {
+			enqueueGraph(t, w.d, ofFunction("f", dependent(backlogID(i))))
+		}
+		answer(w.ses, w.Assignment, "")
+		for range 5 * runs { // each has a child and a grandchild
+			time.Sleep(time.Millisecond)
+			if w.take(); len(w.Inputs) > 0 || w.wantState(w.TaskID, task.Running, "").Run().Parent.Depth == 2 {
+				answer(w.ses, w.Assignment, "")
+			} else {
+				w.start("f")
+				w.suspend(allOf("f"))
+			}
+		}
+		w.wantState(backlogID(runs-1), task.Succeeded, "")
+	})
+}

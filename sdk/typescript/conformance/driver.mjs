@@ -37,7 +37,27 @@ function released(task, value, signal) {
 
 class ExamError extends Error {}
 
+const durableCalls = {
+  step: ({ name, value = "" }, { step }, _, task) =>
+    step(name, () => (emit("step", { task: task.id, text: name }), value)),
+  checkpoint: ({ name, value = "" }, { checkpoint }) => checkpoint(name, value),
+  saved: ({ name }, { saved }) => saved(name),
+  sleep: ({ name, after_ms = 0 }, { sleep }) => sleep(name, after_ms),
+  start: async ({ name, value }, { start }, children) =>
+    (children[name] = await start(name, "exam.child", value)).id,
+  result: async ({ name }, _, children) => (await children[name].result()).text(),
+  wait_any: async ({ name }, { waitAny }, children) => (await waitAny(name, Object.values(children))).id,
+};
+
 const actions = {
+  async run(order, task, context) {
+    const [yielded, children] = [[], {}];
+    for (const each of order.calls) {
+      const made = durableCalls[each.do](each, context, children, task);
+      yielded.push((await (each.swallow ? made.catch(() => "swallowed") : made)) ?? "-");
+    }
+    return yielded.join();
+  },
   typed: ({ message }) => Promise.reject(new ExamError(message)),
   snooze: ({ after_ms }) => Promise.reject(new Snooze(after_ms)),
   return: ({ value }) => value,
@@ -143,7 +163,13 @@ const operations = {
   stop: () => worker.stop(),
   connect: (op) => (client = createClient(connection(op))),
   submit: (op) => call(op, (options) => client.submit(op.function, op.payload ?? "", options)),
-  enqueue: (op) => call(op, (options) => client.enqueue(op.function, op.payload ?? "", options)),
+  enqueue: (op) =>
+    call(op, (options) => client.enqueue(op.function, op.payload ?? "", { ...options, manual: op.manual })),
+  answer: (op) =>
+    call(
+      op,
+      async ({ signal }) => void (await client.answer(op.id, op.payload, { fail: op.reason, signal })),
+    ),
   chain(op) {
     const steps = [{ function: op.function, input: op.payload }, ...Array(op.steps - 1).fill(op.function)];
     return call(op, ({ id, signal }) => client.chain(steps, { id, signal }));
@@ -167,7 +193,7 @@ const operations = {
   cancel: (op) => calls.get(op.call).abort(),
 };
 
-emit("hello", { sdk: "TypeScript" });
+emit("hello", { sdk: "TypeScript", features: ["steps", "manual"] });
 for await (const line of createInterface({ input: process.stdin })) {
   const op = JSON.parse(line);
   operations[op.op](op);

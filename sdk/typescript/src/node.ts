@@ -28,6 +28,16 @@ export type { WorkerOptions } from "./worker/options.js";
 export { ProcessDied } from "./worker/processes/child.js";
 export type { ProcessOptions } from "./worker/processes/options.js";
 export { sentryHooks } from "./worker/sentry.js";
+export type {
+  Child,
+  ChildOptions,
+  DurableContext,
+  DurableHandler,
+  Steps,
+  Stored,
+  ValueSchema,
+} from "./worker/steps/api.js";
+export { ChildFailed, Suspended } from "./worker/steps/errors.js";
 export { Worker, type WorkerRunOptions } from "./worker/worker.js";
 
 export interface ClientOptions extends CommonClientOptions, GrpcOptions {}

@@ -1,12 +1,21 @@
 // What both entry points export.
 
 export { Code } from "@connectrpc/connect";
+export type { AnswerOptions } from "./client/answer.js";
 export type { BeforeSend, OutgoingTask } from "./client/before-send.js";
 export type { BulkResult, FailureGroup, FailureReasons } from "./client/bulk.js";
 export type { Client } from "./client/client.js";
 export type { Explanation } from "./client/explanation.js";
 export type { Step, StepOptions } from "./client/graphs.js";
-export type { Attempt, Result, TaskChange, TaskDetails, TaskInfo, TaskState } from "./client/info.js";
+export type {
+  Attempt,
+  Result,
+  StepInfo,
+  TaskChange,
+  TaskDetails,
+  TaskInfo,
+  TaskState,
+} from "./client/info.js";
 export type {
   After,
   ArrivalOptions,

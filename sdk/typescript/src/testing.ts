@@ -7,13 +7,17 @@ import { join } from "node:path";
 import { format } from "node:util";
 import { pause } from "./abort.js";
 import { EMPTY, encode, type Data } from "./content.js";
+import { scriptedRun } from "./fake/scripted-run.js";
 import { TaskState } from "./gen/reparto/v1/task_pb.js";
 import { defaultLogger } from "./log.js";
 import { onlyNames } from "./names.js";
-import { Fail, Task, type WorkerContext, type WorkerHandler } from "./worker/handler.js";
+import { Fail, Task, type WorkerContext } from "./worker/handler.js";
 import { Input } from "./worker/inputs.js";
 import { dataOf } from "./worker/output.js";
 import { enterHandler } from "./worker/scope.js";
+import type { DurableContext, DurableHandler } from "./worker/steps/api.js";
+import { callsOf } from "./worker/steps/calls.js";
+import { Suspended } from "./worker/steps/errors.js";
 
 export { FakeClient, type FakeClientOptions } from "./fake/fake-client.js";
 export { takeOutboxSql, type RelayedRow } from "./fake/outbox.js";
@@ -22,7 +26,7 @@ export type { RecordedTask } from "./fake/recorded.js";
 const START_MS = 60_000;
 
 type Overrides = Partial<
-  Omit<WorkerContext, "emit" | "log"> &
+  Omit<WorkerContext, "emit" | "log" | "suspended"> &
     Pick<Task, "id" | "function" | "attempt" | "lastAttempt" | "metadata" | "key" | "priority">
 > & {
   /** Gets what the handler emits. */
@@ -31,6 +35,8 @@ type Overrides = Partial<
   log?: (text: string) => void;
   /** The results of the task's dependencies; a `Fail` stands for one that has failed. */
   inputs?: readonly (Data | Fail)[];
+  /** The outcomes of children, by name. A wait for any other rejects the call with `Suspended`. */
+  children?: Readonly<Record<string, Data | Fail>>;
 };
 
 const checkOverrides = onlyNames<Overrides>("call", {
@@ -48,15 +54,17 @@ const checkOverrides = onlyNames<Overrides>("call", {
   metadata: true,
   client: true,
   inputs: true,
+  children: true,
 });
 const checkOptions = onlyNames<BalancerOptions>("startBalancer", { binary: true, args: true });
 
 /**
  * Calls a handler without a balancer, and returns or throws what the handler does. For the handler
  * of a typed function, pass `json(value)`. `overrides` sets properties of the task and its context.
+ * All steps run, and sleeps end at once. To test a handler that runs again, use `FakeClient`.
  */
 export async function call<In, Out>(
-  handler: WorkerHandler<In, Out>,
+  handler: DurableHandler<In, Out>,
   payload: Data,
   overrides: Overrides = {},
 ): Promise<Out> {
@@ -72,7 +80,15 @@ export async function call<In, Out>(
   );
   const assigned = { taskId: id, function: "test", attempt: 1, metadata: {}, ...overrides };
   const task = new Task<In>(assigned, await bytesOf(payload), undefined, inputs);
-  const context: WorkerContext = {
+  const outcomes = new Map<string, Uint8Array | Fail>();
+  for (const [name, outcome] of Object.entries(overrides.children ?? {}))
+    outcomes.set(name, outcome instanceof Fail ? outcome : await bytesOf(outcome));
+  const run = scriptedRun(id, outcomes, signal);
+  const context: DurableContext = {
+    ...callsOf(run),
+    get suspended() {
+      return run.suspended;
+    },
     signal,
     deadline,
     progress,
@@ -89,8 +105,11 @@ export async function call<In, Out>(
   };
   const leave = enterHandler(defaultLogger, false);
   try {
-    return await handler(task, context);
+    const result = await handler(task, context);
+    if (run.suspended) throw new Suspended("the handler has caught its suspension");
+    return result;
   } finally {
+    await run.end();
     leave?.();
   }
 }

@@ -84,6 +84,16 @@ await new Worker({
   .task("leave", () => void once(events, "next").then(() => process.exit(1)))
   .task("next", async () => (events.emit("next"), await setImmediate(), "survived"))
   .task("endOnce", (task) => (task.attempt === 1 ? endings.exit() : "survived"), { retryOn: ProcessDied })
+  .task(
+    "steps",
+    async (task, { step, call, sleep }) => {
+      const first = await step("first", () => `from attempt ${task.attempt}`);
+      if (task.attempt === 1) endings.exit();
+      void sleep("never awaited", "1h").then(() => {});
+      return (await call("child", "echo", first)).text();
+    },
+    { retryOn: ProcessDied },
+  )
   .task("spin", (task) => {
     const helper = spawn("sleep", ["600"], { stdio: "ignore" });
     say(`${task.id} runs in ${process.pid} ${helper.pid}.`);

@@ -19,7 +19,7 @@ interface Entry {
   reject(error: NoVerdict): void;
 }
 
-function roomFor(task: EnqueueTask): number {
+export function roomFor(task: EnqueueTask): number {
   // Checking an upload may take long, so such a task travels alone.
   let bytes = task.payloadRef ? MAX_BYTES : sizeOf(task);
   if (task.onFinish) bytes += 3 * JSON.stringify(task.onFinish).length;

@@ -7,6 +7,7 @@ import { TaskView, type EnqueueTask, type StreamTask, type Task } from "../gen/r
 import type { Logger } from "../log.js";
 import { schemaOf } from "../schema.js";
 import { milliseconds } from "../time.js";
+import { answer, type AnswerOptions } from "./answer.js";
 import { changeAll, failureReasons, type BulkResult, type FailureReasons } from "./bulk.js";
 import type { Caller } from "./caller.js";
 import { changesOf, seqOf } from "./changes.js";
@@ -15,7 +16,15 @@ import { enqueueTask, parserOf, payloadOf, streamTask, submitRequest } from "./c
 import { Enqueuer } from "./enqueuer.js";
 import { explanationOf, type Explanation } from "./explanation.js";
 import { chain, independent, mapJoin, type Step } from "./graphs.js";
-import { detailsOf, infoOf, type Result, type TaskChange, type TaskDetails, type TaskInfo } from "./info.js";
+import {
+  detailsOf,
+  infoOf,
+  stepInfoOf,
+  type Result,
+  type TaskChange,
+  type TaskDetails,
+  type TaskInfo,
+} from "./info.js";
 import { listOf } from "./list.js";
 import { checkNames } from "./names.js";
 import type {
@@ -257,12 +266,14 @@ export class Client {
   /** Returns an enqueued task with its attempts and its progress, or rejects with TASK_NOT_FOUND. */
   async get(id: string, options: GetOptions = {}): Promise<TaskDetails> {
     checkNames.get(options, this.#logger);
-    const { signal, payload } = options;
-    const request = { taskId: string("id", id), blobs: true, view: payload ? TaskView.FULL : undefined };
+    const { signal, payload, steps } = options;
+    const view = payload ? TaskView.FULL : undefined;
+    const request = { taskId: string("id", id), blobs: true, view, steps: !!steps };
     const { task } = await this.#caller.call({ taskId: id, signal }, (call) =>
       this.#caller.tasks.getTask(request, call),
     );
     const details = detailsOf(task!);
+    if (steps) details.steps = task!.steps.map(stepInfoOf);
     if (payload) details.payload = await this.#contents.payloadOf(task!, signal);
     return details;
   }
@@ -295,6 +306,19 @@ export class Client {
     return explanationOf(
       await this.#caller.call(policy, (call) => this.#caller.tasks.explainTask(request, call)),
     );
+  }
+
+  /**
+   * Gives a `manual` task its outcome. The first answer wins: a repeat of it succeeds, and another rejects with
+   * TASK_FINISHED. It rejects with TASK_WAITING while the task waits for other tasks or for its time.
+   *
+   * ```ts
+   * await client.answer(id, "yes");
+   * await client.answer(other, "too expensive", { fail: "REJECTED" });
+   * ```
+   */
+  answer<Out = Data>(id: string, value: NoInfer<Out>, options: AnswerOptions<Out> = {}): Promise<TaskInfo> {
+    return answer(this.#caller, id, value, options);
   }
 
   /** Cancels an enqueued task. A finished task is returned unchanged. */

@@ -75,6 +75,7 @@ export function enqueueTask(fn: AnyFunction, given: EnqueueOptions): EnqueueTask
   const task = create(EnqueueTaskSchema, {
     taskId: options.id || newId(),
     freshId: !options.id,
+    manual: !!options.manual,
     runAt: timestamp("runAt", options.runAt),
     delay: duration("delay", options.delay),
     attemptTimeout: duration("attemptTimeout", options.attemptTimeout),

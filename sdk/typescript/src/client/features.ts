@@ -17,10 +17,18 @@ export interface Demands {
   readonly onFinish?: unknown;
   readonly after?: unknown;
   readonly failedRetention?: unknown;
+  readonly manual?: boolean;
 }
 
-export function needsFeatures({ key, payloadRef, onFinish, after, failedRetention }: Demands): boolean {
-  return !!(key || payloadRef || onFinish || after || failedRetention);
+export function needsFeatures({
+  key,
+  payloadRef,
+  onFinish,
+  after,
+  failedRetention,
+  manual,
+}: Demands): boolean {
+  return !!(key || payloadRef || onFinish || after || failedRetention || manual);
 }
 
 /** Returns the error for an option that the balancer at `url` would ignore. */
@@ -42,6 +50,7 @@ export function missingFeature(
   const missing = (feature: string, option: string) => tooOld(url, feature, option, task.taskId);
   if (task.failedRetention && !features.includes("failed-retention"))
     return missing("failed-retention", "the option failedRetention");
+  if (task.manual && !features.includes("manual")) return missing("manual", "the option manual");
   if (task.key && !features.includes("keys")) return missing("keys", "the option key");
   if (task.onFinish && !features.includes("callbacks")) return missing("callbacks", "the option onFinish");
   if (task.after && !features.includes("after")) return missing("after", "the option after");

@@ -9,11 +9,14 @@ import { stateOf } from "./info.js";
 import type { Filter } from "./options.js";
 
 export function filterOf(filter: Filter): TaskFilter {
-  const { state, waiting, metadata } = filter;
-  type Text = "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after";
+  const { state, metadata } = filter;
+  type Text =
+    "function" | "key" | "owner" | "workerId" | "reason" | "errorType" | "idPrefix" | "after" | "parentId";
   const text = (name: Text) => string(name, filter[name] === undefined ? "" : filter[name], 1024);
-  if (waiting !== undefined && waiting !== true)
-    throw new TypeError(`invalid waiting ${quote(waiting)}: pass true, or leave it out`);
+  const flag = (name: "waiting" | "noParent" | "manual") => {
+    if (filter[name] === undefined || filter[name] === true) return filter[name];
+    throw new TypeError(`invalid ${name} ${quote(filter[name])}: pass true, or leave it out`);
+  };
   return create(TaskFilterSchema, {
     state: state ? stateOf(state) : undefined,
     function: text("function"),
@@ -26,8 +29,11 @@ export function filterOf(filter: Filter): TaskFilter {
     enqueuedFrom: timestamp("enqueuedFrom", filter.enqueuedFrom),
     enqueuedBefore: timestamp("enqueuedBefore", filter.enqueuedBefore),
     metadata: strings("metadata", metadata),
-    waiting,
+    waiting: flag("waiting"),
     after: text("after"),
+    parentId: text("parentId"),
+    noParent: flag("noParent"),
+    manual: flag("manual"),
   });
 }
 
@@ -37,6 +43,8 @@ export async function requireFilterFeatures(filter: TaskFilter, caller: Caller):
   if (key) await caller.require("key-filter", "the option key");
   if (filter.errorType) await caller.require("error-types", "the option errorType");
   if (filter.after) await caller.require("dependents", "the option after");
+  if (filter.parentId || filter.noParent) await caller.require("steps", "a filter by parent");
+  if (filter.manual) await caller.require("manual", "the option manual");
   if (waiting) await caller.require("after", "the option waiting");
   const hasMetadata = Object.keys(metadata).length > 0;
   if (owner || workerId || reason || idPrefix || enqueuedFrom || enqueuedBefore || hasMetadata)

@@ -3,7 +3,13 @@ import { Code } from "@connectrpc/connect";
 import { quote } from "../check.js";
 import { Content, type Source } from "../content.js";
 import { NoVerdict, TaskFailed, type Reason } from "../errors.js";
-import { NoRetry, TaskState as State, type Task } from "../gen/reparto/v1/task_pb.js";
+import {
+  NoRetry,
+  StepKind,
+  TaskState as State,
+  type Task,
+  type TaskStep,
+} from "../gen/reparto/v1/task_pb.js";
 
 /** The result of a task that has succeeded. Read it with `text`, `json`, `bytes` or `stream`. */
 export class Result<T = unknown> extends Content<T> {
@@ -49,7 +55,7 @@ export interface TaskInfo {
   callbackId?: string;
   /** The IDs of its dependencies, if it has any. `get` has all, other calls the first 16. */
   after?: string[];
-  /** How many of them have no outcome yet, while the task is "scheduled" for that. */
+  /** How many of them, or of the awaited children, have no outcome yet, while the task is "scheduled" for that. */
   waiting?: number;
   /** If it was cancelled with DEPENDENCY_FAILED, the task at which that began. */
   causeId?: string;
@@ -63,6 +69,19 @@ export interface TaskInfo {
   expiresAt?: Date;
   /** When the balancer deletes the finished task. */
   keptUntil?: Date;
+  /** The number of the last attempt, and when it began. */
+  attempt?: number;
+  startedAt?: Date;
+  /** It takes an answer, and goes to no worker. */
+  manual?: boolean;
+  /** The task whose handler has started it, and the name under which it did. */
+  parent?: { id: string; childName: string; detached: boolean };
+  /** Its handler has saved a step, slept or started a child. */
+  hasSaves?: boolean;
+  /** The latest report of the last attempt. From `get` and `list`. */
+  progress?: { percent: number; message: string };
+  /** The first 128 bytes of the payload. Only from `list` with `previews`. */
+  payloadPreview?: Uint8Array;
 }
 
 /** One assignment of a task to a worker. */
@@ -75,6 +94,23 @@ export interface Attempt {
   endedAt?: Date;
   /** Why it has no result. `stack` says where the handler failed; end users of an app don't get it. */
   failure?: { reason: Reason; message: string; errorType?: string; stack?: string };
+  /** The principal that has answered a manual task, if callers are identified. */
+  answeredBy?: string;
+}
+
+/** What a handler has saved under a name. */
+export interface StepInfo {
+  name: string;
+  kind: "step" | "checkpoint" | "sleep";
+  /** The attempt that saved it. */
+  attempt: number;
+  startedAt?: Date;
+  /** That of a sleep may be in the future. */
+  endedAt?: Date;
+  /** The bytes of its value. */
+  size: number;
+  /** Only with the option `payload`, and the right `payloads`. */
+  value?: Content;
 }
 
 /** What `Client.get` knows about a task. */
@@ -84,8 +120,10 @@ export interface TaskDetails extends TaskInfo {
   maxAttempts: number;
   /** Attempts whose worker was lost. They don't count against `maxAttempts`. */
   lostAttempts: number;
-  /** The latest report of the last attempt. */
-  progress?: { percent: number; message: string };
+  /** How many children it has in each state, if it has any. */
+  children?: Partial<Record<TaskState, number>>;
+  /** Oldest first. Only with the option `steps`. */
+  steps?: StepInfo[];
   /** Only with the option `payload`. */
   payload?: Content;
 }
@@ -97,7 +135,7 @@ export interface TaskChange extends TaskInfo {
 }
 
 export function infoOf(task: Task): TaskInfo {
-  const { taskId } = task;
+  const { taskId, parentId, childName, detached, progress } = task;
   if (!task.state)
     throw new NoVerdict(Code.NotFound, "TASK_NOT_FOUND", `there is no task "${taskId}"`, { taskId });
   return {
@@ -124,16 +162,24 @@ export function infoOf(task: Task): TaskInfo {
     owner: task.owner || undefined,
     expiresAt: dateOf(task.expireTime),
     keptUntil: dateOf(task.forgetTime),
+    attempt: task.attempt || undefined,
+    startedAt: dateOf(task.startTime),
+    manual: task.manual || undefined,
+    parent: parentId ? { id: parentId, childName, detached } : undefined,
+    hasSaves: task.hasSaves || undefined,
+    progress: progress && { percent: progress.percent, message: progress.message },
+    payloadPreview: task.payloadPreview.length > 0 ? task.payloadPreview : undefined,
   };
 }
 
 export function detailsOf(task: Task): TaskDetails {
-  const { maxAttempts, lostAttempts, progress } = task;
+  const { maxAttempts, lostAttempts, children } = task;
   return {
     ...infoOf(task),
-    attempts: task.attempts.map(({ attempt, workerId, startTime, endTime, failure }) => ({
+    attempts: task.attempts.map(({ attempt, workerId, startTime, endTime, failure, answeredBy }) => ({
       attempt,
       workerId,
+      answeredBy: answeredBy || undefined,
       startedAt: dateOf(startTime),
       endedAt: dateOf(endTime),
       failure: failure && {
@@ -145,7 +191,30 @@ export function detailsOf(task: Task): TaskDetails {
     })),
     maxAttempts,
     lostAttempts,
-    progress: progress && { percent: progress.percent, message: progress.message },
+    children:
+      children.length > 0
+        ? Object.fromEntries(children.map(({ state, tasks }) => [nameOfState(state), tasks]))
+        : undefined,
+  };
+}
+
+export function stepInfoOf({
+  name,
+  kind,
+  attempt,
+  startTime,
+  endTime,
+  value,
+  valueBytes,
+}: TaskStep): StepInfo {
+  return {
+    name,
+    kind: nameOf(StepKind, kind) as StepInfo["kind"],
+    attempt,
+    startedAt: dateOf(startTime),
+    endedAt: dateOf(endTime),
+    size: Number(valueBytes),
+    value: value.length > 0 ? new Content(value) : undefined,
   };
 }
 

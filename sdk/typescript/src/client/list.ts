@@ -21,7 +21,15 @@ export async function* listOf(caller: Caller, options: ListOptions): AsyncIterab
   const pageSize = integer("pageSize", options.pageSize ?? 100, 1, 1000);
   const filter = filterOf(options);
   // Every balancer reads these two beside the filter.
-  const request = { state: filter.state, function: filter.function, filter, order, pageSize, pageToken: "" };
+  const request = {
+    state: filter.state,
+    function: filter.function,
+    filter,
+    order,
+    pageSize,
+    previews: !!options.previews,
+    pageToken: "",
+  };
   do {
     const page = await caller.call({ signal }, async (call) => {
       await requireFilterFeatures(filter, caller);

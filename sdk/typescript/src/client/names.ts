@@ -69,6 +69,7 @@ const DURABLE: Names<DurableOptions> = {
   backoff: true,
   onFinish: true,
   after: true,
+  manual: true,
   wait: true,
   idempotent: true,
 };
@@ -120,6 +121,9 @@ const FILTER: Names<Filter> = {
   metadata: true,
   waiting: true,
   after: true,
+  parentId: true,
+  noParent: true,
+  manual: true,
 };
 
 const SECOND = "pass it in the second argument";
@@ -129,7 +133,7 @@ export const checkNames = {
     "submit",
     { ...TASK, timeout: true, failFast: true, idempotent: true },
     SUBMIT_ADVICE,
-    sharedWithout("delay", "runAt", "after"), // the task would run early
+    sharedWithout("delay", "runAt", "after", "manual"), // the task would run early
   ),
   enqueue: onlyNames<DurableOptions>("enqueue", DURABLE, DURABLE_ADVICE, SHARED),
   run: onlyNames<DurableOptions>("run", DURABLE, DURABLE_ADVICE, sharedWithout("timeout")),
@@ -141,13 +145,13 @@ export const checkNames = {
   ),
   list: onlyNames<ListOptions>(
     "list",
-    { signal: true, ...FILTER, order: true, pageSize: true },
+    { signal: true, ...FILTER, order: true, pageSize: true, previews: true },
     { ...CALL_ADVICE, id: "use get, or pass idPrefix", priority: "it is no condition of a filter" },
     sharedWithout("after"),
   ),
   filter: onlyNames<Filter>("a filter", FILTER, { dryRun: SECOND, signal: SECOND }),
   bulk: onlyNames<BulkOptions>("this call", { signal: true, dryRun: true }, CALL_ADVICE),
-  get: onlyNames<GetOptions>("this call", { signal: true, payload: true }, CALL_ADVICE, SHARED),
+  get: onlyNames<GetOptions>("this call", { signal: true, payload: true, steps: true }, CALL_ADVICE, SHARED),
   watchAll: onlyNames<WatchAllOptions>("watchAll", { signal: true, after: true }, CALL_ADVICE),
   output: onlyNames<OutputOptions>(
     "output",

@@ -106,6 +106,8 @@ export interface EnqueueOptions extends TaskOptions {
   onFinish?: { function: string; metadata?: Record<string, string> };
   /** The IDs of the tasks that must succeed first. An empty array waits for nothing. */
   after?: string | readonly string[] | After;
+  /** The task goes to no worker: `Client.answer` gives it its outcome, or it expires. */
+  manual?: boolean;
 }
 
 /**
@@ -144,6 +146,8 @@ export interface RunOptions extends EnqueueOptions, WaitOptions {}
 export interface GetOptions extends CallOptions {
   /** Also fetch the payload. Default: false. */
   payload?: boolean;
+  /** Also fetch what its handler has saved; with `payload`, the values too. Default: false. */
+  steps?: boolean;
 }
 
 /** Selects the enqueued tasks that meet all its conditions. */
@@ -165,10 +169,16 @@ export interface Filter {
   enqueuedBefore?: Date;
   /** Pairs that the task has, among others. This is the slowest condition. */
   metadata?: Record<string, string>;
-  /** Only tasks that wait for dependencies. */
+  /** Only tasks that wait for dependencies, children or an answer. */
   waiting?: true;
   /** Only the dependents of the task with this ID. */
   after?: string;
+  /** Only the children of the task with this ID. */
+  parentId?: string;
+  /** Only tasks that are no children. */
+  noParent?: true;
+  /** Only manual tasks. It can't be false. */
+  manual?: boolean;
 }
 
 export interface ListOptions extends CallOptions, Filter {
@@ -176,6 +186,8 @@ export interface ListOptions extends CallOptions, Filter {
   order?: "id" | "enqueued" | "finished";
   /** How many tasks a request fetches, 1 to 1,000. Default: 100. */
   pageSize?: number;
+  /** Also fetch `payloadPreview`. Default: false. */
+  previews?: boolean;
 }
 
 export interface BulkOptions extends CallOptions {

@@ -8,7 +8,9 @@ import {
   type EnqueueTask,
   type OutputItem,
   type Task,
+  type TaskStep,
 } from "../gen/reparto/v1/task_pb.js";
+import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
 
 const DAY_MS = 86_400_000;
 const TRACE_KEYS = ["traceparent", "tracestate"];
@@ -23,6 +25,16 @@ export class Entry {
   readonly dependents: Entry[] = [];
   /** The dependencies that have no outcome yet. */
   readonly open = new Set<Entry>();
+  /** By name, as its children. */
+  readonly steps = new Map<string, TaskStep>();
+  readonly children = new Map<string, Entry>();
+  parent?: Entry;
+  /** What its suspended handler waits for. */
+  waits: readonly Suspend[] = [];
+  /** The ledger's position when it last saved a step. */
+  savedAt = 0n;
+  /** The first attempt that saved something. Later ones continue its output. */
+  firstSavedIn = Infinity;
   /** The position of its last change. */
   seq = 0n;
   /** Ends its timer, or its running attempt. */
@@ -39,6 +51,7 @@ export class Entry {
     const runAt = spec.runAt ? timestampMs(spec.runAt) : now + msOf(spec.delay);
     this.task = create(TaskSchema, {
       ...{ taskId, function: name, key, metadata, onFinish, after },
+      manual: spec.manual,
       afterCount: dependencies.length,
       priority: spec.priority || 3,
       maxAttempts: spec.maxAttempts || 3,
@@ -57,6 +70,20 @@ export class Entry {
     return this.finished && this.task.state !== TaskState.SUCCEEDED;
   }
 
+  /** The dependencies and children that it still waits for. */
+  get awaited(): Entry[] {
+    const children = this.waits.flatMap((wait) => wait.children.map((name) => this.children.get(name)!));
+    return [...this.open, ...new Set(children.filter(({ finished }) => !finished))];
+  }
+
+  /** The size of its payload, its steps and the results of its children. */
+  get bytes(): number {
+    let bytes = this.spec.payload.length;
+    for (const { value } of this.steps.values()) bytes += value.length;
+    for (const { task } of this.children.values()) bytes += task.result.length;
+    return bytes;
+  }
+
   get retentionMs(): number {
     const failed = [TaskState.FAILED, TaskState.EXPIRED].includes(this.task.state);
     return (failed && msOf(this.spec.failedRetention)) || msOf(this.spec.retention) || DAY_MS;
@@ -67,7 +94,7 @@ export class Entry {
     const { state, runAt, expireTime, forgetTime } = this.task;
     if (this.finished) return timestampMs(forgetTime!);
     if (state === TaskState.RUNNING) return Infinity;
-    const delayed = state === TaskState.SCHEDULED && this.open.size === 0 && runAt;
+    const delayed = state === TaskState.SCHEDULED && this.open.size === 0 && !this.spec.manual && runAt;
     return Math.min(delayed ? timestampMs(runAt) : Infinity, timestampMs(expireTime!));
   }
 
@@ -107,8 +134,8 @@ export function msOf(duration: Duration | undefined): number {
   return duration ? durationMs(duration) : 0;
 }
 
-function contentOf({ function: name, key, metadata, onFinish, after }: EnqueueTask): string {
+function contentOf({ function: name, key, metadata, onFinish, after, manual }: EnqueueTask): string {
   const sorted = (pairs = {}) => Object.entries(pairs).sort(([a], [b]) => (a < b ? -1 : 1));
   const own = sorted(metadata).filter(([name]) => !TRACE_KEYS.includes(name));
-  return JSON.stringify([name, key, own, onFinish?.function, sorted(onFinish?.metadata), after]);
+  return JSON.stringify([name, key, own, onFinish?.function, sorted(onFinish?.metadata), after, manual]);
 }

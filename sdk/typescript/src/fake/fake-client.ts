@@ -16,9 +16,9 @@ import { AdminService } from "../gen/server_info_pb.js";
 import { defaultLogger, type Logger } from "../log.js";
 import { onlyNames } from "../names.js";
 import { milliseconds, type Duration } from "../time.js";
-import type { WorkerHandler } from "../worker/handler.js";
 import { lend } from "../worker/lend.js";
 import type { HandlerOptions } from "../worker/offer.js";
+import type { DurableHandler } from "../worker/steps/api.js";
 import { Worker } from "../worker/worker.js";
 import { Handlers } from "./handlers.js";
 import { Ledger } from "./ledger.js";
@@ -29,7 +29,7 @@ import { ScheduleCalls } from "./schedule-service.js";
 import { TaskCalls } from "./task-service.js";
 
 const FEATURES =
-  "after callbacks error-types failed-retention keep-paused key-filter keys output task-filters task-order";
+  "after callbacks error-types failed-retention keep-paused key-filter keys manual output steps task-filters task-order";
 
 export interface FakeClientOptions {
   /** The most bytes of a payload or a result, up to 64 MiB. Raise it in place of a blob store. Default: 3 MiB. */
@@ -79,14 +79,19 @@ export class FakeClient extends Client {
       }),
     );
     const blobs = new Blobs(noBlobs, () => createHash("sha256"), {});
-    const handlers = new Handlers(ledger, { blobs, client: () => lent }, maxPayload);
+    const settings = settingsOf("the fake", { logger, beforeSend: options.beforeSend });
+    const handlers = new Handlers(
+      ledger,
+      { blobs, client: () => lent, beforeSend: settings.beforeSend },
+      maxPayload,
+    );
     const transport = createRouterTransport((router) =>
       router
         .service(AdminService, { getServerInfo: () => ({ features: FEATURES.split(" ") }) })
         .service(TaskService, new TaskCalls(ledger, handlers, logger).service())
         .service(ScheduleService, new ScheduleCalls(ledger).service()),
     );
-    const caller = new Caller(settingsOf("the fake", { logger, beforeSend: options.beforeSend }), transport);
+    const caller = new Caller(settings, transport);
     const lent: Client = new Client({ caller, blobs });
     lend(lent);
     super({ caller, blobs });
@@ -105,7 +110,7 @@ export class FakeClient extends Client {
   /** Adds a handler, like `Worker.task`. The tasks that wait for it start now. */
   task<In = unknown, Out = Data | void>(
     fn: string | TypedFunction<In, Out>,
-    handler: NoInfer<WorkerHandler<In, Out>>,
+    handler: NoInfer<DurableHandler<In, Out>>,
     options?: HandlerOptions,
   ): this {
     return this.serve(this.#worker.task(fn, handler, options));
@@ -139,7 +144,7 @@ export class FakeClient extends Client {
   }
 
   /**
-   * Moves the clock forward, for delays, times to live and retention. It awaits `idle` before each step and at the
+   * Moves the clock forward, for delays, sleeps, times to live and retention. It awaits `idle` before each step and at the
    * end. The time limits of running handlers follow the real clock.
    */
   async advance(duration: Duration): Promise<void> {

@@ -3,7 +3,7 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { FailureSchema, TaskState, type OutputItem } from "../gen/reparto/v1/task_pb.js";
-import { AssignTaskSchema, type AssignTask } from "../gen/reparto/v1/worker_pb.js";
+import { AssignTaskSchema, type AssignTask, type Saved } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
 import { captureConsole } from "../worker/console.js";
 import { Executor, type Equipment } from "../worker/executor.js";
@@ -11,14 +11,17 @@ import { Cancelled } from "../worker/handler.js";
 import { Job, type Host, type Outcome } from "../worker/job.js";
 import type { Sink } from "../worker/output.js";
 import { tooLarge } from "../worker/failure.js";
+import type { SaveRequest } from "../worker/steps/run.js";
 import { Stragglers } from "../worker/stragglers.js";
 import { Watchdog } from "../worker/watchdog.js";
 import type { Worker } from "../worker/worker.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
+import { Runs } from "./runs.js";
 
 export class Handlers implements Host {
   readonly limits: Host["limits"];
+  readonly #runs: Runs;
   readonly #workers = new Set<Worker>();
   readonly #queued = new Set<Entry>();
   /** The jobs whose attempts have not ended. */
@@ -31,7 +34,8 @@ export class Handlers implements Host {
     private readonly equipment: Omit<Equipment, "offers">,
     maxPayload: number,
   ) {
-    this.limits = { payload: maxPayload, minBlob: Infinity };
+    this.limits = { payload: maxPayload, minBlob: Infinity, saves: true };
+    this.#runs = new Runs(ledger, maxPayload);
     ledger.listeners.add((entry) => this.#consider(entry));
   }
 
@@ -70,7 +74,12 @@ export class Handlers implements Host {
     const entry = this.#running.get(job);
     if (!entry) return;
     if (job.cancelled?.reason === "DEADLINE") this.ledger.expire(entry);
+    else if (outcome.suspend) this.#runs.suspend(entry, outcome.suspend);
     else this.ledger.endAttempt(entry, outcome);
+  }
+
+  save(job: Job, request: SaveRequest): Promise<Saved> {
+    return Promise.resolve(this.#runs.save(this.#running.get(job)!, request));
   }
 
   sinkOf(job: Job): Sink {
@@ -117,7 +126,8 @@ export class Handlers implements Host {
     if (timestampMs(entry.task.expireTime!) <= ledger.now) return ledger.expire(entry);
     ledger.beginAttempt(entry);
     const { settings } = worker;
-    const job = new Job(assignmentOf(entry, ledger.now), performance.now(), new Stragglers(settings));
+    const assigned = assignmentOf(entry, this.#runs.savedBy(entry), ledger.now);
+    const job = new Job(assigned, performance.now(), new Stragglers(settings));
     const cancelTimeout = after(job.deadline - performance.now(), () => {
       job.expire();
       if (job.cancelled?.reason !== "ATTEMPT_TIMEOUT") return ledger.expire(entry);
@@ -143,7 +153,11 @@ export class Handlers implements Host {
   }
 }
 
-function assignmentOf({ task, spec, dependencies, live }: Entry, now: number): AssignTask {
+function assignmentOf(
+  { task, spec, dependencies, live }: Entry,
+  saved: Pick<AssignTask, "steps" | "inputs">,
+  now: number,
+): AssignTask {
   const { taskId, key, priority } = task;
   const piped = spec.after?.pipe ? dependencies[0] : undefined;
   // Copies, as from a network: a handler may change them.
@@ -156,9 +170,11 @@ function assignmentOf({ task, spec, dependencies, live }: Entry, now: number): A
     attempt: task.attempts.length,
     lastAttempt: task.failedAttempts + 1 >= task.maxAttempts,
     payload: Uint8Array.from(piped?.task.result ?? spec.payload),
-    inputs: piped ? [] : inputs,
+    inputs: [...(piped ? [] : inputs), ...saved.inputs],
+    steps: saved.steps,
     timeRemainingMs: BigInt(timestampMs(task.expireTime!) - now),
     attemptRemainingMs: BigInt(msOf(spec.attemptTimeout)),
     takesOutput: !live,
+    takesSaves: !live,
   });
 }

@@ -14,6 +14,7 @@ import {
   type EnqueueTask,
   type Failure,
 } from "../gen/reparto/v1/task_pb.js";
+import type { Suspend } from "../gen/reparto/v1/worker_pb.js";
 import { isSnooze } from "../worker/failure.js";
 import type { Outcome } from "../worker/job.js";
 import { Entry, msOf } from "./entry.js";
@@ -81,7 +82,7 @@ export class Ledger {
     task.attempts.push(
       create(AttemptSchema, { attempt, workerId: "fake", startTime: timestampFromMs(this.now) }),
     );
-    task.progress = undefined;
+    Object.assign(task, { attempt, startTime: timestampFromMs(this.now), progress: undefined });
     this.#set(entry, TaskState.RUNNING);
   }
 
@@ -107,10 +108,44 @@ export class Ledger {
     this.#finish(entry, TaskState.FAILED, { ...failure, stack: "" });
   }
 
-  cancel(entry: Entry): void {
+  /** Ends an attempt whose handler waits. The task continues at `resume`, or at the time `until`. */
+  suspend(entry: Entry, waits: Suspend[], until: number): void {
+    const failure = failureOf("SUSPENDED", "the handler waits");
+    Object.assign(entry.task.attempts.at(-1)!, { endTime: timestampFromMs(this.now), failure });
+    entry.task.runAt = until < Infinity ? timestampFromMs(until) : undefined;
+    entry.waits = waits;
+    this.#set(entry, TaskState.SCHEDULED);
+  }
+
+  resume(entry: Entry): void {
+    entry.task.runAt = undefined;
+    const excess = this.#excess(entry);
+    if (excess) this.#finish(entry, TaskState.FAILED, excess);
+    else this.#set(entry, TaskState.QUEUED);
+  }
+
+  answer(entry: Entry, { result = EMPTY, failure }: Outcome): void {
+    const { task } = entry;
+    const refuse = (reason: string, why: string) =>
+      refusal(Code.FailedPrecondition, reason, `can't answer the task ${quote(task.taskId)}: ${why}`);
+    if (!task.manual) throw refuse("TASK_NOT_MANUAL", "it is not manual");
+    if (entry.finished) {
+      const sameFailure =
+        failure?.reason === task.failure?.reason && failure?.message === task.failure?.message;
+      if (sameFailure && Buffer.compare(result, task.result) === 0) return;
+      throw refuse("TASK_FINISHED", "it has another outcome");
+    }
+    if (this.#isEarly(entry)) throw refuse("TASK_WAITING", "it waits for other tasks, or for its time");
+    task.attempts.push(
+      create(AttemptSchema, { attempt: ++task.attempt, startTime: timestampFromMs(this.now) }),
+    );
+    this.endAttempt(entry, { result, failure });
+  }
+
+  cancel(entry: Entry, reason = "TASK_CANCELLED"): void {
     if (entry.finished) return;
     entry.interrupt(entry.live ? "CLIENT_GONE" : "CANCELLED");
-    this.#finish(entry, TaskState.CANCELLED, failureOf("TASK_CANCELLED", "the task was cancelled"));
+    this.#finish(entry, TaskState.CANCELLED, failureOf(reason, "the task was cancelled"));
   }
 
   expire(entry: Entry): void {
@@ -118,11 +153,13 @@ export class Ledger {
     this.#finish(entry, TaskState.EXPIRED, failureOf("TASK_EXPIRED", "the task's time to live has passed"));
   }
 
-  /** Also retries the dependencies that caused its end, and theirs. */
+  /** Also retries the dependencies that caused its end, the children that failed after its last step, and theirs. */
   retry(entry: Entry): void {
     const again = new Set([entry]);
-    for (const { task, dependencies } of again)
+    for (const { task, dependencies, children, savedAt } of again) {
       if (task.cause) for (const dependency of dependencies) if (dependency.retryable) again.add(dependency);
+      for (const child of children.values()) if (child.retryable && child.seq > savedAt) again.add(child);
+    }
     for (const { task, spec } of again) {
       const expireTime = timestampFromMs(this.now + (msOf(spec.timeToLive) || 7 * 86_400_000));
       Object.assign(task, {
@@ -166,17 +203,20 @@ export class Ledger {
   }
 
   /** Returns the failure of a task whose inputs are all there, and don't fit into one assignment. */
-  #excess({ spec, dependencies, open }: Entry): Failure | undefined {
+  #excess({ spec, dependencies, open, bytes }: Entry): Failure | undefined {
     if (open.size > 0 || spec.after?.omitResults) return undefined;
-    const size = dependencies.reduce((sum, { task }) => sum + task.result.length, spec.payload.length);
+    const size = dependencies.reduce((sum, { task }) => sum + task.result.length, bytes);
     if (size <= this.maxPayload) return undefined;
     const message = `its payload and inputs have ${size} bytes; maxPayload is ${this.maxPayload}: set omitResults, or join in several steps`;
     return failureOf("NOTES_TOO_LARGE", message);
   }
 
+  #isEarly({ open, task: { runAt } }: Entry): boolean {
+    return open.size > 0 || (!!runAt && timestampMs(runAt) > this.now);
+  }
+
   #place(entry: Entry): void {
-    const { runAt } = entry.task;
-    const waits = entry.open.size > 0 || (runAt && timestampMs(runAt) > this.now);
+    const waits = entry.spec.manual || this.#isEarly(entry);
     this.#set(entry, waits ? TaskState.SCHEDULED : TaskState.QUEUED);
   }
 
@@ -218,6 +258,7 @@ export class Ledger {
 
   #set(entry: Entry, state: TaskState): void {
     entry.task.state = state;
+    if (state !== TaskState.SCHEDULED) entry.waits = [];
     entry.seq = ++this.seq;
     this.#arm(entry);
     for (const listener of [...entry.listeners, ...this.listeners]) listener(entry);

@@ -5,10 +5,13 @@ import { timestampMs, type Timestamp } from "@bufbuild/protobuf/wkt";
 import { EMPTY } from "../content.js";
 import {
   FailureReasonSchema,
+  StateCountSchema,
   TaskOrder,
   TaskState,
+  TaskView,
   WaitingSchema,
   type FailureReason,
+  type GetTaskRequest,
   type Task,
   type TaskFilter,
 } from "../gen/reparto/v1/task_pb.js";
@@ -16,11 +19,24 @@ import type { Entry } from "./entry.js";
 import type { Ledger } from "./ledger.js";
 
 /** Returns the task as `GetTask` does. */
-export function detailed({ task, open }: Entry): Task {
-  const taskIds = [...open].slice(0, 100).map(({ task }) => task.taskId);
+export function requested(entry: Entry, { view, steps }: GetTaskRequest): Task {
+  const full = view === TaskView.FULL;
+  const counts = new Map<TaskState, number>();
+  for (const { task } of entry.children.values()) counts.set(task.state, (counts.get(task.state) ?? 0) + 1);
+  return {
+    ...detailed(entry),
+    payload: full ? entry.spec.payload : EMPTY,
+    children: Array.from(counts, ([state, tasks]) => create(StateCountSchema, { state, tasks })),
+    steps: steps ? Array.from(entry.steps.values(), (step) => (full ? step : { ...step, value: EMPTY })) : [],
+  };
+}
+
+/** Returns the task as the other calls about one task do. */
+export function detailed({ task, awaited }: Entry): Task {
+  const taskIds = awaited.slice(0, 100).map(({ task }) => task.taskId);
   return {
     ...task,
-    waiting: open.size > 0 ? create(WaitingSchema, { open: open.size, taskIds }) : undefined,
+    waiting: awaited.length > 0 ? create(WaitingSchema, { open: awaited.length, taskIds }) : undefined,
   };
 }
 
@@ -34,8 +50,13 @@ export function watched(entry: Entry): Task {
   };
 }
 
-export function listed(entry: Entry): Task {
-  return { ...watched(entry), attempts: [], result: EMPTY };
+export function listed(entry: Entry, preview: boolean): Task {
+  return {
+    ...watched(entry),
+    attempts: [],
+    result: EMPTY,
+    payloadPreview: entry.spec.payload.subarray(0, preview ? 128 : 0),
+  };
 }
 
 export function select(ledger: Ledger, filter: TaskFilter | undefined, order = TaskOrder.ID): Entry[] {
@@ -54,7 +75,7 @@ export function select(ledger: Ledger, filter: TaskFilter | undefined, order = T
     .sort((a, b) => timeOf(b) - timeOf(a) || (a.task.taskId < b.task.taskId ? 1 : -1));
 }
 
-function matches(filter: TaskFilter, { task, open }: Entry): boolean {
+function matches(filter: TaskFilter, { task, awaited, finished }: Entry): boolean {
   const equal = [
     [filter.state, task.state],
     [filter.function, task.function],
@@ -63,7 +84,10 @@ function matches(filter: TaskFilter, { task, open }: Entry): boolean {
     [filter.workerId, task.attempts.at(-1)?.workerId],
     [filter.reason, task.failure?.reason],
     [filter.errorType, task.failure && (task.failure.errorType || "-")],
-    [filter.waiting, open.size > 0],
+    [filter.waiting, awaited.length > 0 || (task.manual && !finished)],
+    [filter.parentId, task.parentId],
+    [filter.noParent, !task.parentId],
+    [filter.manual, task.manual],
   ];
   const enqueued = timeMs(task.enqueueTime);
   return (

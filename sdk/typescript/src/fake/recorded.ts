@@ -9,6 +9,8 @@ export class RecordedTask extends Content {
   readonly function: string;
   /** It came from `submit`, so it is not stored. */
   readonly submitted: boolean;
+  /** It takes an answer. */
+  readonly manual: boolean;
   readonly key: string;
   readonly priority: number;
   readonly maxAttempts: number;
@@ -28,6 +30,7 @@ export class RecordedTask extends Content {
     this.id = task.taskId;
     this.function = task.function;
     this.submitted = live;
+    this.manual = task.manual;
     this.key = task.key;
     this.priority = task.priority;
     this.maxAttempts = task.maxAttempts;

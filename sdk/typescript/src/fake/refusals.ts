@@ -17,6 +17,16 @@ export function refusal(code: Code, reason: Reason, message: string): ConnectErr
   ]);
 }
 
+/** Converts a refusal to a part of a message, and throws any other error. */
+export function frameErrorOf(error: unknown): { code: Code; reason: string; message: string } {
+  if (!(error instanceof ConnectError)) throw error;
+  return {
+    code: error.code,
+    reason: error.findDetails(ErrorInfoSchema)[0]!.reason,
+    message: error.rawMessage,
+  };
+}
+
 export function invalid(reason: Reason, message: string): ConnectError {
   return refusal(Code.InvalidArgument, reason, message);
 }

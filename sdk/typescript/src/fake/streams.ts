@@ -82,6 +82,7 @@ export async function* readOutput(
   const [first = 0, number = 0] = after ? after.split(":").map(Number) : [];
   const cases = kinds.map((kind) => OutputKind[kind]?.toLowerCase());
   const wanted = ({ content }: OutputItem) => cases.length === 0 || cases.includes(content.case!);
+  const restarts = (attempt: number) => attempt <= entry.firstSavedIn;
   let [attempt, position, next] = [first, after, 0];
   yield { position };
   while (!signal.aborted) {
@@ -89,12 +90,12 @@ export async function* readOutput(
     if (item) {
       next++;
       if (item.attempt < first || (item.attempt === first && item.number <= number)) continue;
-      const restarted = attempt > 0 && item.attempt > attempt;
+      const restarted = attempt > 0 && item.attempt > attempt && restarts(item.attempt);
       [attempt, position] = [item.attempt, `${item.attempt}:${item.number}`];
       yield { items: [item].filter(wanted), position, restarted };
     } else if (attempt > 0 && entry.task.attempts.length > attempt) {
       attempt = entry.task.attempts.length;
-      yield { position: (position = `${attempt}:0`), restarted: true };
+      yield { position: (position = `${attempt}:0`), restarted: restarts(attempt) };
     } else if (entry.finished) {
       yield { position, task: detailed(entry) };
       return;

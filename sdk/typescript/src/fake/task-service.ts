@@ -2,15 +2,13 @@
 
 import { create, toBinary } from "@bufbuild/protobuf";
 import { durationFromMs, type Duration } from "@bufbuild/protobuf/wkt";
-import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { quote } from "../check.js";
 import { nameOfState } from "../client/info.js";
-import { ErrorInfoSchema } from "../gen/error_details_pb.js";
 import {
   EnqueueTaskSchema,
   TaskFilterSchema,
   TaskState,
-  TaskView,
   type CancelTasksRequest,
   type EnqueueTask,
   type SubmitRequest,
@@ -20,8 +18,8 @@ import type { Logger } from "../log.js";
 import { msOf, type Entry } from "./entry.js";
 import type { Handlers } from "./handlers.js";
 import type { Ledger } from "./ledger.js";
-import { detailed, failureReasonsOf, listed, select } from "./queries.js";
-import { checkTask, checkTimes, invalid, refusal } from "./refusals.js";
+import { detailed, failureReasonsOf, listed, requested, select } from "./queries.js";
+import { checkTask, checkTimes, frameErrorOf, invalid, refusal } from "./refusals.js";
 import { changed, readOutput, watchTasks } from "./streams.js";
 
 const SUBMIT_MS = 300_000;
@@ -46,14 +44,18 @@ export class TaskCalls {
       waitTask: ({ taskId, timeout }, { signal }) => this.#wait(ledger.get(taskId), timeout, signal),
       watchTasks: (request, { signal }) => watchTasks(ledger, request, signal),
       readOutput: (request, { signal }) => readOutput(ledger.get(request.taskId), request, signal),
-      getTask: ({ taskId, view }) => {
+      getTask: (request) => ({ task: requested(ledger.get(request.taskId), request) }),
+      answerTask: ({ taskId, result, failure }) => {
+        if (result.length > this.handlers.limits.payload)
+          throw invalid("RESULT_TOO_LARGE", `the answer of ${result.length} bytes exceeds maxPayload`);
         const entry = ledger.get(taskId);
-        return {
-          task: { ...detailed(entry), ...(view === TaskView.FULL && { payload: entry.spec.payload }) },
-        };
+        ledger.answer(entry, { result, failure });
+        return { task: detailed(entry) };
       },
       explainTask: ({ taskId }) => this.#explain(ledger.get(taskId)),
-      listTasks: ({ filter, order }) => ({ tasks: select(ledger, filter, order).map(listed) }),
+      listTasks: ({ filter, order, previews }) => ({
+        tasks: select(ledger, filter, order).map((entry) => listed(entry, previews)),
+      }),
       listFailureReasons: ({ filter }) => ({ reasons: failureReasonsOf(ledger, filter) }),
       cancelTask: ({ taskId }) => this.#change(taskId, "cancel"),
       retryTask: ({ taskId }) => this.#change(taskId, "retry", ({ retryable }) => retryable),
@@ -75,9 +77,7 @@ export class TaskCalls {
     try {
       return { taskId, state: this.#enqueue(task).task.state };
     } catch (error) {
-      if (!(error instanceof ConnectError)) throw error;
-      const { reason } = error.findDetails(ErrorInfoSchema)[0]!;
-      return { taskId, error: { code: error.code, reason, message: error.rawMessage } };
+      return { taskId, error: frameErrorOf(error) };
     }
   }
 
@@ -104,8 +104,9 @@ export class TaskCalls {
 
   async #wait(entry: Entry, timeout: Duration | undefined, signal: AbortSignal) {
     if (!entry.finished) await changed(entry.listeners, msOf(timeout), signal, () => entry.finished);
-    const { function: name } = entry.task;
-    if (!entry.finished && !signal.aborted && !this.handlers.workerFor(name) && !this.#warned.has(name)) {
+    const { function: name, manual } = entry.task;
+    const served = manual || this.handlers.workerFor(name);
+    if (!entry.finished && !signal.aborted && !served && !this.#warned.has(name)) {
       this.#warned.add(name);
       this.logger.warn(
         `a call waits for ${quote(name)}, which has no handler in the fake: add one with task()`,
@@ -121,7 +122,9 @@ export class TaskCalls {
       ? ": it waits for other tasks"
       : state === TaskState.QUEUED && !workers
         ? `: ${name} has no handler`
-        : "";
+        : entry.spec.manual && !entry.finished
+          ? ": it waits for an answer"
+          : "";
     const running = state === TaskState.RUNNING && {
       workerId: attempts.at(-1)!.workerId,
       attempt: attempts.length,

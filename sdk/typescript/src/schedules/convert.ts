@@ -107,6 +107,7 @@ function taskInfoOf(task: EnqueueTask | undefined, omitted: boolean): ScheduleIn
     ...(omitted ? { inputOmitted: true } : { input }),
     metadata: task.metadata,
     key: task.key || undefined,
+    manual: task.manual || undefined,
     priority: task.priority || undefined,
     maxAttempts: task.maxAttempts || undefined,
     attemptTimeout: msOf(task.attemptTimeout),

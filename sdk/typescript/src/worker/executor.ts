@@ -1,11 +1,14 @@
+import { create } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import type { Blobs } from "../blobs.js";
 import { quote } from "../check.js";
+import type { BeforeSend } from "../client/before-send.js";
 import type { Client } from "../client/client.js";
 import { encode, type Source } from "../content.js";
 import { messageOf } from "../causes.js";
 import { NoVerdict } from "../errors.js";
 import type { Download } from "../gen/reparto/v1/payload_pb.js";
+import { FailureSchema } from "../gen/reparto/v1/task_pb.js";
 import { jsonOf } from "../json.js";
 import { withConsole } from "./console.js";
 import { errorTypeOf } from "./error-type.js";
@@ -18,15 +21,21 @@ import type { Settings } from "./options.js";
 import { callOnError, failureFor, framesOf, reportFailure } from "./report.js";
 import { enterHandler } from "./scope.js";
 import { stackOf } from "./stack.js";
+import { notDurable, Suspended, tooOld } from "./steps/errors.js";
+import { Run } from "./steps/run.js";
 import { guarded, type StrayKind } from "./strays.js";
 import { isTerminated, stopsToo } from "./terminated.js";
 import type { Watchdog } from "./watchdog.js";
+
+const SUSPENSION = { reason: "CANCELLED", message: "the handler waits", retry: true };
 
 /** What the executors of a worker share. */
 export interface Equipment {
   offers: ReadonlyMap<string, Offer>;
   blobs: Blobs;
   client: () => Client;
+  /** Gets the children of handlers. */
+  beforeSend?: BeforeSend;
 }
 
 /** Runs jobs: it gets the payload, calls the handler, and stores the result. */
@@ -34,16 +43,18 @@ export class Executor {
   private readonly offers: Equipment["offers"];
   private readonly blobs: Blobs;
   private readonly client: () => Client;
+  private readonly beforeSend?: BeforeSend;
 
   constructor(
     private readonly settings: Settings,
-    { offers, blobs, client }: Equipment,
+    { offers, blobs, client, beforeSend }: Equipment,
     private readonly host: Host,
     private readonly watchdog: Watchdog,
   ) {
     this.offers = offers;
     this.blobs = blobs;
     this.client = client;
+    this.beforeSend = beforeSend;
   }
 
   // Callbacks instead of `await`: with AsyncLocalStorage, promises are the main cost of a short task.
@@ -68,7 +79,7 @@ export class Executor {
     job.begun = true;
     const { index, handler, typed } = offer;
     const task = new Task(job.assigned, payload, typed?.input, inputs);
-    const context = new JobContext(job, this.host, this.client);
+    const context = new JobContext(job, this.host, this.client, this.#newRun);
     const invoke = this.#surround(job, context, () => handler(task, context));
     const { logger, catchRejections } = this.settings;
     const leave = enterHandler(logger, catchRejections);
@@ -88,19 +99,51 @@ export class Executor {
         onThrow(error);
       }
     };
+    const onEnd = (next: (value: unknown) => void, value: unknown) => {
+      if (!job.run) return next(value);
+      void job.run.end().then((suspend) => {
+        if (suspend.length === 0 || job.cancelled) return next(value);
+        leave?.();
+        this.watchdog.count(index, -1);
+        this.host.finish(job, { suspend, failure: create(FailureSchema, SUSPENSION) });
+      });
+    };
     this.watchdog.count(index, 1);
     this.watchdog.current = index;
     try {
       if (catchRejections)
         job.owner = { logger, onStray: (kind, error) => this.#crash(job, task, kind, error) };
       const value = guarded(job.owner, invoke);
-      if (isThenable(value)) Promise.resolve(value).then(onReturn, onThrow);
-      else onReturn(value);
+      if (isThenable(value))
+        Promise.resolve(value).then(
+          (result) => onEnd(onReturn, result),
+          (error) => onEnd(onThrow, error),
+        );
+      else onEnd(onReturn, value);
     } catch (error) {
-      onThrow(error);
+      onEnd(onThrow, error);
     }
     this.watchdog.current = -1;
   }
+
+  readonly #newRun = (job: Job): Run => {
+    const { assigned, signal } = job;
+    let inMemory = 0;
+    const run = new Run({
+      assigned,
+      signal,
+      unable: assigned.takesSaves ? undefined : this.host.limits.saves ? notDurable() : tooOld(),
+      beforeSend: this.beforeSend,
+      save: (request) => this.host.save(job, request),
+      download: (from) => {
+        const source = this.#download(job, from, inMemory);
+        inMemory += Number(from.sizeBytes);
+        return source;
+      },
+    });
+    if (job.answer) void run.end(); // for code that a handler has left behind
+    return run;
+  };
 
   #onThrow(job: Job, task: Task, offer: Offer, error: unknown): void {
     const fail = () => {
@@ -138,6 +181,7 @@ export class Executor {
   /** Fails the task at once, because its handler may wait for the failed step for ever. */
   #crash(job: Job, task: Task, kind: StrayKind, error: unknown): void {
     if (job.cancelled && error === job.cancelled) return; // from an `emit` that nothing awaits
+    if (error instanceof Suspended) return; // from a branch that the handler had not awaited yet
     const effect = job.answer ? "had its outcome already" : "has failed";
     this.settings.logger.warn(`${kind} in ${task.function}; task ${task.id} ${effect}${framesOf(error)}`);
     void callOnError(this.settings, error, task);
@@ -168,6 +212,7 @@ export class Executor {
     const inputs: Input[] = [];
     let bytes = 0;
     for (const input of job.assigned.inputs) {
+      if (input.name) continue; // a child
       const from = input.resultDownload;
       inputs.push(new Input(input, from ? await this.#download(job, from, bytes) : input.result));
       bytes += Number(from?.sizeBytes ?? 0);

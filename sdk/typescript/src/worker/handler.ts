@@ -23,9 +23,9 @@ export type Handler<In = unknown, Out = Data | void> = (
 export class Task<T = unknown> extends Content<T> {
   readonly id: string;
   readonly function: string;
-  /** Counts the assignments of this task, from 1. */
+  /** Counts the assignments of this task, from 1. It also rises after a wait. */
   readonly attempt: number;
-  /** Whether a failure now uses up `maxAttempts`. An older balancer never says so. */
+  /** Whether a failure now uses up `maxAttempts`, unless a new step or child has reset the count. */
   readonly lastAttempt: boolean;
   readonly metadata: Readonly<Record<string, string>>;
   /** The tenant, user or account that the task is for. Empty if it has none, or the balancer is too old. */
@@ -107,12 +107,12 @@ export interface Context {
   readonly progress: (percent: number, message?: string) => void;
 }
 
-/** What a worker passes to its handlers. */
+/** What a worker passes to its middleware. Handlers also get steps and children; see `DurableContext`. */
 export interface WorkerContext extends Context {
   /**
    * A client with the worker's address and credentials, whose `close` does nothing. The worker's principal needs the right
    * to submit, and owns the tasks. A handler must not wait for them: once such handlers fill the slots, those
-   * tasks never run. Enqueue a task that comes `after` them; see `mapJoin` and `Task.childId`.
+   * tasks never run. To wait for a task, make it a child with `start` or `call`.
    */
   readonly client: Client;
   /**
@@ -126,9 +126,11 @@ export interface WorkerContext extends Context {
    * and counted. It formats its arguments as `console.log` does. A submitted task has no log.
    */
   readonly log: (...values: unknown[]) => void;
+  /** The handler was unwound for a wait. What it returns or throws now is no outcome. */
+  readonly suspended?: boolean;
 }
 
-/** A {@link Handler} that may use all of its worker's context. */
+/** A {@link Handler} that may use a {@link WorkerContext}. */
 export type WorkerHandler<In = unknown, Out = Data | void> = (
   task: Task<In>,
   context: WorkerContext,

@@ -1,13 +1,16 @@
 import { format } from "node:util";
 import type { Client } from "../client/client.js";
 import { EMPTY } from "../content.js";
-import type { AssignTask, TaskResult } from "../gen/reparto/v1/worker_pb.js";
+import type { AssignTask, Saved, TaskResult } from "../gen/reparto/v1/worker_pb.js";
 import { after } from "../time.js";
 import type { TaskSpan } from "../tracing.js";
 import { cut } from "./cut.js";
 import { isSnooze } from "./failure.js";
 import { Cancelled, type WorkerContext } from "./handler.js";
 import { dataOf, linesOf, percentOf, type JobOutput, type Sink } from "./output.js";
+import type { DurableContext, Steps } from "./steps/api.js";
+import { callsOf } from "./steps/calls.js";
+import type { Run, SaveRequest } from "./steps/run.js";
 import type { Stragglers } from "./stragglers.js";
 import { guarded, type Owner } from "./strays.js";
 
@@ -21,6 +24,8 @@ export class Job {
   cancelled?: Cancelled;
   /** Made when the handler first sends something. */
   output?: JobOutput;
+  /** Made when the handler first uses steps or children. */
+  run?: Run;
   span?: TaskSpan;
   /** Receives what escapes from the handler, and from the listeners of its signal. */
   owner?: Owner;
@@ -65,7 +70,7 @@ export class Job {
     guarded(this.owner, () => this.#controller?.abort(cause));
   }
 
-  finish({ result = EMPTY, resultRef = "", failure }: Outcome): void {
+  finish({ result = EMPTY, resultRef = "", failure, suspend = [] }: Outcome): void {
     const { taskId, attempt, token } = this.assigned;
     this.assigned.payload = EMPTY;
     this.state = "finished";
@@ -80,22 +85,25 @@ export class Job {
       resultMetadata: {},
       outputItems: 0n,
       failure,
+      suspend,
     };
     if (this.cancelled) this.stragglers.finished(this);
     this.#cancelTimeout?.();
     this.output?.end();
-    this.span?.end({ reason: isSnooze(failure) ? undefined : failure?.reason });
+    this.span?.end({ reason: isSnooze(failure) || suspend.length > 0 ? undefined : failure?.reason });
   }
 }
 
-export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure">>;
+export type Outcome = Partial<Pick<TaskResult, "result" | "resultRef" | "failure" | "suspend">>;
 
 /** What receives the outcome and the output of a job: the pool, or in a child process its parent. */
 export interface Host {
-  readonly limits: { payload: number; minBlob: number };
+  readonly limits: { payload: number; minBlob: number; saves: boolean };
   /** Only the first outcome of a job counts. */
   finish(job: Job, outcome: Outcome): void;
   sinkOf(job: Job): Sink;
+  /** Resolves with the balancer's answer. It never rejects, and need not resolve once the job is cancelled. */
+  save(job: Job, request: SaveRequest): Promise<Saved>;
   /** Aborts when the worker begins to stop. */
   readonly stopping?: AbortSignal;
   /** Returns true if no handler may begin now. Then it calls `resume` once one may, or answers the job. */
@@ -103,15 +111,18 @@ export interface Host {
 }
 
 /** The part of a job that its handler sees. What it sends after the job's outcome is dropped. */
-export class JobContext implements WorkerContext {
+export class JobContext implements DurableContext {
   readonly #job: Job;
   readonly #host: Host;
   readonly #client: () => Client;
+  readonly #newRun: (job: Job) => Run;
+  #calls?: Steps;
 
-  constructor(job: Job, host: Host, client: () => Client) {
+  constructor(job: Job, host: Host, client: () => Client, newRun: (job: Job) => Run) {
     this.#job = job;
     this.#host = host;
     this.#client = client;
+    this.#newRun = newRun;
   }
 
   get client(): Client {
@@ -141,8 +152,54 @@ export class JobContext implements WorkerContext {
     return async (value) => {
       const data = dataOf(value);
       if (this.#job.cancelled) throw this.#job.cancelled;
-      await this.#sink?.emit(data);
+      const { run } = this.#job;
+      const sent = this.#sink?.emit(data);
+      await (run && sent ? run.during(() => sent) : sent);
     };
+  }
+
+  get suspended(): boolean {
+    return !!this.#job.run?.suspended;
+  }
+
+  get step(): Steps["step"] {
+    return this.#steps.step;
+  }
+
+  get checkpoint(): Steps["checkpoint"] {
+    return this.#steps.checkpoint;
+  }
+
+  get saved(): Steps["saved"] {
+    return this.#steps.saved;
+  }
+
+  get sleep(): Steps["sleep"] {
+    return this.#steps.sleep;
+  }
+
+  get start(): Steps["start"] {
+    return this.#steps.start;
+  }
+
+  get startAll(): Steps["startAll"] {
+    return this.#steps.startAll;
+  }
+
+  get call(): Steps["call"] {
+    return this.#steps.call;
+  }
+
+  get waitAll(): Steps["waitAll"] {
+    return this.#steps.waitAll;
+  }
+
+  get waitAny(): Steps["waitAny"] {
+    return this.#steps.waitAny;
+  }
+
+  get #steps(): Steps {
+    return (this.#calls ??= callsOf((this.#job.run = this.#newRun(this.#job))));
   }
 
   get #sink(): Sink | undefined {

@@ -8,11 +8,13 @@ import { onlyNames } from "../names.js";
 import { schemaOf } from "../schema.js";
 import { milliseconds, type Duration } from "../time.js";
 import { failureOf, isUnexpected } from "./failure.js";
-import type { Task, WorkerContext, WorkerHandler } from "./handler.js";
+import type { Task, WorkerContext } from "./handler.js";
+import type { DurableHandler } from "./steps/api.js";
 
 /**
  * Runs around each handler of a worker. `next` calls the later middleware and the handler. What the middleware
- * returns or throws is the outcome. A result of a typed function is not yet JSON here.
+ * returns or throws is the outcome. A result of a typed function is not yet JSON here. If the handler is unwound for
+ * a wait, `next` resolves with `undefined`, and `context.suspended` is true.
  */
 export type Middleware = (task: Task, context: WorkerContext, next: () => Promise<unknown>) => unknown;
 
@@ -46,7 +48,7 @@ const checkBackoff = onlyNames<NonNullable<HandlerOptions["backoff"]>>(
   { max: "did you mean maximum?" },
 );
 
-type AnyHandler = WorkerHandler<unknown, unknown>;
+type AnyHandler = DurableHandler<unknown, unknown>;
 
 export class Offer {
   /** The handler inside its middleware. */
@@ -71,7 +73,7 @@ export class Offer {
   /** Replaces the middleware. The first is the outermost. */
   wrap(middleware: readonly Middleware[]): void {
     const wrapped = middleware.reduceRight<AnyHandler>(
-      (inner, outer) => (task, context) => outer(task, context, async () => inner(task, context)),
+      (inner, outer) => (task, context) => outer(task, context, () => unlessSuspended(inner, task, context)),
       this.#bare,
     );
     this.handler = schemaOf(this.typed?.input)
@@ -96,6 +98,19 @@ export class Offer {
         return false; // such as `error.response.status` for an error without a response
       }
     });
+  }
+}
+
+async function unlessSuspended(
+  handler: AnyHandler,
+  ...[task, context]: Parameters<AnyHandler>
+): Promise<unknown> {
+  try {
+    const result = await handler(task, context);
+    return context.suspended ? undefined : result;
+  } catch (error) {
+    if (context.suspended) return undefined;
+    throw error;
   }
 }
 

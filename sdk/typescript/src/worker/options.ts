@@ -80,7 +80,7 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
   onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;
   /** Makes a span for each attempt: pass `openTelemetry()` of `@reparto/sdk/otel`. Default: none. */
   tracing?: Tracing;
-  /** Middleware for the tasks that handlers send with their `client`. */
+  /** Middleware for the tasks that handlers send with their `client`, and for their children. */
   beforeSend?: BeforeSend | readonly BeforeSend[];
 }
 

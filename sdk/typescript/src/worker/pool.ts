@@ -7,8 +7,8 @@ import {
   type AssignTask,
   type OutputAck,
   type RunningTask,
+  type Saved,
   type TaskResult,
-  type WorkerLimits,
   type WorkRequest,
 } from "../gen/reparto/v1/worker_pb.js";
 import { protectBuffer } from "../grpc/shared-buffer.js";
@@ -19,6 +19,9 @@ import { failureOf, isSnooze, tooLarge } from "./failure.js";
 import { Cancelled } from "./handler.js";
 import { Job, type Host, type Outcome } from "./job.js";
 import { JobOutput } from "./output.js";
+import { MAX_NAMES } from "./steps/names.js";
+import type { SaveRequest } from "./steps/run.js";
+import { hasContent, Saves, sizeOfWait } from "./steps/saves.js";
 import type { Stragglers } from "./stragglers.js";
 
 const FRAME_BYTES = 1 << 20;
@@ -39,6 +42,7 @@ export class Pool implements Host {
   /** Reports whether the session is surely alive. */
   mayStart = () => false;
   stopping?: AbortSignal;
+  readonly saves = new Saves();
   /** The jobs that have a slot, and wait for `mayStart`. */
   readonly #onHold = new Map<Job, () => void>();
   /** The calls of `cancelAndWait`. */
@@ -54,6 +58,7 @@ export class Pool implements Host {
   #unfinished = 0;
   #keepsAnswers = true;
   #snoozes = false;
+  #savesFirst = false;
   #turnEndsAt?: number;
   #starting = false;
   #stopped?: Cancelled;
@@ -144,6 +149,7 @@ export class Pool implements Host {
     const ran = job.state === "running";
     this.#onHold.delete(job);
     job.finish(outcome);
+    this.saves.forget(job);
     if (!this.#snoozes && isSnooze(outcome.failure)) {
       const message =
         "the balancer is too old for a snooze, and assigns the task again within 10 s: update it";
@@ -164,6 +170,12 @@ export class Pool implements Host {
       this.#withOutput.add(job);
       this.onChange();
     }));
+  }
+
+  save(job: Job, request: SaveRequest): Promise<Saved> {
+    const saved = this.saves.add(job, request);
+    this.onChange();
+    return saved;
   }
 
   cancel(token: bigint, reason: string): void {
@@ -228,9 +240,10 @@ export class Pool implements Host {
     this.limits.message = Math.max(this.limits.message / 2, 2 * REGISTER_BYTES);
   }
 
-  /** Queues all unacknowledged output and answers again, in the order of their claims. */
+  /** Queues all unacknowledged output, saves and answers again, in the order of their claims. */
   beginSession(ack: Ack): void {
-    this.limits = limitsOf(ack.limits);
+    this.limits = limitsOf(ack);
+    this.saves.rewind();
     this.#keepsAnswers = ack.acknowledgesResults;
     this.#snoozes = ack.snoozes;
     this.#finished = new Queue();
@@ -242,17 +255,22 @@ export class Pool implements Host {
     }
   }
 
-  /** Moves answers and output into the frame, as much as fits. */
+  /** Moves answers, output and saves into the frame, as much as fits. */
   fill(frame: WorkRequest): void {
-    const room = Math.min(FRAME_BYTES, this.limits.message);
-    if (this.#withOutput.size === 0) return void this.#fillAnswers(frame, room);
-    // Answers come first, so that output can't delay other tasks. Then those that waited for their output.
-    const left = this.#fillOutput(frame, this.#fillAnswers(frame, room));
-    this.#fillAnswers(frame, left);
+    let room = Math.min(FRAME_BYTES, this.limits.message);
+    // A large save or answer needs an empty frame, so the two take turns to be first.
+    this.#savesFirst = !this.#savesFirst;
+    if (this.saves.due && this.#savesFirst) room = this.saves.fill(frame, room, this.limits);
+    // Answers come before output, so that it can't delay other tasks. Then those that waited for their output.
+    room = this.#fillAnswers(frame, room);
+    if (this.#withOutput.size > 0) room = this.#fillAnswers(frame, this.#fillOutput(frame, room));
+    if (this.saves.due && frame.saves.length === 0) this.saves.fill(frame, room, this.limits);
   }
 
   /** Returns the room that is left. */
-  #fillAnswers({ taskResults, output, progress }: WorkRequest, room: number): number {
+  #fillAnswers(frame: WorkRequest, room: number): number {
+    const { taskResults } = frame;
+    let names = 0;
     for (let job; (job = this.#finished.peek()); this.#finished.shift()) {
       if (job.state !== "finished") continue;
       if (job.output && !job.output.flushed) {
@@ -262,7 +280,8 @@ export class Pool implements Host {
       const answer = this.#withinLimits(job.answer!);
       const size = overhead(answer) + answer.result.length;
       if (taskResults.length === this.limits.frameTasks) break;
-      if (size > room && taskResults.length + output.length + progress.length > 0) break;
+      for (const { children } of answer.suspend) names += children.length || 1;
+      if ((size > room || names > MAX_NAMES) && hasContent(frame)) break;
       room -= size;
       if (job.output) answer.outputItems = BigInt(job.output.last);
       taskResults.push(answer);
@@ -311,8 +330,10 @@ export class Pool implements Host {
   }
 }
 
-function limitsOf(limits: WorkerLimits | undefined) {
+function limitsOf(ack: Ack | undefined) {
+  const limits = ack?.limits;
   return {
+    saves: !!ack?.saves,
     payload: Number(limits?.maxPayloadBytes) || 3 << 20,
     message: Number(limits?.maxMessageBytes) || 4 << 20,
     minBlob: Number(limits?.minBlobBytes) || Infinity,
@@ -321,11 +342,12 @@ function limitsOf(limits: WorkerLimits | undefined) {
 }
 
 /** Returns an upper bound of an answer's bytes in a frame, without those of its result. */
-function overhead({ taskId, resultRef, failure }: TaskResult): number {
+function overhead({ taskId, resultRef, failure, suspend }: TaskResult): number {
   return (
     60 +
     taskId.length +
     resultRef.length +
+    suspend.reduce((sum, wait) => sum + sizeOfWait(wait), 0) +
     (failure
       ? 44 + Buffer.byteLength(failure.reason + failure.message + failure.stack + failure.errorType)
       : 0)

@@ -14,7 +14,11 @@ import { stackOf } from "./stack.js";
 export function failureFor(job: Job, error: unknown, offer?: Offer): Failure {
   if (performance.now() >= job.deadline) job.expire();
   if (job.cancelled) return failureOf(job.cancelled);
-  return offer ? offer.failure(error, job.assigned.attempt) : failureOf(error);
+  if (!offer) return failureOf(error);
+  // Each sleep and each child may have cost an attempt, which must not lengthen the backoff.
+  const { attempt, steps, inputs } = job.assigned;
+  const waits = steps.filter(({ slept }) => slept).length + inputs.filter(({ name }) => name).length;
+  return offer.failure(error, attempt - waits);
 }
 
 /** Logs the error unless it is a Fail or a Retry, and passes it to `onError`. */

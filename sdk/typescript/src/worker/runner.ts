@@ -162,6 +162,7 @@ export class Runner {
       running,
       blobs: true,
       notes: true,
+      saves: true,
       stopsElsewhere: true,
       maxPayloadBytes: maxPayload,
       maxBlobBytes: maxPayload,

@@ -17,6 +17,7 @@ import { after } from "../time.js";
 import { Contact } from "./contact.js";
 import { cancelElsewhere } from "./elsewhere.js";
 import type { Pool } from "./pool.js";
+import { hasContent } from "./steps/saves.js";
 import { heartbeatMs, type Dialer } from "./stream.js";
 
 const REGISTER_MS = 10_000;
@@ -114,6 +115,7 @@ export class Session {
       if (cancel.elsewhere) void this.#cancelElsewhere(cancel);
       else this.pool.cancel(cancel.token, cancel.reason);
     }
+    for (const saved of frame.saved) this.pool.saves.answer(saved);
     this.#balancerDrain = frame.drain ?? this.#balancerDrain;
     if (frame.drain?.leave) this.hooks.onLeave();
     if (this.#balancerDrain) this.#outbox.wake();
@@ -166,8 +168,7 @@ export class Session {
     else this.pool.fill(frame);
     if (this.#drainDue) frame.drain = create(DrainSchema);
     this.#drainDue = false;
-    if (frame.taskResults.length + frame.output.length + frame.progress.length > 0 || frame.drain)
-      return true;
+    if (hasContent(frame) || frame.drain) return true;
     // A heartbeat is due if the next tick would be too late for it.
     if (performance.now() - this.#sentAt < heartbeatMs(this.#ack!) * (1 - 1 / TICKS_PER_HEARTBEAT))
       return false;

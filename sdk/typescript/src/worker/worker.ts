@@ -9,7 +9,6 @@ import { Channel } from "../grpc/channel.js";
 import { onlyNames } from "../names.js";
 import { captureConsole } from "./console.js";
 import { Executor, type Equipment } from "./executor.js";
-import type { WorkerHandler } from "./handler.js";
 import { Hooks, type StartHook } from "./hooks.js";
 import { lend } from "./lend.js";
 import { Offer, type HandlerOptions, type Middleware } from "./offer.js";
@@ -20,6 +19,7 @@ import { Processes } from "./processes/processes.js";
 import { Runner } from "./runner.js";
 import { Runners } from "./runners.js";
 import { onSignals } from "./signals.js";
+import type { DurableHandler } from "./steps/api.js";
 import { Stragglers } from "./stragglers.js";
 import { Watchdog } from "./watchdog.js";
 
@@ -107,7 +107,7 @@ export class Worker {
    */
   task<In = unknown, Out = Data | void>(
     fn: string | TypedFunction<In, Out>,
-    handler: NoInfer<WorkerHandler<In, Out>>,
+    handler: NoInfer<DurableHandler<In, Out>>,
     options: HandlerOptions = {},
   ): this {
     const typed = typeof fn === "string" ? undefined : fn;
@@ -206,7 +206,12 @@ export class Worker {
   }
 
   async #run({ signal, signals }: WorkerRunOptions): Promise<void> {
-    const equipment = { offers: this.offers(), blobs: this.#blobs, client: this.#lendClient };
+    const equipment = {
+      offers: this.offers(),
+      blobs: this.#blobs,
+      client: this.#lendClient,
+      beforeSend: this.#settings.beforeSend,
+    };
     const role = childRole();
     if (role) return serveParent(role, this.#settings, equipment, this.#processHooks);
     const processes = this.#settings.processes && new Processes(this.#settings, equipment.offers);

@@ -3,8 +3,9 @@
 
 import { writeSync } from "node:fs";
 import { deserialize, serialize } from "node:v8";
-import type { AssignTask } from "../../gen/reparto/v1/worker_pb.js";
+import type { AssignTask, Saved } from "../../gen/reparto/v1/worker_pb.js";
 import type { Host, Outcome } from "../job.js";
+import type { SaveRequest } from "../steps/run.js";
 
 export const EVENTS_FD = 4;
 /** Closes when the parent dies. The child writes to it before it kills itself for its memory. */
@@ -35,6 +36,7 @@ export type Order =
   | { kind: "cancel"; reason: string }
   /** The oldest call of `emit` may return. */
   | { kind: "emitted" }
+  | { kind: "saved"; id: number; saved: Saved }
   | { kind: "exit" };
 
 export type Event =
@@ -42,6 +44,7 @@ export type Event =
   | { kind: "emit"; data: Uint8Array }
   | { kind: "log"; line: string }
   | { kind: "progress"; percent: number; message: string }
+  | { kind: "save"; id: number; request: SaveRequest }
   /** With `spent`, the process must not run another task. */
   | { kind: "outcome"; outcome: Outcome; spent: boolean };
 

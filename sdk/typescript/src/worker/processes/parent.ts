@@ -1,5 +1,6 @@
 import { Socket } from "node:net";
 import { onAbort } from "../../abort.js";
+import type { Saved } from "../../gen/reparto/v1/worker_pb.js";
 import { Queue } from "../../queue.js";
 import { captureConsole } from "../console.js";
 import { Executor, type Equipment } from "../executor.js";
@@ -8,6 +9,7 @@ import type { Hooks } from "../hooks.js";
 import { Job, type Host, type Outcome } from "../job.js";
 import type { Settings } from "../options.js";
 import type { Sink } from "../output.js";
+import type { SaveRequest } from "../steps/run.js";
 import { Stragglers } from "../stragglers.js";
 import { catchStrays } from "../strays.js";
 import { Watchdog } from "../watchdog.js";
@@ -39,13 +41,16 @@ export async function serveParent(
 
 /** The parent, as a child sees it. It sends one job at a time. */
 class Parent implements Host, Sink {
-  limits = { payload: 0, minBlob: Infinity };
+  limits = { payload: 0, minBlob: Infinity, saves: false };
   readonly #signalled = new AbortController();
   readonly stopping = this.#signalled.signal;
   readonly #executor: Executor;
   readonly #stragglers: Stragglers;
   /** The calls of `emit` that the parent has not confirmed. */
   readonly #emits = new Queue<{ resolve(): void; reject(reason: unknown): void }>();
+  /** The saves that the parent has not answered. */
+  readonly #saves = new Map<number, (saved: Saved) => void>();
+  #lastSave = 0;
   #job?: Job;
   #lastProgress = "";
 
@@ -73,11 +78,18 @@ class Parent implements Host, Sink {
   finish(job: Job, outcome: Outcome): void {
     if (job.answer) return;
     job.finish(outcome);
+    this.#saves.clear();
     for (const { resolve } of this.#emits.clear()) resolve(); // the parent has their items
     const { maxMemory } = this.settings.processes!;
     const tooLarge = maxMemory > 0 && process.memoryUsage.rss() > maxMemory;
     const spent = tooLarge || outcome.failure?.reason === "PANIC";
     writeEvent({ kind: "outcome", outcome, spent });
+  }
+
+  save(_: Job, request: SaveRequest): Promise<Saved> {
+    const id = ++this.#lastSave;
+    writeEvent({ kind: "save", id, request });
+    return new Promise((resolve) => this.#saves.set(id, resolve));
   }
 
   sinkOf(): Sink {
@@ -109,6 +121,9 @@ class Parent implements Host, Sink {
         return this.#job?.cancel(new Cancelled(order.reason));
       case "emitted":
         return this.#emits.shift()?.resolve();
+      case "saved":
+        this.#saves.get(order.id)?.(order.saved);
+        return void this.#saves.delete(order.id);
       case "exit":
         void this.#exit();
     }

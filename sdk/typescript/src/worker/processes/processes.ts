@@ -169,6 +169,10 @@ export class Processes {
         return host.sinkOf(job).log(event.line);
       case "progress":
         return host.sinkOf(job).progress(event.percent, event.message);
+      case "save":
+        return void host
+          .save(job, event.request)
+          .then((saved) => child.send({ kind: "saved", id: event.id, saved }));
       case "outcome":
         child.spare();
         this.#release(child, event.spent);

@@ -1,0 +1,46 @@
+import { string } from "../check.js";
+import type { TypedFunction } from "../content.js";
+import type { Reason } from "../errors.js";
+import { onlyNames } from "../names.js";
+import type { Caller } from "./caller.js";
+import { payloadOf } from "./convert.js";
+import { infoOf, type TaskInfo } from "./info.js";
+import type { CallOptions } from "./options.js";
+
+export interface AnswerOptions<Out = unknown> extends CallOptions {
+  /** The answer has the type of this function's results, and is sent as JSON. */
+  function?: TypedFunction<unknown, Out>;
+  /** Fails the task with this reason, such as REJECTED. The answer is then the failure's message. */
+  fail?: Reason;
+}
+
+const checkNames = onlyNames<AnswerOptions>(
+  "answer",
+  { signal: true, function: true, fail: true },
+  { reason: "did you mean fail?" },
+);
+
+export async function answer(
+  caller: Caller,
+  id: string,
+  value: unknown,
+  options: AnswerOptions,
+): Promise<TaskInfo> {
+  checkNames(options);
+  const request = { taskId: string("id", id), ...(await outcomeOf(value, options)) };
+  const { task } = await caller.call({ taskId: id, signal: options.signal }, async (call) => {
+    await caller.require("manual", "answer");
+    return caller.tasks.answerTask(request, call);
+  });
+  return infoOf(task!);
+}
+
+async function outcomeOf(value: unknown, { function: fn, fail }: AnswerOptions) {
+  if (fail === "") throw new TypeError('invalid fail "": pass a reason, such as REJECTED');
+  if (fail !== undefined)
+    return {
+      failure: { reason: string("fail", fail), message: string("message", (value ?? "") as string, 8192) },
+    };
+  const result = payloadOf(fn ?? "", value);
+  return { result: result instanceof Blob ? new Uint8Array(await result.arrayBuffer()) : result };
+}

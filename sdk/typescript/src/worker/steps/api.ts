@@ -1,0 +1,103 @@
+// What a handler sees of steps and children.
+
+import type { EnqueueOptions } from "../../client/options.js";
+import type { Content, Data, TypedFunction } from "../../content.js";
+import type { StandardSchema } from "../../schema.js";
+import type { Duration } from "../../time.js";
+import type { Task, WorkerContext } from "../handler.js";
+
+/** The type of a value after JSON: a Date, for example, is a string. */
+export type Stored<T> = T extends { toJSON(): infer Json }
+  ? Json
+  : T extends string | number
+    ? T
+    : T extends object
+      ? { [K in keyof T]: Stored<T[K]> }
+      : T;
+
+/** Checks a saved value, which an earlier version of the handler may have written. It may be an async schema. */
+export type ValueSchema<T> = StandardSchema<T> | ((value: unknown) => T);
+
+/** The options of `enqueue`. A child has its parent's key and priority unless they are set. */
+export interface ChildOptions extends Omit<EnqueueOptions, "id" | "signal"> {
+  /** The child continues after its parent has ended. Otherwise it is cancelled with PARENT_FINISHED. */
+  detach?: boolean;
+}
+
+/** A task that a handler has started. */
+export interface Child<Out = unknown> {
+  readonly id: string;
+  readonly name: string;
+  /** Waits for the child. Rejects with `ChildFailed` unless it succeeds. */
+  result(): Promise<Content<Out>>;
+}
+
+/**
+ * The calls with which an enqueued task outlives its worker. After a wait or a crash the handler runs again from
+ * the top, and each call returns what is saved under its name. So put all I/O and all changing values into steps.
+ *
+ * A wait frees the slot: once no step runs beside it, it rejects with `Suspended`. The task then waits even if the
+ * handler catches that. The calls may run side by side, as in `Promise.all`. Use `waitAny` and a child's `timeToLive`
+ * in place of `Promise.race`, whose winner is not saved.
+ *
+ * A name has 1 to 128 bytes, and a task up to 10,000 names. A misuse rejects with a `Fail`, such as
+ * STEP_NAME_REUSED, STEP_VALUE_INVALID or NOT_DURABLE, and a passing refusal such as QUEUE_FULL with a `Retry`.
+ */
+export interface Steps {
+  /**
+   * Calls `action` unless the name has a value, and saves what it returns as JSON. An error is not saved, and
+   * leaves the name free. The action runs again if its worker dies before the value is stored.
+   */
+  readonly step: {
+    <T>(name: string, action: () => T): Promise<Stored<Awaited<T>>>;
+    <T>(name: string, action: () => unknown, schema: ValueSchema<T>): Promise<T>;
+  };
+  /** Saves a value as JSON, such as a cursor. A later call with that name replaces it. */
+  readonly checkpoint: (name: string, value: unknown) => Promise<void>;
+  /** Returns the value of a checkpoint or a step, or `undefined` if there is none. */
+  readonly saved: <T = unknown>(name: string, schema?: ValueSchema<T>) => Promise<T | undefined>;
+  /** Waits for a time, which counts from the first call with that name. */
+  readonly sleep: (name: string, duration: Duration) => Promise<void>;
+  /**
+   * Enqueues a child, or returns the one that has this name, whatever its input. The worker's principal needs the
+   * right to submit it. Its payload does not use the blob store.
+   */
+  readonly start: <In = Data, Out = unknown>(
+    name: string,
+    fn: string | TypedFunction<In, Out>,
+    input: NoInfer<In>,
+    options?: ChildOptions,
+  ) => Promise<Child<Out>>;
+  /** Starts a child for each input, named `name/0`, `name/1` and so on. */
+  readonly startAll: <In = Data, Out = unknown>(
+    name: string,
+    fn: string | TypedFunction<In, Out>,
+    inputs: Iterable<NoInfer<In>>,
+    options?: ChildOptions,
+  ) => Promise<Child<Out>[]>;
+  /** Starts a child, and waits for its result. */
+  readonly call: <In = Data, Out = unknown>(
+    name: string,
+    fn: string | TypedFunction<In, Out>,
+    input: NoInfer<In>,
+    options?: ChildOptions,
+  ) => Promise<Content<Out>>;
+  /** Waits until all have ended. Returns their results in this order, or rejects with the first `ChildFailed`. */
+  readonly waitAll: <const Children extends readonly Child[]>(
+    children: Children,
+  ) => Promise<{ -readonly [I in keyof Children]: Awaited<ReturnType<Children[I]["result"]>> }>;
+  /** Returns a child that has ended in any way, and saves that choice as a step. The others continue. */
+  readonly waitAny: <Children extends readonly Child[]>(
+    name: string,
+    children: Children,
+  ) => Promise<Children[number]>;
+}
+
+/** All that a worker passes to its handlers. It may be destructured. */
+export interface DurableContext extends WorkerContext, Steps {}
+
+/** A handler that may use {@link Steps}. */
+export type DurableHandler<In = unknown, Out = Data | void> = (
+  task: Task<In>,
+  context: DurableContext,
+) => Out | PromiseLike<Out>;

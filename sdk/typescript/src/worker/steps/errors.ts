@@ -1,0 +1,60 @@
+import { messageOf } from "../../causes.js";
+import { quote } from "../../check.js";
+import { nameOfState } from "../../client/info.js";
+import type { Reason } from "../../errors.js";
+import type { Error as Refusal, Input } from "../../gen/reparto/v1/task_pb.js";
+import { Fail, Retry } from "../fail.js";
+
+/** Unwinds a handler whose task waits. It is no failure, and a `catch` should throw it again. */
+export class Suspended extends Error {
+  override name = "Suspended";
+}
+
+/** A child has no result. If the handler passes this on, its task fails with DEPENDENCY_FAILED. */
+export class ChildFailed extends Fail {
+  override name = "ChildFailed";
+  readonly child: { id: string; name: string };
+  readonly state: "failed" | "cancelled" | "expired";
+  /** The child's own reason, such as TASK_EXPIRED or that of an answer. */
+  readonly failure: { reason: Reason; message: string };
+
+  /** @internal */
+  constructor({ taskId, name, state, failure }: Input) {
+    const { reason = "", message = "" } = failure ?? {};
+    // The first cause leads, because each level of a run cuts the message.
+    const cause = reason === "DEPENDENCY_FAILED" ? message : [reason, message].filter(Boolean).join(": ");
+    super("DEPENDENCY_FAILED", `${cause}; in the child ${quote(name)} (${taskId})`);
+    this.child = { id: taskId, name };
+    this.state = nameOfState(state) as ChildFailed["state"];
+    this.failure = { reason, message };
+  }
+}
+
+export function refused(name: string, { reason, message, retryAfterMs }: Refusal): Fail {
+  const text = `${quote(name)} was refused: ${message || reason}`;
+  return retryAfterMs > 0n
+    ? new Retry(text, { reason, after: Number(retryAfterMs) })
+    : new Fail(reason, text);
+}
+
+export function invalidValue(name: string, cause: unknown): Fail {
+  if (cause instanceof Fail) return cause;
+  return new Fail("STEP_VALUE_INVALID", `invalid value of ${quote(name)}: ${messageOf(cause)}`, { cause });
+}
+
+export function tooOld(): Fail {
+  return new Fail("FEATURE_MISSING", "the balancer is too old for steps and children: update it");
+}
+
+export function notDurable(): Fail {
+  return new Fail("NOT_DURABLE", "a submitted task can't save steps or start children: enqueue it");
+}
+
+/** Returns what `convert` does, and throws STEP_VALUE_INVALID for its error. */
+export function converting<T>(name: string, convert: () => T): T {
+  try {
+    return convert();
+  } catch (cause) {
+    throw invalidValue(name, cause);
+  }
+}

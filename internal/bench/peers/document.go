@@ -12,12 +12,13 @@ import (
 
 // document is the result of a part.
 type document struct {
-	title   string
-	details grid   // for the terminal
-	legend  string // of details
-	summary grid   // for docs/benchmarks.md
-	losses  string // a sentence about tasks without a result
-	plots   []plotted
+	title    string
+	details  grid   // for the terminal
+	legend   string // of details
+	summary  grid   // for docs/benchmarks.md
+	losses   string // a sentence about tasks without a result
+	plots    []plotted
+	versions string // of the systems; empty: of all that are installed
 }
 
 // grid holds the cells of a table.

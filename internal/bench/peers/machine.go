@@ -16,10 +16,13 @@ type machine struct {
 	cpu, memory, kernel, versions, command string
 }
 
-func thisMachine(args string, rounds int) machine {
+func thisMachine(args string, rounds int, systems string) machine {
+	if systems == "" {
+		systems = versions()
+	}
 	m := machine{
 		rounds: rounds, cpu: "unknown processor", memory: "unknown memory",
-		versions: versions(), command: "make bench-peers",
+		versions: systems, command: "make bench-peers",
 	}
 	m.kernel, _, _ = strings.Cut(firstLine("/proc/sys/kernel/osrelease"), "-")
 	if args = strings.TrimSpace(strings.ReplaceAll(" "+args+" ", " -write ", " ")); args != "" {
@@ -36,8 +39,12 @@ func thisMachine(args string, rounds int) machine {
 }
 
 func (m machine) String() string {
-	return fmt.Sprintf("Medians of %d rounds on %d cores of %s, %s, Linux %s; %s. `%s`",
-		m.rounds, runtime.NumCPU(), m.cpu, m.memory, m.kernel, m.versions, m.command)
+	rounds := fmt.Sprintf("Medians of %d rounds", m.rounds)
+	if m.rounds == 1 {
+		rounds = "One round"
+	}
+	return fmt.Sprintf("%s on %d cores of %s, %s, Linux %s; %s. `%s`",
+		rounds, runtime.NumCPU(), m.cpu, m.memory, m.kernel, m.versions, m.command)
 }
 
 func firstLine(file string) string {
@@ -85,8 +92,8 @@ func versions() string {
 	if installed(rabbitServer) {
 		list = append(list, "RabbitMQ "+orUnknown(output("dpkg-query", "-W", "-f", "${Version}", "rabbitmq-server")))
 	}
-	if words := strings.Fields(output("psql", "--version")); len(words) > 2 {
-		list = append(list, "PostgreSQL "+words[2])
+	if version := postgresVersion(); version != "" {
+		list = append(list, "PostgreSQL "+version)
 	}
 	for _, debian := range []string{"redis-server", "python3-celery"} {
 		if version := output("dpkg-query", "-W", "-f", "${source:Upstream-Version}", debian); version != "" {
@@ -97,6 +104,13 @@ func versions() string {
 		list = append(list, "BullMQ "+version)
 	}
 	return strings.Join(list, ", ")
+}
+
+func postgresVersion() string {
+	if words := strings.Fields(output("psql", "--version")); len(words) > 2 {
+		return words[2]
+	}
+	return ""
 }
 
 func orUnknown(version string) string {

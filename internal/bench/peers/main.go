@@ -1,6 +1,7 @@
 // Peers compares Reparto with other systems that can be installed easily: gearmand,
 // NATS and RabbitMQ for tasks whose client waits for the result, and JetStream, RabbitMQ's
-// quorum queues, River, BullMQ and Celery for durable tasks.
+// quorum queues, River, BullMQ and Celery for durable tasks, and DBOS, Restate and Temporal
+// for runs with steps.
 //
 //	make bench-peers                                    in the root of the repository
 //	make bench-peers ARGS='-parts live -rounds 1'       only a part
@@ -29,7 +30,7 @@ import (
 )
 
 // allParts lists the parts that "-parts all" measures.
-const allParts = "choices,live,text,payloads,workers,slow,open,durable,single"
+const allParts = "choices,live,text,payloads,workers,slow,open,durable,single,runs"
 
 // options holds the values of the command line.
 type options struct {
@@ -80,9 +81,9 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.scale, "scale", 1, "multiplies the number of durable tasks")
 	flags.BoolVar(&o.write, "write", false, "write docs/benchmarks.md and docs/plots")
 	flags.StringVar(&o.json, "json", "", "a file for every single result")
-	names := flags.String("parts", "choices", "what to measure: choices, live, text, payloads, workers, slow, open, durable, single; or all")
+	names := flags.String("parts", "choices", "what to measure: choices, live, text, payloads, workers, slow, open, durable, single, runs; or all")
 	rows := flags.String("rows", "", "only rows whose name matches this regular expression; they are never written")
-	points := flags.String("points", "", "only points whose label matches, likewise (choices, live, text, payloads, workers, slow, durable)")
+	points := flags.String("points", "", "only points whose label matches, likewise (choices, live, text, payloads, workers, slow, durable, runs)")
 	install := flags.Bool("install", false, "as root on Debian: install the other systems first")
 	_ = flags.Parse(args) // exits after an error
 	var err error
@@ -123,7 +124,6 @@ func (o options) measureAll(ctx context.Context, args string) error {
 		if err != nil {
 			return err
 		}
-		m := thisMachine(args, o.rounds)
 		doc, results, failed := do(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -133,7 +133,7 @@ func (o options) measureAll(ctx context.Context, args string) error {
 			return fmt.Errorf("%s: nothing was measured", name)
 		}
 		all = append(all, results...)
-		if err := o.publish(name, m, doc); err != nil {
+		if err := o.publish(name, thisMachine(args, o.rounds, doc.versions), doc); err != nil {
 			return err
 		}
 	}
@@ -161,6 +161,8 @@ func (o options) doer(name string) (func(context.Context) (document, []result, i
 		return o.durable, nil
 	case "single":
 		return o.single, nil
+	case "runs":
+		return o.runs, nil
 	case "open":
 		return o.open, nil
 	}

@@ -150,11 +150,7 @@ func built(pkg string) (string, error) {
 	if to := builds[pkg]; to != "" {
 		return to, nil
 	}
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	to := filepath.Join(dir, "reparto-peers", filepath.Base(strings.TrimSuffix(pkg, "/v2")))
+	to := cached(filepath.Base(strings.TrimSuffix(pkg, "/v2")))
 	cmd := exec.Command("go", "build", "-o", to, pkg)
 	if pkg == benchmarks {
 		cmd = exec.Command("go", "test", "-c", "-o", to, pkg)

@@ -59,6 +59,9 @@ func spreadOf(v []float64, write func(float64) string) string {
 
 // count formats a number with three significant digits and with commas.
 func count(v float64) string {
+	if v > 0 && v < 10 {
+		return strconv.FormatFloat(v, 'g', 2, 64)
+	}
 	if v >= 1000 {
 		unit := math.Pow10(int(math.Log10(v)) - 2)
 		v = math.Round(v/unit) * unit

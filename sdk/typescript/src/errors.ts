@@ -16,7 +16,7 @@ export class TaskFailed extends Error {
   readonly reason: Reason;
   /** The handler asked for another attempt, but none was left. */
   readonly retry: boolean;
-  /** The class of the handler's error, such as `TypeError`. Empty if there is none. */
+  /** The class of the handler's error, such as `TypeError`, or of the `cause` of its `Fail`. Empty if there is none. */
   readonly errorType: string;
 
   constructor(

@@ -14,6 +14,11 @@ const SUSPECT_DEPTH = 64;
  * Throws a TypeError that names the place of a bigint, or of a Map or a Set that would arrive as `{}`. Outside of
  * handlers it also throws for NaN, an invalid Date, and any other object of which nothing would arrive. For
  * everything else that JSON changes, such as an Error or a function, it warns once.
+ *
+ * Typed functions encode their results as it does inside a handler, and their payloads as it does outside. `-0`
+ * becomes 0, and symbol keys and `undefined` properties are left out. To get a Date again, use a parser such as
+ * `z.coerce.date()`. Half of a surrogate pair arrives unchanged in JSON, and as U+FFFD in plain text, `metadata`
+ * and `key`.
  */
 export function json(value: unknown): string {
   return jsonOf(handlerScope.logger() ? "result" : "payload", value);

@@ -32,6 +32,9 @@ const encoder = new TextEncoder();
  * ```ts
  * const client = createClient({ tracing: openTelemetry() });
  * ```
+ *
+ * The worker's span is active in the handler; in a child process, spans become its children, but can't change it.
+ * The span of `run` is called `enqueue`, and lasts until the outcome.
  */
 export function openTelemetry(provider: TracerProvider = trace.getTracerProvider()): Tracing {
   if (typeof provider?.getTracer !== "function")

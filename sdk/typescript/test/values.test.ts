@@ -22,7 +22,7 @@ const anything = fc.anything({
   withSet: true,
 });
 
-/** Applies the conversions that the README lists, and no others. */
+/** Applies the conversions that `json` documents, and no others. */
 function documented(value: unknown): unknown {
   if (value instanceof Date) return value.toISOString();
   if (value instanceof Number || value instanceof String || value instanceof Boolean) value = value.valueOf();

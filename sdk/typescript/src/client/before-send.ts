@@ -10,7 +10,12 @@ export interface OutgoingTask {
   priority: number;
 }
 
-/** Changes a task, in the context of the call that sends it. If it throws, the call sends nothing and rejects. */
+/**
+ * Changes a task, in the context of the call that sends it. If it throws, the call sends nothing and rejects.
+ *
+ * It does not get the tasks of schedules and `outboxRow`. Metadata count as content, so a task with a fixed `id`
+ * needs the same ones each time.
+ */
 export type BeforeSend = (task: OutgoingTask) => void;
 
 /** Checks the option `beforeSend`, and returns one function that applies it. */

@@ -64,6 +64,16 @@ export interface Backend {
  *
  * Calls reject with `TaskFailed` if the task failed, with `signal.reason` if their signal aborts,
  * with `TypeError` or `RangeError` for an invalid argument, and otherwise with `NoVerdict`.
+ *
+ * An unknown option is a `TypeError`, but one object may serve all calls about a task. A call ignores the options
+ * of the others, and warns once if one may have been meant for it. Only `submit` refuses `delay`, `runAt`, `after`
+ * and `manual`, and `run` and `wait` refuse `timeout`.
+ *
+ * If a call other than `retry` or `submit` has no answer for 3 s, the client sends a copy, and takes the first
+ * answer. By gRPC it first makes a health check of up to 3 s, and opens a new connection if that fails, to another
+ * address if there is one. If the stream of `submit` is silent for a second, new tasks wait for a ping, or move to
+ * a new stream after 3 to 6 s. So do `idempotent` ones in flight; the others end with `TaskFateUnknown` after
+ * three heartbeats.
  */
 export class Client {
   readonly #caller: Caller;

@@ -150,7 +150,11 @@ export interface GetOptions extends CallOptions {
   steps?: boolean;
 }
 
-/** Selects the enqueued tasks that meet all its conditions. */
+/**
+ * Selects the enqueued tasks that meet all its conditions.
+ *
+ * A condition that is `undefined` selects every task. The calls that change tasks refuse an empty string.
+ */
 export interface Filter {
   state?: TaskState;
   function?: string;

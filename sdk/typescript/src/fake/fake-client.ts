@@ -57,7 +57,9 @@ const checkNames = onlyNames<FakeClientOptions>("FakeClient", {
  * await client.task("welcome", welcome).idle();
  * ```
  *
- * Unlike a balancer, it retries without waiting (a `Snooze` does wait), has no limits or rights, and its schedules run only by `trigger`.
+ * Unlike a balancer, it retries at once, unless the wait would outlast the task; a `Snooze` and a sleep wait for
+ * `advance`. It has no slots, limits of functions, rights or blob store, and refuses `includeDependents`. It runs
+ * neither hooks nor `processes`. Its schedules run only by `trigger`, and their times are not checked.
  */
 export class FakeClient extends Client {
   /** All tasks so far, oldest first, with those of handlers and callbacks. A repeat of the same ID counts once. */

@@ -30,10 +30,14 @@ export interface GrpcOptions {
   token?: Token;
   /**
    * A file with the token, instead of `token`. It is read again for each request and stream. While it is
-   * missing or empty, the last token is used.
+   * missing or empty, the last token is used. It may have a byte order mark, or be in UTF-16.
    */
   tokenFile?: string;
-  /** As for `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate. */
+  /**
+   * As for `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate.
+   *
+   * Certificates are read once. For the blob store, use `NODE_EXTRA_CA_CERTS` or the option `fetch`.
+   */
   tls?: TlsOptions;
   /** Allows a token to travel to another machine without TLS. Default: false. */
   insecure?: boolean;

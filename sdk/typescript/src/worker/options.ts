@@ -61,11 +61,16 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    * Fail the task with PANIC, instead of ending the process, if a handler or anything that it has started
    * leaves a rejection unhandled, throws in a callback, or calls `process.exit`. For this, the worker wraps
    * `process.exit` and `queueMicrotask` while it runs. Other code can still end the process. Default: true.
+   *
+   * The process also ends at `process.abort`, when memory runs out, and if a handler's listener throws on an
+   * emitter that was started outside of handlers, such as a shared socket.
    */
   catchRejections?: boolean;
   /**
    * Copy what a handler, or anything that it has started, writes with `console.log`, `info`, `debug`, `warn` and
    * `error` to the log of its task. For this, the worker wraps these methods while it runs. Default: false.
+   *
+   * Loggers that write past the console, such as pino, need a stream or a hook that calls `log`.
    */
   captureConsole?: boolean;
   /**
@@ -74,7 +79,8 @@ export interface WorkerOptions extends GrpcOptions, BlobOptions {
    */
   logger?: Logger;
   /**
-   * Gets the errors of handlers that were not cancelled, e.g. for a tracker. It can't affect the task. `willRetry`
+   * Gets the errors of handlers that were not cancelled, e.g. for a tracker: also a `Fail` or a `Retry`, which are
+   * not logged, but no `Snooze`. It can't affect the task. `willRetry`
    * means that the error asks for another attempt, and that this was not `task.lastAttempt`.
    */
   onError?: (error: unknown, task: Task, outlook?: { willRetry: boolean }) => unknown;

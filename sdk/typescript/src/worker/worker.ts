@@ -48,6 +48,19 @@ const checkNames = onlyNames<WorkerRunOptions>(
  * worker.task("shout", (task) => task.text().toUpperCase());
  * await worker.run({ signals: true });
  * ```
+ *
+ * When something goes wrong:
+ * - If the stream ends, running handlers continue, and tasks that have not begun are given back. The worker
+ *   reconnects, claims its tasks, and sends unacknowledged results again. After two heartbeats without contact, no
+ *   handler begins until the session proves alive.
+ * - If the token expires, it is read again. `run` rejects only if the balancer refuses the first registration, or
+ *   for a minute a token that has not merely expired. Of a proxy's errors, only a 404 before the first
+ *   registration is final.
+ * - A handler that blocks the event loop is named on stderr after 2 s; if it blocks after an `await`, all running
+ *   functions are. One that ignores its signal is logged after 5 s.
+ * - If SIGTERM also ends a program that a handler runs, and the handler throws that error, the task is given back.
+ * - A failure's message and stack include the causes, and are cut at 8 KiB each. A result above the limit fails
+ *   with RESULT_TOO_LARGE.
  */
 export class Worker {
   readonly #settings: Settings;

@@ -83,7 +83,7 @@ func (o options) measureRuns(ctx context.Context, e engine, l runLoad) (rate flo
 	if err != nil {
 		return 0, err
 	}
-	driver, err := speaking(dir, []string{"RESTATE_LOGGING=ERROR"}, "node", cached("runs", "main.mjs"), string(order))
+	driver, err := speaking(dir, []string{"RESTATE_LOGGING=ERROR"}, condaProgram("node"), "--no-deprecation", cached("runs", "main.mjs"), string(order))
 	if err != nil {
 		return 0, err
 	}

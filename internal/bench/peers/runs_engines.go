@@ -77,7 +77,7 @@ func (s *engineServers) temporal(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	s.server, err = spawn(dir, []string{"TEMPORAL_VERSION_CHECK_DISABLED=1"}, temporalProgram(), "server", "start-dev",
+	s.server, err = spawn(dir, []string{"TEMPORAL_VERSION_CHECK_DISABLED=1"}, condaProgram("temporal"), "server", "start-dev",
 		"--headless", "--ip", host, "--port", port, "--db-filename", "temporal.db", "--log-level", "error",
 		"--sqlite-pragma", "journal_mode=wal", "--sqlite-pragma", "synchronous=full")
 	if err != nil {

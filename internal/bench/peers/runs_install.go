@@ -10,8 +10,12 @@ import (
 	"strings"
 )
 
-// temporalCLI is the version of conda-forge's package. drivers/runs/package.json pins the rest.
-const temporalCLI = "1.7.0"
+// The versions of conda-forge's packages. drivers/runs/package.json pins the rest.
+const (
+	temporalCLI = "1.7.0"
+	nodeJS      = "26" // Restate's SDK fails on 20
+	condaPrefix = "temporal-" + temporalCLI + "-node-" + nodeJS
+)
 
 // cached returns a path in the directory for the programs that the benchmark installs.
 func cached(elements ...string) string {
@@ -24,7 +28,7 @@ func cached(elements ...string) string {
 
 func typeScriptSDK() string { return filepath.Join(top(), "sdk", "typescript") }
 
-func temporalProgram() string { return cached("temporal-"+temporalCLI, "bin", "temporal") }
+func condaProgram(name string) string { return cached(condaPrefix, "bin", name) }
 
 func restateProgram() string {
 	arch := strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
@@ -43,8 +47,8 @@ func prepareEngines(ctx context.Context) error {
 	} else {
 		commands = append(commands, []string{"npm", "ci", "--prefix", typeScriptSDK(), "--no-audit", "--no-fund"})
 	}
-	if !installed(temporalProgram()) {
-		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached("temporal-" + temporalCLI), "-c", "conda-forge", "temporalio-cli=" + temporalCLI})
+	if !installed(condaProgram("temporal")) {
+		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI, "nodejs=" + nodeJS})
 	}
 	for _, c := range commands {
 		if out, err := exec.CommandContext(ctx, c[0], c[1:]...).CombinedOutput(); err != nil {
@@ -58,6 +62,6 @@ func engineVersions() string {
 	of := func(name string) string {
 		return orUnknown(output("node", "-p", "require(process.argv[1]).version", cached("runs", "node_modules", name, "package.json")))
 	}
-	return fmt.Sprintf("Node %s, PostgreSQL %s, DBOS %s, Restate %s, Temporal's CLI %s", output("node", "--version"),
+	return fmt.Sprintf("Node %s, PostgreSQL %s, DBOS %s, Restate %s, Temporal's CLI %s", output(condaProgram("node"), "--version"),
 		orUnknown(postgresVersion()), of("@dbos-inc/dbos-sdk"), of("@restatedev/restate-server"), temporalCLI)
 }

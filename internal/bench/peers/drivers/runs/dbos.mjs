@@ -21,5 +21,5 @@ export async function connect({ addresses: [systemDatabaseUrl], work }) {
     logLevel: "error",
   });
   await DBOS.launch();
-  return { run: (kind, size) => ({ steps, parent })[kind](size) };
+  return { run: (kind, size) => (kind === "steps" ? steps(size) : parent(size)) };
 }

@@ -145,7 +145,7 @@ func TestCall_InManyGoroutines_ReturnsEachItsResult(t *testing.T) {
 	})
 }
 
-func TestChildren_TenTimesAsMany_CostAboutTenTimesAsMuch(t *testing.T) {
+func TestChildren_TenTimesAsManyQuickOnes_CostAboutTenTimesAsMuch(t *testing.T) {
 	testkit.Long(t)
 	part := worker.ChildTask{Function: "part"}
 	// A shape returns how many children it has gone through.

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"reparto/client"
+	"reparto/internal/api"
 	"reparto/internal/core/task"
 	"reparto/internal/engine/dispatch"
 	"reparto/internal/store/memory"
@@ -58,7 +59,9 @@ func atSite(t *testing.T, test func(*site)) {
 }
 
 func (s *site) startBalancer() {
-	s.balancer = grpconly.Serve(s.T, s.network.Host().Listen(siteAddress), grpconly.Options{Dispatch: dispatch.Options{Store: &s.store, MaxPayload: 1 << 20}})
+	s.balancer = grpconly.Serve(s.T, s.network.Host().Listen(siteAddress), grpconly.Options{
+		Dispatch: dispatch.Options{Store: &s.store, MaxPayload: 1 << 20}, API: api.Options{MaxMessage: 2 << 20},
+	})
 }
 
 func (s *site) ok(err error) {
@@ -341,7 +344,7 @@ func TestStep_Misuse_FailsAtOnceWithItsReason(t *testing.T) {
 		"any of none":     {"INVALID_STEP", func(ctx context.Context) error { return errorOf(worker.WaitAny[worker.Child](ctx, "a")) }},
 		"no JSON":         {"STEP_VALUE_INVALID", func(ctx context.Context) error { return save(ctx, "a", func() {}) }},
 		"large value":     {"NOTES_TOO_LARGE", func(ctx context.Context) error { return save(ctx, "a", make([]byte, 800<<10)) }},
-		"above a message": {"PAYLOAD_TOO_LARGE", starts(worker.ChildTask{Function: "echo", Payload: make([]byte, 5<<20)})},
+		"above a message": {"PAYLOAD_TOO_LARGE", starts(worker.ChildTask{Function: "echo", Payload: make([]byte, 2<<20)})},
 		"key not UTF-8":   {"STEP_VALUE_INVALID", starts(worker.ChildTask{Function: "echo", Key: "\xff"})},
 		"no function":     {"FUNCTION", starts(worker.ChildTask{})},
 		"many children": {"TOO_MANY_STEPS", func(ctx context.Context) error {

@@ -88,7 +88,7 @@ func (b *balancer) enqueue(principal string, task *pb.EnqueueTask) *pb.Enqueued 
 
 func (b *balancer) get(id string) *pb.Task {
 	b.t.Helper()
-	return must(b.tasks().GetTask(b.as(operator), &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true}))(b.t).Task
+	return must(b.tasks().GetTask(b.as(operator), &pb.GetTaskRequest{TaskId: id, View: pb.TaskView_TASK_VIEW_FULL, Blobs: true, Steps: true}))(b.t).Task
 }
 
 // await waits until a task is in a state, and returns it.
@@ -153,7 +153,7 @@ func (b *balancer) register(function string, claims ...*pb.RunningTask) *session
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(b.as(operator))
 	stream, _ := testkit.Register(ctx, b.t, b.conn, &pb.Register{
-		WorkerId: "worker-" + function, Functions: []string{function}, Slots: 1, Blobs: true, Notes: true, Running: claims,
+		WorkerId: "worker-" + function, Functions: []string{function}, Slots: 1, Blobs: true, Notes: true, Saves: true, Running: claims,
 	})
 	return &session{b.t, stream, cancel}
 }

@@ -125,6 +125,7 @@ func (f *filler) addTasks(blobs bool) {
 	f.addAttemptedTasks()
 	f.addGraphs()
 	f.addOutput()
+	f.addRuns()
 	if !blobs {
 		return
 	}
@@ -299,7 +300,7 @@ func (f *filler) addSchedules() {
 	}
 	put := func(s *pb.Schedule) {
 		s.Task = f.detailed(s.ScheduleId)
-		s.Task.TaskId = ""
+		s.Task.TaskId, s.Task.Manual = "", s.ScheduleId == "paused" // earlier versions ignore that
 		must(f.schedules().PutSchedule(f.as(operator), &pb.PutScheduleRequest{Schedule: s}))(f.t)
 	}
 	trigger := func(id string) string {

@@ -99,7 +99,7 @@ var notInFixtures = []string{
 	// They depend on the caller or on the running balancer.
 	"Task.content_withheld", "Schedule.content_withheld", "Schedule.problem",
 	// They are no part of a stored task.
-	"Failure.status", "Failure.retry_after_ms",
+	"Failure.status", "Failure.retry_after_ms", "Task.payload_preview",
 	// They need a file of schedules, or a change of the balancer's limits.
 	"Schedule.from_file", "ScheduleRun.message",
 }
@@ -108,7 +108,7 @@ var notInFixtures = []string{
 func wantEveryField(t *testing.T, filled fieldSet) {
 	t.Helper()
 	for _, m := range []proto.Message{
-		&pb.Task{}, &pb.Attempt{}, &pb.Failure{}, &pb.Callback{}, &pb.Blob{},
+		&pb.Task{}, &pb.Attempt{}, &pb.Failure{}, &pb.Callback{}, &pb.Blob{}, &pb.TaskStep{},
 		&pb.Schedule{}, &pb.ScheduleRun{}, &pb.FunctionLimits{}, &pb.Rate{}, &pb.KeyWeight{},
 	} {
 		for i, fields := 0, m.ProtoReflect().Descriptor().Fields(); i < fields.Len(); i++ {

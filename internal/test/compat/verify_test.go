@@ -46,6 +46,7 @@ func verify(t *testing.T, commit string, k kind, dir string) {
 	b.wantQueuedTaskToRun(r.request("early.queued"))
 	b.wantQueuedTaskToRun(r.request("late.queued"))
 	b.wantBacklogToRunInOrder(r)
+	b.wantRunsToContinue(r.tasks.Tasks)
 }
 
 func (b *balancer) wantBacklogToRunInOrder(r *report) {

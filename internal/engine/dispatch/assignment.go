@@ -75,9 +75,13 @@ func (d *Dispatcher) assign(e *balance.Effect) {
 		a.Inputs, a.Steps = d.delivery.foreign.inputs, d.delivery.foreign.steps
 	}
 	switch after, run := neededNotes(e), d.runs.neededSaves(e); {
-	case e.Task.Absent || after != nil || run != nil:
-		if after != nil || run != nil || !d.sendPaged(ses, a, carry) {
-			d.fetch(&fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after, run: run})
+	case after != nil || run != nil:
+		f := &fetch{ses: ses, a: a, carry: carry, absent: e.Task.Absent, after: after, run: run}
+		d.page(f, e.Task.After)
+		d.fetch(f)
+	case e.Task.Absent:
+		if !d.sendPaged(ses, a, carry) {
+			d.fetch(&fetch{ses: ses, a: a, carry: carry, absent: true})
 		}
 	case a.Blob != nil:
 		if !e.Durable {

@@ -43,6 +43,8 @@ type fetch struct {
 	absent   bool                    // payload and metadata must be read
 	after    *task.After             // if set, the inputs must be read
 	run      *runFetch               // if set, the saves must be read
+	page     *notePage               // may have these; nil: none
+	notes    []task.Note             // set by the read of the page
 	outdated []balance.OutdatedInput // set by the read
 	deadline time.Time               // of the read; zero before the read begins
 	overdue  bool                    // the task was given back, but the read still hangs
@@ -67,6 +69,7 @@ type reader struct {
 	goroutines sync.WaitGroup
 
 	queue         []*session // sessions with unread payloads and room for them
+	page          *notePage  // the latest
 	running       int
 	overdue       int       // how many of the running reads hang
 	links, copies blobReads // URLs and contents of payloads in the blob store
@@ -231,7 +234,10 @@ func (d *Dispatcher) readContent(ctx context.Context, f *fetch) (r *task.Record,
 		err = d.readInputs(ctx, f)
 	}
 	if f.run != nil && err == nil {
-		f.run.saves, err = (holder{d}).saves(ctx, task.SaveNotes(f.a.TaskID))
+		var notes []task.Note
+		if notes, err = d.readNotes(ctx, f, task.SaveNotes(f.a.TaskID)); err == nil {
+			f.run.saves, err = task.ParseSaves(notes)
+		}
 	}
 	return r, err
 }

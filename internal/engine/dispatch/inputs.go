@@ -49,11 +49,11 @@ func neededNotes(e *balance.Effect) *task.After {
 // readInputs gives an assignment its inputs, or with After.Pipe its payload.
 func (d *Dispatcher) readInputs(ctx context.Context, f *fetch) error {
 	a, after := &f.a, f.after
-	notes, err := d.opt.Store.Notes(ctx, task.DependencyNotes(a.TaskID))
+	notes, err := d.readNotes(ctx, f, task.DependencyNotes(a.TaskID))
 	if err != nil {
 		return err
 	}
-	inputs, err := task.ParseInputs(notes[a.TaskID], after.Count)
+	inputs, err := task.ParseInputs(notes, after.Count)
 	if err != nil {
 		return err
 	}

@@ -46,6 +46,7 @@ func (r *runs) replay(f *fetch) error {
 // runFetch is the part of a fetch for a task that has saves.
 type runFetch struct {
 	ref     balance.Ref
+	bytes   int         // see task.Run
 	retried bool        // by hand
 	saves   *task.Saves // set by the read
 }
@@ -56,7 +57,7 @@ func (r *runs) neededSaves(e *balance.Effect) *runFetch {
 		return nil
 	}
 	t, _ := r.d.state.RunInfo(e.Ref)
-	return &runFetch{ref: e.Ref, retried: t.Retried}
+	return &runFetch{ref: e.Ref, bytes: t.Bytes, retried: t.Retried}
 }
 
 // readOutcomes answers a wait that is over. If the outcomes can't be read, it answers that the wait is not

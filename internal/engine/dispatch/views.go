@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 
 	"reparto/internal/core/task"
 )
@@ -19,13 +20,9 @@ func (d *Dispatcher) Previews(ctx context.Context, ids []string) (map[string][]b
 
 // StoredSaves returns the part of a task's Saves that q selects. The error is a *StoreError.
 func (d *Dispatcher) StoredSaves(ctx context.Context, q task.NoteQuery) (*task.Saves, error) {
-	notes, err := (holder{d}).Notes(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	saves, err := task.ParseSaves(notes[q.TaskIDs[0]])
-	if err != nil {
+	saves, err := (holder{d}).saves(ctx, q)
+	if _, wrapped := errors.AsType[*StoreError](err); err != nil && !wrapped {
 		return nil, &StoreError{err}
 	}
-	return saves, nil
+	return saves, err
 }

@@ -54,6 +54,10 @@ func TestAnswerTask_InAGraph_FirstAnswerWins(t *testing.T) {
 		if got := h.node("ask"); got.State != pb.TaskState_TASK_STATE_SCHEDULED || got.RunAt != nil || string(got.Payload) != "price" {
 			t.Errorf("the open question is %v", got)
 		}
+		page, err := h.tasks.ListTasks(h.ctx, &pb.ListTasksRequest{Filter: &pb.TaskFilter{Manual: true}, Previews: true})
+		if err != nil || len(page.Tasks) != 1 || string(page.Tasks[0].PayloadPreview) != "price" {
+			t.Errorf("the listing is %v, %v", page, err)
+		}
 		h.explained("pay", "It waits for an answer until", "client answer ask")
 		h.answer("ask", "yes", "")
 		h.answer("ask", "yes", "")

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 
 	pb "reparto/gen/reparto/v1"
@@ -48,19 +49,37 @@ func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.Li
 // listDetails reads the progress and the previews of a page, as far as the caller may see them.
 func (s *Tasks) listDetails(ctx context.Context, page []task.Record, preview bool) (progress map[string]*pb.TaskProgress, previews map[string][]byte, err error) {
 	who, tasks := admission.From(ctx), make([]*task.Record, len(page))
-	var ids []string
+	var visible []*task.Record
 	for i := range page {
 		if tasks[i] = &page[i]; preview && (who.SeesContent(page[i].Owner) || answers(who, &page[i])) {
-			ids = append(ids, page[i].ID)
+			visible = append(visible, &page[i])
 		}
 	}
-	if len(ids) > 0 {
-		if previews, err = s.backend.Previews(ctx, ids); err != nil {
+	if len(visible) > 0 {
+		if previews, err = s.previews(ctx, visible); err != nil {
 			return nil, nil, failed(ctx, s.log.log, err)
 		}
 	}
 	progress, err = s.progress(ctx, tasks...)
 	return progress, previews, err
+}
+
+// previews returns the beginnings of the payloads that GetTask shows.
+func (s *Tasks) previews(ctx context.Context, tasks []*task.Record) (map[string][]byte, error) {
+	var ids []string
+	previews := map[string][]byte{}
+	for _, r := range tasks {
+		if piped, err := withQuestion(ctx, s.backend, r); err != nil {
+			return nil, err
+		} else if piped != r {
+			previews[r.ID] = task.Preview(piped.Payload)
+		} else {
+			ids = append(ids, r.ID)
+		}
+	}
+	stored, err := s.backend.Previews(ctx, ids)
+	maps.Copy(previews, stored)
+	return previews, err
 }
 
 func listQuery(ctx context.Context, req *pb.ListTasksRequest) (q task.Query, err error) {

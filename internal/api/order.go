@@ -85,7 +85,7 @@ func explainLine(x *dispatch.Explanation) string {
 	case first.State == task.Queued:
 		which = "is queued"
 	case first.Due.IsZero():
-		which = "waits for other tasks"
+		which = "waits for other tasks or for an answer"
 	case first.Attempts > 0:
 		which = fmt.Sprintf("is in its backoff until %s, after attempt %d", clock(first.Due), first.Attempts)
 	default:

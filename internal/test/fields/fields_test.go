@@ -109,7 +109,7 @@ func TestEnqueue_EveryField_IsStoredAndReported(t *testing.T) {
 	check(t, err)
 	report(t, "in the dispatcher", testkit.Dropped(stored, sent, map[string]string{
 		"RunAt": "Durable.RunAt", "Backoff": "Durable.Backoff", "TTL": "Durable.TTL", "Retention": "Durable.Retention", "FailedRetention": "Durable.FailedRetention",
-		"OnFinish": "Durable.OnFinish", "After": "", "Delay": "", "ExpireAt": "",
+		"OnFinish": "Durable.OnFinish", "Manual": "Durable.Manual", "After": "", "Delay": "", "ExpireAt": "",
 	}))
 
 	info, err := c.Get(t.Context(), sent.ID, client.WithPayload())

@@ -297,7 +297,8 @@ func TestNeeds_FieldNewerThanTheLastRelease_HasAFeature(t *testing.T) {
 			for j := 0; isNew(f) && inner != nil && j < f.Message().Fields().Len(); j++ {
 				setSample(inner, f.Message().Fields().Get(j))
 			}
-			switch {
+			switch _, preview := request.(*pb.PreviewScheduleRequest); {
+			case preview && f.Name() == "task": // every balancer ignores it
 			case isNew(f) && needs(request) == before && harmless[f.FullName()] == "":
 				t.Errorf("an older balancer would ignore %s: give it a feature in needs, or a reason in harmless", f.FullName())
 			case !isNew(f) && inner != nil && f.Message().ParentFile().Package() == "reparto.v1":

@@ -10,7 +10,7 @@ import (
 // needs returns the features without which a balancer would ignore a part of the request.
 func needs(request any) (s feature.Set) {
 	switch r := request.(type) {
-	case *pb.EnqueueRequest:
+	case interface{ GetTasks() []*pb.EnqueueTask }:
 		for _, t := range r.GetTasks() {
 			s |= durableNeeds(t)
 		}

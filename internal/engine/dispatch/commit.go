@@ -143,6 +143,7 @@ func (d *Dispatcher) commit(changes []task.Change, checks bool) (_ []task.Change
 	if d.committer.writing = nil; d.committer.stopped { // Close no longer waits
 		return changes[:0], at, nil
 	}
+	d.committer.replaced.note(changes)
 	d.health.postponed.rejoin(g)
 	if err != nil {
 		d.committer.unsure.add(changes)

@@ -33,7 +33,8 @@ type committer struct {
 	stopped        bool                    // no more writes
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
 	retrying       map[string]int          // calls of RetryTask in progress, by task ID
-	droppedTokens  map[uint64]bool         // tokens of dropped assignments; set only during changeRefused
+	replaced       replacedOutcomes
+	droppedTokens  map[uint64]bool // tokens of dropped assignments; set only during changeRefused
 }
 
 func newCommitter(o *Options) committer {

@@ -30,6 +30,18 @@ type retention struct {
 	needed      knownNeeds
 }
 
+// replacedOutcomes has the IDs whose outcomes were deleted or retried during a step of the retention, and is
+// nil between the steps. By the end of the step, such an ID may have a new outcome, which must stay.
+type replacedOutcomes map[string]bool
+
+func (ids replacedOutcomes) note(changes []task.Change) {
+	for i := 0; ids != nil && i < len(changes); i++ {
+		if c := &changes[i]; c.Forget != "" || c.Was.Terminal() {
+			ids[c.Key()] = true
+		}
+	}
+}
+
 // runRetention deletes tasks when their retention has passed.
 func (d *Dispatcher) runRetention(ctx context.Context) {
 	timer := time.NewTimer(retentionPause)
@@ -57,12 +69,13 @@ func (d *Dispatcher) runRetention(ctx context.Context) {
 func (d *Dispatcher) forget(ctx context.Context, r *retention) {
 	d.mu.Lock()
 	at := d.state.Forgettable(d.now())
+	d.committer.replaced = replacedOutcomes{}
 	d.mu.Unlock()
 	after, step := r.next, r.step
 	r.next, r.early, r.step = "", false, sweepStep
 	page, next, err := d.opt.Store.Forgettable(ctx, at, task.Page{After: after, Limit: step})
 	if err != nil {
-		return
+		page, next = nil, ""
 	}
 	page, early := d.forgettable(ctx, page)
 	r.early = early > 0
@@ -106,10 +119,11 @@ func (d *Dispatcher) withoutLapsed(page []task.Record) []task.Record {
 func (d *Dispatcher) forgetAll(page []task.Record, left map[string]struct{}) *group {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n := len(d.committer.extra)
+	n, replaced := len(d.committer.extra), d.committer.replaced
+	d.committer.replaced = nil
 	for i := range page {
 		id := page[i].ID
-		if _, skip := left[id]; !skip && d.state.MayForget(id) {
+		if _, skip := left[id]; !skip && !replaced[id] && d.state.MayForget(id) {
 			d.committer.add(task.Change{Forget: id})
 		}
 	}

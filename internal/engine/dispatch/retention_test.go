@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -51,6 +52,30 @@ func TestEnqueueAgainAfterRetention_RunsAgain(t *testing.T) {
 			checkInvariants(t, d)
 		})
 	}
+}
+
+// slowIndex returns each page of the retention index a second after it has read it.
+type slowIndex struct{ Store }
+
+func (s slowIndex) Forgettable(ctx context.Context, at time.Time, p task.Page) ([]task.Record, string, error) {
+	defer time.Sleep(time.Second)
+	return s.Store.Forgettable(ctx, at, p)
+}
+
+func TestRetention_IDGetsANewOutcomeDuringAStep_KeepsThat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, old := newStore(), storetest.Small("a", task.Succeeded)
+		old.Finished, old.ForgetAt = time.Now().Add(-time.Hour), time.Now().Add(-time.Minute)
+		storetest.Write(t, s, storetest.New(old))
+		d := open(t, Options{Store: slowIndex{s}})
+		time.Sleep(retentionPause + time.Second/2)
+		enqueueGraph(t, d, dependent("a"))
+		runNode(t, d, "a")
+		time.Sleep(time.Second)
+		if _, err := d.Task(t.Context(), "a"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Retention skips any number of tasks that must stay, such as those that the store

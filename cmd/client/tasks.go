@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"reparto/client"
+	"reparto/gen/reason"
 )
 
 // aboutTasks returns a command that calls do for each of its task IDs. The shell
@@ -178,7 +179,9 @@ func (c *caller) attempts(list []client.Attempt) (rows [][]string) {
 		if !a.Ended.IsZero() {
 			took, ended = span(a.Ended.Sub(a.Started)), "result"
 		}
-		if a.Err != nil {
+		if a.Err != nil && failureOf(a.Err).Reason == string(reason.Suspended) {
+			ended = "suspended"
+		} else if a.Err != nil {
 			ended = c.failure(a.Err, 120)
 		}
 		rows = append(rows, []string{strconv.Itoa(a.Number), clean(cmp.Or(a.AnsweredBy, a.WorkerID, "-")), moment(a.Started), took, ended})

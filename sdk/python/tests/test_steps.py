@@ -1,4 +1,4 @@
-"""Steps, children and manual tasks. Each test runs with a real balancer and with the fake."""
+"""Steps, children and manual tasks. Most tests run with a real balancer and with the fake."""
 
 import asyncio
 import contextlib
@@ -307,6 +307,14 @@ async def test_more_children_than_fit_a_frame(app: App) -> None:
         return len({child.id for group in await asyncio.gather(*starts) for child in group})
 
     assert await app.run(main) == 1006
+
+
+async def test_fake_runs_many_children_before_their_parent() -> None:
+    async def main(ctx: Context) -> int:
+        await asyncio.gather(*(ctx.call(f"{n}", pay, n) for n in range(30)))
+        return ctx.attempt
+
+    assert await App(None, contextlib.AsyncExitStack()).run(main) == 2
 
 
 async def test_misuse_names_its_cause(app: App) -> None:

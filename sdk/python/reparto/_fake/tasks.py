@@ -64,7 +64,9 @@ class Record:
     def needs(self) -> Iterator["Record"]:
         """Yield the tasks that run before this one, for as long as it waits."""
         yield from (each for each in self.dependencies if each in self.open)
-        yield from (each for each in list(self.children.values()) if self.waits and not each.done)
+        children = list(self.children.values()) if self.waits else []
+        many = len(children) > 16  # to run the handler after each would take quadratic time
+        yield from (each for each in children if (self.waits or many) and not each.done)
 
     def stop(self, reason: str) -> None:
         """Cancel the running attempt, from any thread."""

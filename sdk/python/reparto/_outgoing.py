@@ -12,6 +12,8 @@ from ._text import quote
 class OutgoingTask:
     """A task that a client is about to send. Its middleware may change all but `function`.
 
+    The tasks of batches and graphs pass middleware too, but not those of schedules or the outbox.
+
     Attributes:
         key: Empty for none.
         priority: 0 for the default.

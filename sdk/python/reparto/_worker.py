@@ -81,7 +81,8 @@ class Worker:
         build: The program's version, shown to operators.
         capture_logs: Also add to a task's log what its handler logs with `logging`. If the program
             has not configured `logging`, the worker calls `basicConfig` with the level INFO.
-        client_middleware: The `middleware` of `Context.client` and `Context.sync_client`.
+            A thread of your own needs `contextvars.copy_context()`, as in `asyncio.to_thread`.
+        client_middleware: The `middleware` of `Context.client`, `sync_client` and children.
         tls, token, token_file, insecure, tracer_provider: See `ClientOptions`.
 
     Raises:
@@ -196,7 +197,16 @@ class Worker:
         payload that does not match fails the task with reason INVALID_PAYLOAD.
 
         A handler may raise `Fail` or `Retry`. Any other exception is logged with its traceback,
-        and fails the task with reason PANIC, unless `retry_on` names it.
+        and fails the task with reason PANIC, unless `retry_on` names it. The message includes the
+        causes, and an enqueued task keeps 8 KiB of each traceback. In an exception group, `Fail`
+        wins over `Retry`, and any other exception over both. A `CalledProcessError` gives the task
+        back if the signal that stops the worker has also ended the program.
+
+        A decorator should use `functools.wraps`, or name its parameters. A handler that shows only
+        `*args` gets a payload that is not empty if the SDK finds the wrapped function. If it finds
+        none, it warns; if several may take the payload, the task fails with INVALID_PAYLOAD. A
+        plain decorator of an `async def` may block: its first call runs in a thread, and is
+        repeated on the event loop if it asks for that.
 
         Args:
             function: 1 to 128 letters, digits and ._/- that don't begin with _; or a `Function`,
@@ -283,7 +293,7 @@ class Worker:
         return hook
 
     def on_stop(self, hook: L) -> L:
-        """Like `on_start`, for when the worker has ended. Its exception is logged."""
+        """Like `on_start`, for when the worker has ended. The last runs first; errors are logged."""
         self._refuse_running()
         self._settings.hooks.worker.add(hook, stop=True)
         return hook

@@ -49,9 +49,10 @@ def snippets(path):
     return found
 
 
-def test_moving_guide_quotes_the_examples():
-    programs = "".join(path.read_text() for path in SDK.glob("examples/moving/*.py"))
-    for snippet in snippets(SDK / "../../docs/guides/moving.md"):
+@pytest.mark.parametrize("name", ["moving", "steps"])
+def test_guide_quotes_its_examples(name):
+    programs = "".join(path.read_text() for path in SDK.glob(f"examples/{name}/*.py"))
+    for snippet in snippets(SDK / f"../../docs/guides/{name}.md"):
         assert snippet in programs
 
 
@@ -60,6 +61,7 @@ def test_readme_runs(balancer, python, tmp_path):
     worker, client, *others = (
         snippet.replace("localhost:9090", balancer.address)
         for snippet in snippets(SDK / "README.md")
+        + snippets(SDK / "../../docs/reference/python.md")
     )
     serving = python("-c", worker)
     assert output(python("-c", client)) == "6\n9\n30\n"

@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import Any
 
 import pytest
+from conftest import until
 
 from reparto import (
     ChildFailed,
@@ -171,8 +172,7 @@ async def test_wait_lets_other_branches_finish_their_steps(app: App, join: Any) 
 
     async def main(ctx: Context) -> list[object]:
         async def slow() -> None:
-            while len(ctx._run.activity._waits) < 2:
-                await asyncio.sleep(0.001)
+            await until(lambda: len(ctx._run.activity._waits) == 2)
             ran.append("slow")
 
         async def branch() -> None:
@@ -198,8 +198,7 @@ async def test_step_may_depend_on_a_wait_of_another_branch(
         waiting = asyncio.create_task(ask.result())
 
         async def answer() -> int:
-            while not ctx._run.activity._waits:
-                await asyncio.sleep(0.001)
+            await until(lambda: ctx._run.activity._waits)
             await ctx.client.answer(ask.id, 7)
             return await waiting
 
@@ -244,7 +243,7 @@ async def test_attempts_count_per_step_and_a_failure_waits_for_running_steps(app
                 raise Retry(after="1ms")
 
         async def slow() -> None:
-            await asyncio.sleep(0.01)
+            await until(lambda: ctx.attempt == 4 or ctx._run.activity.over.done())
             ran.append(ctx.attempt)
 
         with contextlib.suppress(ZeroDivisionError):

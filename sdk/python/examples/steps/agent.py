@@ -1,4 +1,4 @@
-"""An agent's loop that streams its output. It needs a balancer, at $REPARTO_BALANCER or localhost."""
+"""An agent's loop that streams its output. It needs a balancer: $REPARTO_BALANCER or localhost."""
 
 import asyncio
 from dataclasses import dataclass

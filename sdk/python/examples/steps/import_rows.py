@@ -1,4 +1,4 @@
-"""An import that continues at its cursor. It needs a balancer, at $REPARTO_BALANCER or localhost."""
+"""An import that continues at its cursor. It needs a balancer: $REPARTO_BALANCER or localhost."""
 
 import asyncio
 

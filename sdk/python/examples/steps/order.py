@@ -1,4 +1,4 @@
-"""An order with an approval. It needs a balancer, at $REPARTO_BALANCER or localhost.
+"""An order with an approval. It needs a balancer: $REPARTO_BALANCER or localhost.
 
 It prints the command that approves the order, and waits. Add `--fail REJECTED` in place of `yes` to
 reject it.

@@ -123,8 +123,8 @@ class FakeClient(Client, _Recorder):
     middleware and retries, but without delay and backoff. Its handler's client is this fake.
 
     A handler that waits is suspended, and runs again from the top. A wait for its task runs its
-    children, and skips a sleep once nothing else can run. A manual task needs its `answer` and never
-    expires: `drain`, find it in `tasks`, answer it, and then wait.
+    children, and skips a sleep once nothing else can run. A manual task needs its `answer` and
+    never expires: `drain`, find it in `tasks`, answer it, and then wait.
 
     Sizes and times have the limits of a balancer's default settings. There are no other limits,
     rights or retention. Schedules run only by `trigger`, which always enqueues. Any event loop

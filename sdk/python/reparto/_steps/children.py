@@ -71,6 +71,8 @@ class Child(Generic[R_co]):
     def result(self) -> Pending[R_co]:
         """Wait for the child without occupying a slot, and return its result.
 
+        To limit the wait, give the child a `time_to_live`: asyncio's timeouts end with the attempt.
+
         Raises:
             ChildFailed: It has not succeeded.
             Fail: With STEP_VALUE_INVALID if the result is not of its type.

@@ -41,6 +41,7 @@ def test_django(project, rights):
         project.append("settings.py", f"TASKS['default']['OPTIONS'] |= {access}")
         worker = project.start("manage.py", "reparto_worker")
         project.shell("import demo")
+        assert 2 <= sync.run("shop.tasks.roll", {"args": [2]}, returns=int) <= 12
         eventually(lambda: len([*sync.schedules.list()]) == 2)
         assert sync.wait(sync.schedules.trigger("django:nightly").task_id) == b"3"
         worker.terminate()

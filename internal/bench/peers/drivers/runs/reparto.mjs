@@ -14,5 +14,6 @@ export async function connect({ addresses: [balancer], sdk, work }) {
     .task(child, (task) => work(task.json()))
     .run();
   const client = createClient({ balancer });
-  return { run: async (kind, size) => (await client.run({ steps, parent }[kind], size)).json() };
+  // Unlike calls of `run`, concurrent calls of these two share their requests.
+  return { run: async (kind, size) => (await client.wait(await client.enqueue(kind, `${size}`))).json() };
 }

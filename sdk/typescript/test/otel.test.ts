@@ -24,6 +24,7 @@ async function start(port: "grpc" | "http" = "grpc") {
       await new Promise(setImmediate);
       return client.enqueue("metadata", "");
     })
+    .task("parent", async (_, { call }) => void (await call("a", "metadata", "", { manual: true })))
     .task("metadata", (task) => json(task.metadata))
     .task("fail", () => Promise.reject(new Fail("REFUSED", "secret")));
   tracer.startActiveSpan("around run", () => void w.run());
@@ -118,4 +119,11 @@ test("a bundle has OpenTelemetry only if it imports the entry point for it", asy
   }
   expect(await hasOpenTelemetry("dist/index.js")).toBe(false);
   expect(await hasOpenTelemetry("dist/otel.js")).toBe(true);
+});
+
+test("a suspension is no error of its span", async () => {
+  const { c } = await start();
+  await c.enqueue("parent", "");
+  await expect.poll(() => span("process parent")).toBeDefined();
+  expect(span("process parent").status.code).toBe(SpanStatusCode.UNSET);
 });

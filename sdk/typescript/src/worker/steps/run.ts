@@ -120,9 +120,9 @@ export class Run {
   }
 
   #leave(): void {
-    if (--this.#busy > 0 || (this.#waits.size === 0 && !this.#onIdle)) return;
+    if (--this.#busy > 0 || this.#idleCheck || (this.#waits.size === 0 && !this.#onIdle)) return;
     // The code after the call that has just ended may begin the next one.
-    this.#idleCheck ??= setImmediate(() => {
+    this.#idleCheck = setImmediate(() => {
       this.#idleCheck = undefined;
       if (this.#busy > 0) return;
       if (this.#waits.size > 0) this.#suspend();

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,7 +65,11 @@ func (c *caller) tree(ctx context.Context, id string, all bool) error {
 	for _, r := range outline.Rows {
 		table.add(r, "", "")
 	}
-	err = c.table(treeColumns, table.rows)
+	columns := slices.Clone(treeColumns)
+	if focus.GetHasSaves() || focus.GetParentId() != "" {
+		columns[1].rank = 3 // children have names, and long IDs
+	}
+	err = c.table(columns, table.rows)
 	if outline.Omitted > 0 {
 		c.notef("%s of other functions are left out; --unfold prints all", count(outline.Omitted, "task", "tasks"))
 	}

@@ -17,9 +17,9 @@ const questionsPerPage = 20
 
 // question is a manual task that waits for its answer, in the template "questions".
 type question struct {
-	ID, Function, Times string
-	Payload             *content // nil if the caller may not see it
-	MayAnswer           bool
+	ID, Name, Function, Times string
+	Payload                   *content // nil if the caller may not see it
+	MayAnswer                 bool
 }
 
 // approvalsData is the data of the template "approvals".
@@ -56,8 +56,11 @@ func (p *page) questions(ids []string) (all []question, _ error) {
 			return nil, err
 		}
 		q := question{
-			ID: id, Function: t.GetFunction(), MayAnswer: p.May.Administer || auth.Matches(p.Caller.GetAnswer(), t.GetFunction()),
+			ID: id, Name: id, Function: t.GetFunction(), MayAnswer: p.May.Administer || auth.Matches(p.Caller.GetAnswer(), t.GetFunction()),
 			Times: fmt.Sprintf(p.T["AskedAndExpires"], p.duration(p.now().Sub(t.GetEnqueueTime().AsTime())), p.duration(t.GetExpireTime().AsTime().Sub(p.now()))),
+		}
+		if t.GetParentId() != "" {
+			q.Name = t.GetParentId() + " › " + t.GetChildName()
 		}
 		if !t.GetContentWithheld() {
 			q.Payload = new(p.content("payload", t.GetPayload(), t.GetPayloadBlob(), t))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
 	"reparto/internal/store/file"
 	"reparto/internal/store/storetest"
@@ -23,7 +24,7 @@ func processorTime(b *testing.B) time.Duration {
 }
 
 // BenchmarkPages_100000Tasks loads pages of a balancer that has 100,000 tasks on disk. Half of
-// them have failed.
+// them have failed. Another 10,000 wait in one run.
 func BenchmarkPages_100000Tasks(b *testing.B) {
 	store, err := file.Open(b.Context(), b.TempDir(), file.Options{})
 	if err != nil {
@@ -41,8 +42,18 @@ func BenchmarkPages_100000Tasks(b *testing.B) {
 		storetest.Write(b, store, changes...)
 	}
 	s := open(b, store, nil)
+	join := &pb.EnqueueTask{TaskId: "join", Function: "merge", After: &pb.After{}}
+	for range 10 {
+		parts := make([]*pb.EnqueueTask, 1000)
+		for i := range parts {
+			parts[i] = &pb.EnqueueTask{TaskId: fmt.Sprint("part", len(join.After.TaskIds)), Function: "scan"}
+			join.After.TaskIds = append(join.After.TaskIds, parts[i].TaskId)
+		}
+		s.enqueue("", parts...)
+	}
+	s.enqueue("", join)
 	for _, page := range []named{
-		{"overview", ""}, {"tasks", "tasks"}, {"task", "tasks/t7"}, {"by-id", "tasks?id=t7777"}, {"no-match", "tasks?reason=OTHER"},
+		{"overview", ""}, {"tasks", "tasks"}, {"task", "tasks/t7"}, {"run", "tasks/join"}, {"by-id", "tasks?id=t7777"}, {"no-match", "tasks?reason=OTHER"},
 		{"failures", "failures"}, {"failures-no-match", "failures?reason=OTHER"}, {"dry-run", "bulk?do=retry&state=FAILED"},
 	} {
 		b.Run(page.Name, func(b *testing.B) {

@@ -58,6 +58,9 @@ func (p *page) dryRun() (any, error) {
 	switch do {
 	case "retry":
 		d.Sentence, d.Confirm = fmt.Sprintf(p.T["WouldRetry"], count), p.T["RetryThem"]
+		if p.selectsChildren(f) {
+			d.LeftOut = strings.TrimSpace(d.LeftOut + " " + p.T["LeftOutChildren"])
+		}
 		if n.dependents > 0 {
 			d.Confirm = fmt.Sprintf(p.T["RetryThemAndDependents"], p.number(n.dependents))
 		}

@@ -21,6 +21,7 @@ type taskData struct {
 	State                  stateData
 	Failure                *named // a reason and a message
 	Changes, Cancel, Retry bool
+	AwaitsQuestion         bool // on this page, and nothing else
 	Cause                  *causeData
 	Run                    *runData
 	// Version changes with the state, when an attempt ends, and at the first saved step.
@@ -90,6 +91,9 @@ func (p *page) task() (any, error) {
 		d.Run.Timeline = nil // it has little to show yet, and a stream is cheaper than polls
 	} else {
 		p.Live, p.Polls = d.Run.open, true
+	}
+	if t.Waiting.GetOpen() == 1 && slices.ContainsFunc(d.Run.Questions, func(q question) bool { return slices.Contains(t.Waiting.TaskIds, q.ID) }) {
+		d.Explanation, d.AwaitsQuestion = "", true
 	}
 	p.Title, p.Subtitle = t.Function, t.TaskId
 	d.Changes, d.Cancel, d.Retry = p.mayChange(t), !final, final && t.State != pb.TaskState_TASK_STATE_SUCCEEDED

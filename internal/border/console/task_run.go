@@ -34,9 +34,11 @@ type runData struct {
 	Whole                     string // the path of the page that reads for longer; empty if this is that one
 	// Retry and Cancel are the labels of these buttons.
 	Retry, Cancel string
-	Questions     []question
-	Timeline      *timelineData
-	Graph         *graphData
+	// Ancestor is the task to retry instead of this one, or nil.
+	Ancestor  *runs.Node
+	Questions []question
+	Timeline  *timelineData
+	Graph     *graphData
 
 	open bool
 }
@@ -91,7 +93,7 @@ func (p *page) summary(run *runs.Run, period runs.Period) *runData {
 		}
 		return text
 	}
-	d := &runData{Retry: p.T["Retry"], Cancel: p.T["Cancel"], open: run.Open()}
+	d := &runData{Retry: p.T["Retry"], Cancel: p.T["Cancel"], Ancestor: run.EndedAncestor(), open: run.Open()}
 	if run.Incomplete {
 		d.Incomplete = p.T["RunIncomplete"]
 	}

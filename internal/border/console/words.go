@@ -23,7 +23,7 @@ var commonWords = map[string]text{
 	"SkipToContent": {"Skip to content", "Saltar al contenido"},
 	"Menu":          {"Menu", "Menú"},
 	"Installation":  {"Installation", "Instalación"},
-	"FindTask":      {"Find a task by its id", "Buscar una tarea por su id"},
+	"FindTask":      {"Find a task by its id", "Buscar tarea por id"},
 	"PauseUpdates":  {"Pause updates", "Pausar actualización"},
 	"Reconnecting":  {"This page is not up to date. Reconnecting…", "Esta página no está al día. Reconectando…"},
 	"ResumeUpdates": {"Resume updates", "Reanudar actualización"},

@@ -5,6 +5,6 @@
 //	(cd internal/test/browser/testdata && npm ci)
 //	cd internal/test/browser && go test ./...
 //
-// With -rewrite the tests also take the screenshots in docs/operate/console, after five minutes of
+// With -timeout 20m -rewrite the tests also take the screenshots in docs/operate/console, after five minutes of
 // tasks for the charts.
 package browser

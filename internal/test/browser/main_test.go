@@ -54,12 +54,13 @@ type balancer struct {
 	t          *testing.T
 	grpc, http string // addresses
 	token      string // for the client
+	dir        string // in which the programs run
 }
 
 // startBalancer starts a balancer and a worker, which stop when the test ends.
 func startBalancer(t *testing.T, token string, options ...string) *balancer {
 	t.Helper()
-	b := &balancer{t: t, token: token}
+	b := &balancer{t: t, token: token, dir: t.TempDir()}
 	log := b.start("balancer", append([]string{
 		"--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0", "--legacy-clients", "", "--legacy-workers", "", "--store", "memory:", "--drain-timeout", "1s",
 	}, options...)...)
@@ -105,7 +106,7 @@ func (b *balancer) start(name string, args ...string) (log func() string) {
 	}
 	cmd := exec.Command(filepath.Join(programs, name), args...)
 	cmd.Env = append(os.Environ(), "REPARTO_TOKEN="+b.token)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout, cmd.Stderr, cmd.Dir = out, out, b.dir
 	if err := cmd.Start(); err != nil {
 		b.t.Fatal(err)
 	}
@@ -209,7 +210,7 @@ func (w *tab) wants(texts ...string) {
 	w.t.Helper()
 	var text string
 	for limit := time.Now().Add(patience / 2); ; time.Sleep(50 * time.Millisecond) {
-		text, _ = chromedp.Run(w.ctx, chromedp.Evaluate[string](`document.body.innerText`)) // fails while a page is loaded
+		text, _ = chromedp.Run(w.ctx, chromedp.Evaluate[string](`document.readyState === "complete" ? document.body.innerText : ""`)) // fails while a page is loaded
 		missing := ""
 		for _, want := range texts {
 			if !strings.Contains(text, want) {

@@ -26,35 +26,39 @@ func TestScreenshots_Rewrite_TakesThoseOfTheDocumentation(t *testing.T) {
 	}
 	b := startBalancer(t, "")
 	b.trouble()
-	add := b.report()
-	for _, chapter := range []string{"sales", "returns", "stock", "suppliers"} {
-		add(chapter)
-	}
+	pages := "300"
 	if *rewrite {
-		b.traffic(5 * time.Minute)
+		pages = "9999"
+		b.traffic(10 * time.Minute)
 	}
 	w := openBrowser(t, b)
+	order := func() { b.order("order-1042") }
+	report := func() { b.report()("sales\nreturns\nstock\nsuppliers") }
+	scan := func() { _ = b.command("enqueue", "--wait", "--id", "atlas", "book.scan", pages).Run() } // it fails
 	for _, shot := range []struct {
 		name, path, colours, wants string
-		width, height              int64
+		height                     int64
+		before                     func()
 	}{
-		{"overview", "", "light", "keeps dying", 1200, 895},
-		{"function", "function?name=sleep", "dark", "Tasks per second", 1200, 760},
-		{"workers", "workers", "light", "shop-1", 1200, 312},
-		{"tasks", "tasks?state=FAILED", "light", "invoice-", 1200, 540},
-		{"task", "tasks/invoice-7", "light", "index out of range", 1200, 1066},
-		{"running", "tasks/report", "light", "About suppliers", 1200, 548},
-		{"phone", "tasks?state=FAILED", "light", "invoice-", 390, 780},
-		{"failures", "failures", "dark", "Delete", 1200, 260},
-		{"graph", "tasks/invoice", "light", "page-2", 1200, 760},
+		{"overview", "", "light", "keeps dying", 870, nil},
+		{"function", "function?name=sleep", "dark", "Tasks per second", 640, nil},
+		{"task", "tasks/invoice-7", "light", "index out of range", 980, nil},
+		{"graph", "tasks/page-2", "light", "stopped 2 tasks", 818, b.failJoin},
+		{"run", "tasks/order-1042", "light", "Ship goods", 650, order},
+		{"tasks", "tasks", "light", "report.build", 760, report},
+		{"large-run", "tasks/atlas", "dark", "page.read", 845, scan},
+		{"failures", "failures", "light", "Delete", 372, nil},
 	} {
-		if shot.name == "graph" {
-			b.failJoin()
+		if shot.before != nil {
+			shot.before()
 		}
-		must(w, chromedp.EmulateViewport(shot.width, shot.height))
+		must(w, chromedp.EmulateViewport(1200, shot.height))
 		w.colours(shot.colours)
 		w.open(shot.path)
 		w.wants(shot.wants)
+		if shot.name == "function" {
+			must(w, chromedp.Click(chromedp.CSS("figure:first-child .pointed")))
+		}
 		image := must(w, chromedp.CaptureScreenshot())
 		if *rewrite && len(image) > 200_000 {
 			t.Errorf("%s has %d bytes; want at most 200,000", shot.name, len(image))

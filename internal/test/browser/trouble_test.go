@@ -112,12 +112,12 @@ func (w *tab) fits(selectors ...string) {
 // report enqueues a task "report" that sends a chapter for each call of add.
 func (b *balancer) report() (add func(chapter string)) {
 	b.t.Helper()
-	file, err := os.Create(filepath.Join(b.t.TempDir(), "chapters"))
+	file, err := os.Create(filepath.Join(b.dir, "chapters.txt"))
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	b.t.Cleanup(func() { _ = file.Close() }) // all was written
-	b.client("enqueue", "--id", "report", "report.build", file.Name())
+	b.client("enqueue", "--id", "report", "report.build", "chapters.txt")
 	return func(chapter string) {
 		if _, err := file.WriteString(chapter + "\n"); err != nil {
 			b.t.Fatal(err)

@@ -150,6 +150,7 @@ func (o *outliner) group(ctx context.Context, nodes []*Node) *Row {
 func (o *outliner) task(ctx context.Context, n *Node) *Row {
 	t := o.details(ctx, n)
 	attempts := attemptsOf(n, t)
+	n.lastSave = lastSave(n, t)
 	row := &Row{Kind: TaskRow, Node: n, State: n.State, Failure: n.Failure, Period: Period{n.Enqueued, n.Finished}, Spans: taskSpans(n, attempts)}
 	row.Rows = append(attemptRows(attempts), o.steps(n, t.GetSteps())...)
 	o.rows += 1 + len(row.Rows)
@@ -191,9 +192,6 @@ func (o *outliner) steps(n *Node, steps []*pb.TaskStep) (rows []*Row) {
 	}
 	for i, s := range steps {
 		row := stepRow(n, s, o.run.now)
-		if row.Kind == StepRow {
-			n.lastStep = latest(n.lastStep, row.End)
-		}
 		switch {
 		case i >= len(steps)-shown:
 			rows = append(rows, row)

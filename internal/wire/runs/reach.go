@@ -2,8 +2,10 @@ package runs
 
 import (
 	"slices"
+	"time"
 
 	"reparto/gen/reason"
+	pb "reparto/gen/reparto/v1"
 )
 
 // WouldCancel returns how many tasks CancelTask of the focus ends: the focus, its children and
@@ -17,7 +19,7 @@ func (r *Run) WouldCancel() (tasks int, exact bool) {
 }
 
 // WouldRetry returns how many tasks RetryTask of the focus queues again. It includes the dependents
-// if one of the focus is cancelled.
+// if one of the focus is cancelled. Call Outline first, which reads the steps that decide about children.
 func (r *Run) WouldRetry() (tasks int, exact bool) {
 	all := reach(r.Nodes[:1], retriedWith)
 	if slices.ContainsFunc(r.Nodes[0].Dependents, func(d *Node) bool { return d.State == Cancelled }) {
@@ -40,14 +42,55 @@ func (r *Run) count(nodes []*Node) (tasks int, exact bool) {
 }
 
 func stoppedBy(n *Node) []*Node {
-	return where(n.Dependents, func(d *Node) bool { return d.Failure.GetReason() == string(reason.DependencyFailed) })
+	return where(n.Dependents, (*Node).stopped)
+}
+
+// stopped reports whether a task is cancelled because of a dependency. One that passes on the failure of
+// a child has the same reason, but has failed.
+func (n *Node) stopped() bool {
+	return n.State == Cancelled && n.Failure.GetReason() == string(reason.DependencyFailed)
+}
+
+// EndedAncestor returns the task whose retry lets the focus run again, since a child ends with its
+// parent. It returns nil if the focus can run by itself.
+func (r *Run) EndedAncestor() *Node {
+	line := reach(r.Nodes[:1], func(n *Node) []*Node {
+		if n.Parent == nil || n.detached || n.Parent.Finished.IsZero() {
+			return nil
+		}
+		return []*Node{n.Parent}
+	})
+	if len(line) == 1 {
+		return nil
+	}
+	return line[len(line)-1]
+}
+
+// lastSave returns the time before which a task has handled the failures of its children, because it went
+// on to save something. It is an estimate: only the balancer knows which of them the handler has seen.
+func lastSave(n *Node, t *pb.Task) (last time.Time) {
+	for _, s := range t.GetSteps() {
+		if s.GetKind() != pb.StepKind_STEP_KIND_CHECKPOINT {
+			last = latest(last, timeOf(s.GetStartTime()))
+		}
+	}
+	var lastChild time.Time
+	for _, c := range n.Children {
+		lastChild = latest(lastChild, c.Enqueued)
+	}
+	for _, a := range t.GetAttempts() { // children may fail while the same attempt still starts others
+		if start := timeOf(a.GetStartTime()); !start.After(lastChild) {
+			last = latest(last, start)
+		}
+	}
+	return last
 }
 
 // retriedWith returns the dependencies and children that the retry of a task retries too.
 func retriedWith(n *Node) []*Node {
 	return append(
 		where(n.After, func(d *Node) bool { return d.State.Unsuccessful() && (!n.always || d.Finished.After(n.Finished)) }),
-		where(n.Children, func(c *Node) bool { return c.State.Unsuccessful() && !c.Finished.Before(n.lastStep) })...)
+		where(n.Children, func(c *Node) bool { return c.State.Unsuccessful() && !c.Finished.Before(n.lastSave) })...)
 }
 
 // reach returns some tasks, and all to which next leads from them.

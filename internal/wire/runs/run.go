@@ -49,7 +49,7 @@ type Node struct {
 	Level int
 
 	runAt                           time.Time
-	lastStep                        time.Time // known once an outline has shown the task
+	lastSave                        time.Time // see lastSave; known once an outline has shown the task
 	attempt                         int32
 	always, detached, manual, saves bool
 	unsearched                      bool

@@ -225,3 +225,23 @@ func TestRead_LargeJoin_TakesFewCallsUnlessThorough(t *testing.T) {
 		t.Errorf("thorough: %v with %d unsearched, %v", Counts(run.Nodes), run.Unsearched, err)
 	}
 }
+
+func TestWouldRetry_FailureBeforeALaterChild_IsLeftOut(t *testing.T) {
+	b := &balancer{}
+	parent := b.add("t", "f", Failed)
+	parent.HasSaves, parent.Attempts = true, []*pb.Attempt{{StartTime: second(0)}, {StartTime: second(10)}, {StartTime: second(20)}}
+	for id, at := range map[string]int{"handled": 1, "early": 11, "late": 15} {
+		c := b.add(id, "g", Failed)
+		c.ParentId, c.EnqueueTime, c.FinishTime = "t", second(at), second(at+1)
+	}
+	run, err := Read(t.Context(), b, parent, Options{})
+	if err == nil {
+		_, err = run.Outline(t.Context(), b, Folding{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, exact := run.WouldRetry(); n != 3 || !exact {
+		t.Error(n, exact)
+	}
+}

@@ -58,6 +58,8 @@ func attemptsOf(n *Node, t *pb.Task) (rows []*Row) {
 			row.State, phase = Running, Working
 		case f.GetReason() == string(reason.Suspended):
 			row.State = Waiting
+		case f.GetReason() == string(reason.Snoozed):
+			row.State = Scheduled
 		case f != nil:
 			row.State, row.Failure, phase = Failed, brief(f), Broke
 		}
@@ -112,7 +114,7 @@ func taskSpans(n *Node, attempts []*Row) (spans []Span) {
 	switch {
 	case n.manual:
 		next = ForAnswer
-	case n.Failure.GetReason() == string(reason.DependencyFailed):
+	case n.stopped():
 		next = ForTasks
 	case len(attempts) > 0 && attempts[0].Number > 1: // the earlier ones are not kept
 		at = firstStart
@@ -171,8 +173,13 @@ func periodOf(nodes []*Node) (p Period) {
 	return p
 }
 
-// runTime returns how long the last attempt of a finished task took.
-func (n *Node) runTime() time.Duration { return Period{n.Started, n.Finished}.Length(n.Started) }
+// runTime returns how long the last attempt took if the task has succeeded, or else 0.
+func (n *Node) runTime() time.Duration {
+	if n.State != Succeeded {
+		return 0
+	}
+	return Period{n.Started, n.Finished}.Length(n.Finished)
+}
 
 // earliest returns the earlier time, where zero means never.
 func earliest(a, b time.Time) time.Time {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +22,11 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	handlers := worker.Handlers{"invoice.send": sendInvoice, "report.build": buildReport, "pdf.render": hang}
+	handlers := worker.Handlers{
+		"invoice.send": sendInvoice, "report.build": buildReport, "pdf.render": hang,
+		"order.fulfil": fulfil, "stock.reserve": takes(500 * time.Millisecond), "card.charge": charge, "parcel.ship": takes(400 * time.Millisecond),
+		"book.scan": scan, "page.read": readPage,
+	}
 	log.Fatal(worker.Run(context.Background(), conn, handlers, worker.Options{ID: "shop-1", Slots: 6}))
 }
 
@@ -59,5 +64,70 @@ func buildReport(ctx context.Context, t worker.Task) ([]byte, error) {
 // hang ignores its context.
 func hang(context.Context, worker.Task) ([]byte, error) {
 	time.Sleep(time.Hour)
+	return nil, nil
+}
+
+// takes returns a handler that needs some time, so that it has a bar in a timeline.
+func takes(d time.Duration) worker.Handler {
+	return func(context.Context, worker.Task) ([]byte, error) {
+		time.Sleep(d)
+		return []byte("ok"), nil
+	}
+}
+
+func charge(_ context.Context, t worker.Task) ([]byte, error) {
+	if time.Sleep(250 * time.Millisecond); t.Attempt == 1 {
+		return nil, worker.Retry(errors.New("the bank does not answer"), 200*time.Millisecond)
+	}
+	return []byte("paid"), nil
+}
+
+// fulfil is a run of five tasks, with a step, a retry, a sleep and an approval.
+func fulfil(ctx context.Context, t worker.Task) ([]byte, error) {
+	price, err := worker.Step(ctx, "price", func(context.Context) (float64, error) {
+		time.Sleep(200 * time.Millisecond)
+		return 1249.5, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	both, err := worker.StartAll(ctx, "prepare", []worker.ChildTask{{Function: "stock.reserve", Payload: t.Payload}, {Function: "card.charge", Payload: fmt.Append(nil, price)}})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := worker.WaitAll(ctx, both...); err != nil {
+		return nil, err
+	}
+	if err := worker.Sleep(ctx, "cool-off", 300*time.Millisecond); err != nil {
+		return nil, err
+	}
+	question := fmt.Appendf(nil, "Ship goods for %.2f EUR to a new customer?", price)
+	if _, err := worker.Call(ctx, "review", worker.ChildTask{Function: "order.approve", Payload: question, Manual: true}); err != nil {
+		return nil, err
+	}
+	return worker.Call(ctx, "ship", worker.ChildTask{Function: "parcel.ship", Payload: t.Payload})
+}
+
+// scan starts as many children as its payload says.
+func scan(ctx context.Context, t worker.Task) ([]byte, error) {
+	n, err := strconv.Atoi(string(t.Payload))
+	if err != nil {
+		return nil, err
+	}
+	pages := make([]worker.ChildTask, n)
+	for i := range pages {
+		pages[i] = worker.ChildTask{Function: "page.read", Payload: fmt.Appendf(nil, "scans/%d.tiff", i)}
+	}
+	children, err := worker.StartAll(ctx, "page", pages)
+	if err == nil {
+		_, err = worker.WaitAll(ctx, children...)
+	}
+	return nil, err
+}
+
+func readPage(_ context.Context, t worker.Task) ([]byte, error) {
+	if strings.HasSuffix(string(t.Payload), "217.tiff") {
+		return nil, fmt.Errorf("%s is damaged", t.Payload)
+	}
 	return nil, nil
 }

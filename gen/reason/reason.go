@@ -332,6 +332,8 @@ const (
 	TaskWaiting Reason = "TASK_WAITING"
 	// PERMISSION_DENIED: the principal lacks the right `answer` for the function.
 	MayNotAnswer Reason = "MAY_NOT_ANSWER"
+	// A failure: somebody has rejected the task in the console. Other callers of AnswerTask may use it too.
+	Rejected Reason = "REJECTED"
 	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
 	NotDurable Reason = "NOT_DURABLE"
 	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
@@ -553,6 +555,7 @@ func (r Reason) Known() bool {
 		TaskFinished,
 		TaskWaiting,
 		MayNotAnswer,
+		Rejected,
 		NotDurable,
 		InvalidStep,
 		StepNameReused,

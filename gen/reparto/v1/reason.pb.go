@@ -357,6 +357,8 @@ const (
 	Reason_TASK_WAITING Reason = 702
 	// PERMISSION_DENIED: the principal lacks the right `answer` for the function.
 	Reason_MAY_NOT_ANSWER Reason = 703
+	// A failure: somebody has rejected the task in the console. Other callers of AnswerTask may use it too.
+	Reason_REJECTED Reason = 704
 	// FAILED_PRECONDITION: the task was submitted, so it can't save steps or start children. Enqueue it.
 	Reason_NOT_DURABLE Reason = 710
 	// INVALID_ARGUMENT: a name is empty, too long or has a control character, or a wait names no child.
@@ -579,6 +581,7 @@ var (
 		701: "TASK_FINISHED",
 		702: "TASK_WAITING",
 		703: "MAY_NOT_ANSWER",
+		704: "REJECTED",
 		710: "NOT_DURABLE",
 		711: "INVALID_STEP",
 		712: "STEP_NAME_REUSED",
@@ -781,6 +784,7 @@ var (
 		"TASK_FINISHED":                701,
 		"TASK_WAITING":                 702,
 		"MAY_NOT_ANSWER":               703,
+		"REJECTED":                     704,
 		"NOT_DURABLE":                  710,
 		"INVALID_STEP":                 711,
 		"STEP_NAME_REUSED":             712,
@@ -832,7 +836,7 @@ var File_reparto_v1_reason_proto protoreflect.FileDescriptor
 const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x17reparto/v1/reason.proto\x12\n" +
-	"reparto.v1*\xb3\x1d\n" +
+	"reparto.v1*\xc2\x1d\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bINTERNAL\x10\x01\x12\x0e\n" +
@@ -1043,7 +1047,8 @@ const file_reparto_v1_reason_proto_rawDesc = "" +
 	"\x0fTASK_NOT_MANUAL\x10\xbc\x05\x12\x12\n" +
 	"\rTASK_FINISHED\x10\xbd\x05\x12\x11\n" +
 	"\fTASK_WAITING\x10\xbe\x05\x12\x13\n" +
-	"\x0eMAY_NOT_ANSWER\x10\xbf\x05\x12\x10\n" +
+	"\x0eMAY_NOT_ANSWER\x10\xbf\x05\x12\r\n" +
+	"\bREJECTED\x10\xc0\x05\x12\x10\n" +
 	"\vNOT_DURABLE\x10\xc6\x05\x12\x11\n" +
 	"\fINVALID_STEP\x10\xc7\x05\x12\x15\n" +
 	"\x10STEP_NAME_REUSED\x10\xc8\x05\x12\x17\n" +

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"reparto/gen/reason"
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api/auth"
 	"reparto/internal/core/parse"
@@ -78,7 +79,7 @@ func (p *page) answer() (next string, err error) {
 	case "approve":
 		req.Result = []byte(text)
 	case "reject":
-		req.Failure, notice = &pb.Failure{Reason: "REJECTED", Message: text}, "HasRejected"
+		req.Failure, notice = &pb.Failure{Reason: string(reason.Rejected), Message: text}, "HasRejected"
 	default:
 		return "", status.Errorf(codes.InvalidArgument, "%q is no answer; give approve or reject", short(do, 20))
 	}

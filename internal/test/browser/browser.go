@@ -5,6 +5,6 @@
 //	(cd internal/test/browser/testdata && npm ci)
 //	cd internal/test/browser && go test ./...
 //
-// With -timeout 20m -rewrite the tests also take the screenshots in docs/operate/console, after five minutes of
+// With -rewrite -timeout 20m the tests also take the screenshots in docs/operate/console, after ten minutes of
 // tasks for the charts.
 package browser

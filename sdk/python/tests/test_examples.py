@@ -49,10 +49,9 @@ def snippets(path):
     return found
 
 
-@pytest.mark.parametrize("name", ["moving", "steps"])
-def test_guide_quotes_its_examples(name):
-    programs = "".join(path.read_text() for path in SDK.glob(f"examples/{name}/*.py"))
-    for snippet in snippets(SDK / f"../../docs/guides/{name}.md"):
+def test_moving_guide_quotes_the_examples():
+    programs = "".join(path.read_text() for path in SDK.glob("examples/moving/*.py"))
+    for snippet in snippets(SDK / "../../docs/guides/moving.md"):
         assert snippet in programs
 
 

@@ -63,7 +63,8 @@ class Activity:
             with self._lock:
                 call.open = False
                 self._update((call,))
-            _calls.reset(before)
+            with contextlib.suppress(ValueError):  # the garbage collector has closed the call
+                _calls.reset(before)
 
     @contextlib.contextmanager
     def waiting(self, wait: pb.Suspend) -> Iterator[None]:

@@ -107,7 +107,7 @@ func flip(b []byte, at int) []byte {
 	return b
 }
 
-// TestOpen_DamagedFile_RefusedOrReported: this is what docs/operate/durability.md promises for
+// TestOpen_DamagedFile_RefusedOrReported: this is what docs/reference/stores.md promises for
 // each kind of file. If Open refuses the directory, it deletes nothing.
 func TestOpen_DamagedFile_RefusedOrReported(t *testing.T) {
 	const refused, reported, mended = "refused", "reported", "mended"

@@ -5,7 +5,7 @@
 //
 //	tasks := pb.NewTaskServiceClient(failover.New(conn))
 //
-// docs/operate/failover.md has the rules, which all SDKs follow.
+// docs/reference/connections.md has the rules, which all SDKs follow.
 package failover
 
 import (

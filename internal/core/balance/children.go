@@ -116,17 +116,34 @@ func (s *State) markRestarts(e *entry, saves *task.Saves) {
 	s.setRun(e, run)
 }
 
-// ParentEnded cancels children, given with the outcomes of their parents, which must be on disk. The end
-// of one starts none of the others.
-func (s *State) ParentEnded(now time.Time, children func(yield func(Ref, *task.Ending) bool)) {
+// ParentEnded cancels children whose parents have outcomes on disk. The end of one starts none of the others.
+func (s *State) ParentEnded(now time.Time, children []Ref) {
 	s.deferAssigning()
-	for ref, end := range children {
+	for _, ref := range children {
 		if e := s.tasks.get(ref); e != nil && !e.state.Terminal() {
-			f := &task.Failure{Reason: task.CancelParentFinished, Message: "its parent " + end.TaskID + " has ended"}
-			s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt), Failure: f}, f.Reason)
+			s.cancelChild(now, e)
 		}
 	}
 	s.assignDeferred(now)
+}
+
+// outlivesParent cancels a child whose parent has just ended, before that is on disk, and reports whether
+// it did. Otherwise the child would start in the parent's slot.
+func (s *State) outlivesParent(now time.Time, e *entry) bool {
+	if !e.task.EndsWithParent() {
+		return false
+	}
+	parent := s.tasks.byID[e.task.ParentID()]
+	if !parent.isUnsettled() || !parent.state.Terminal() || !parent.task.HasSaves {
+		return false
+	}
+	s.cancelChild(now, e)
+	return true
+}
+
+func (s *State) cancelChild(now time.Time, e *entry) {
+	f := &task.Failure{Reason: task.CancelParentFinished, Message: "its parent " + e.task.ParentID() + " has ended"}
+	s.finish(now, e, task.Outcome{State: task.Cancelled, Attempt: int(e.attempt), Failure: f}, f.Reason)
 }
 
 // watchesRelatives reports whether a task needs the outcome of its parent or of a child.

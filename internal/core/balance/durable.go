@@ -131,6 +131,9 @@ func (s *State) Written(now time.Time) {
 		}
 	}
 	s.evictWritten(now)
+	if cap(s.changes.records) > maxPooledEntries && !s.changes.urgent() { // so that memory shrinks again after a burst
+		s.changes.records, s.changes.writing = nil, nil
+	}
 }
 
 // Refusal says what happened to a task after the store refused a change of it.

@@ -247,7 +247,7 @@ func (r *rival) replacement() *rival {
 
 // mayStart reports whether a queued task may be assigned. Otherwise it has left its queue.
 func (s *State) mayStart(now time.Time, e *entry) bool {
-	if s.overdue(now, e) {
+	if s.overdue(now, e) || s.outlivesParent(now, e) {
 		return false
 	}
 	if e.replaced {

@@ -209,13 +209,13 @@ func (h holder) Resolve(resolved []waits.Resolution) {
 	for part := range slices.Chunk(resolved, lookStep) {
 		h.d.mu.Lock()
 		now := h.d.now()
-		h.d.state.ParentEnded(now, func(yield func(balance.Ref, *task.Ending) bool) {
-			for _, r := range part {
-				if r.Role == waits.Parent && !yield((Ticket{Task: r.Key}).ref(), r.Ending) {
-					return
-				}
+		var children []balance.Ref
+		for _, r := range part {
+			if r.Role == waits.Parent {
+				children = append(children, (Ticket{Task: r.Key}).ref())
 			}
-		})
+		}
+		h.d.state.ParentEnded(now, children)
 		for _, r := range part {
 			switch ref := (Ticket{Task: r.Key}).ref(); {
 			case r.Role == waits.Child:

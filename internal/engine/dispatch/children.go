@@ -150,8 +150,10 @@ func passes(err error) bool {
 func (l *launch) store(ctx context.Context, children []*Child) {
 	unread := l.readTrace(ctx)
 	for _, c := range children {
-		if c.Err = cmp.Or(c.Err, unread); c.Err == nil {
+		if c.Task.Durable != nil { // also if it was refused, which may refuse the later ones of its key
 			l.inherit(c)
+		}
+		if c.Err = cmp.Or(c.Err, unread); c.Err == nil {
 			if c.Err = l.check(ctx, c); passes(c.Err) {
 				unread = c.Err
 			}

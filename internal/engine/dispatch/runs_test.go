@@ -475,3 +475,13 @@ func TestChildren_BacklogOfRunsExceedsMemory_NoneIsRefused(t *testing.T) {
 		w.wantState(backlogID(runs-1), task.Succeeded, "")
 	})
 }
+
+func TestChildren_ParentEnds_ItsSlotStartsNone(t *testing.T) {
+	withRun(t, Options{}, func(t *testing.T, w *stepper) {
+		child := w.start("f")
+		answer(w.ses, w.Assignment, "")
+		if r := w.wantState(child, task.Cancelled, task.CancelParentFinished); len(r.Attempts) > 0 {
+			t.Error("the child was assigned after its parent's end")
+		}
+	})
+}

@@ -91,6 +91,7 @@ func TestWire_EveryFieldOfToday_IsSent(t *testing.T) {
 		Earlier dispatch.EarlierRefusedError
 	}
 	fill(reflect.ValueOf(&all).Elem())
+	all.Task.SetRun(task.Run{Parent: all.Task.Run().Parent}) // only new tasks are sent, which have saved nothing
 	sent := wireTaskOf(&all.Task)
 	if got := sent.task(); !reflect.DeepEqual(got, all.Task) {
 		t.Errorf("add the new field to wire.go: %+v %+v\narrives as %+v %+v", all.Task, all.Task.Durable, got, got.Durable)

@@ -56,6 +56,9 @@ func (b *batch) size() int {
 	return n
 }
 
+// maxReusedBatch is the size in bytes of the largest batch whose groups keep their memory for the next.
+const maxReusedBatch = 2 << 20
+
 // end returns all operations as one batch of Pebble, which the caller commits and closes.
 func (b *batch) end() (*pebble.Batch, error) {
 	all := b.main
@@ -66,6 +69,9 @@ func (b *batch) end() (*pebble.Batch, error) {
 				return nil, err
 			}
 		}
+	}
+	if all.Len() > maxReusedBatch {
+		clear(b.groups[:])
 	}
 	return all, nil
 }

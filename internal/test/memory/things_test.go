@@ -259,11 +259,12 @@ func (b *balancer) runs(steps, children int) error {
 			}
 		}
 	}
-	return repeat(1000, func(i int) error {
-		if err := b.enqueue(&pb.EnqueueTask{Function: "f", TaskId: name(i)}); err != nil {
+	return repeat(1000, func(int) error {
+		if err := b.enqueue(&pb.EnqueueTask{Function: "f"}); err != nil {
 			return err
 		}
-		save.Token = next().GetAssignTasks()[0].GetToken()
+		a := next().GetAssignTasks()[0]
+		save.Token = a.GetToken()
 		b.must(stream.Send(&pb.WorkRequest{Saves: []*pb.Save{save}}))
 		saved := next().GetSaved()[0]
 		for _, c := range append(saved.GetChildren(), &pb.Enqueued{Error: saved.GetError()}) {
@@ -272,7 +273,7 @@ func (b *balancer) runs(steps, children int) error {
 			}
 		}
 		return stream.Send(&pb.WorkRequest{TaskResults: []*pb.TaskResult{{
-			TaskId: name(i), Token: save.GetToken(), Failure: &pb.Failure{Reason: "CANCELLED", Retry: true}, Suspend: []*pb.Suspend{{Children: []string{"c"}}},
+			TaskId: a.GetTaskId(), Token: save.GetToken(), Failure: &pb.Failure{Reason: "CANCELLED", Retry: true}, Suspend: []*pb.Suspend{{Children: []string{"c"}}},
 		}}})
 	})
 }

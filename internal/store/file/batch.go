@@ -57,7 +57,7 @@ func (b *batch) size() int {
 }
 
 // maxReusedBatch is the size in bytes of the largest batch whose groups keep their memory for the next.
-const maxReusedBatch = 2 << 20
+const maxReusedBatch = 1 << 20
 
 // end returns all operations as one batch of Pebble, which the caller commits and closes.
 func (b *batch) end() (*pebble.Batch, error) {

@@ -145,7 +145,7 @@ func TestCall_InManyGoroutines_ReturnsEachItsResult(t *testing.T) {
 	})
 }
 
-func TestChildren_TenTimesAsManyQuickOnes_CostAboutTenTimesAsMuch(t *testing.T) {
+func TestChildren_TenTimesAsMany_CostAboutTenTimesAsMuch(t *testing.T) {
 	testkit.Long(t)
 	part := worker.ChildTask{Function: "part"}
 	// A shape returns how many children it has gone through.
@@ -174,7 +174,7 @@ func TestChildren_TenTimesAsManyQuickOnes_CostAboutTenTimesAsMuch(t *testing.T) 
 			for i, n := range []int{100, 1000} {
 				atSite(t, func(s *site) {
 					s.work(worker.Handlers{"part": func(context.Context, worker.Task) ([]byte, error) {
-						time.Sleep(time.Millisecond)
+						time.Sleep(time.Second)
 						return nil, nil
 					}}, worker.Options{})
 					s.work(runs(func(ctx context.Context) error {

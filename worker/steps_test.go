@@ -97,7 +97,7 @@ func (s *site) work(h worker.Handlers, o worker.Options) siteWorker {
 
 // begin enqueues the task "run" of the function "run", and returns when nothing more happens at once.
 func (s *site) begin(payload string) {
-	_, err := s.Enqueue(s.Context(), client.DurableTask{Function: "run", ID: "run", Payload: []byte(payload), TTL: 10 * time.Minute})
+	_, err := s.Enqueue(s.Context(), client.DurableTask{Function: "run", ID: "run", Payload: []byte(payload), TTL: 20 * time.Minute})
 	s.ok(err)
 	synctest.Wait()
 }

@@ -76,7 +76,7 @@ func TestRun_ManyCallsInTurn_OnlyTheFirstOnesSuspend(t *testing.T) {
 				return fmt.Append(nil, task.Attempt), err
 			},
 			"g": func(context.Context, worker.Task) ([]byte, error) {
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(time.Second)
 				return nil, nil
 			},
 		})

@@ -95,6 +95,10 @@ const (
 	holdPerName  = 4 * time.Millisecond
 	bytesPerName = 4 << 10 // cost as much as a name
 	smallRun     = 32      // names, below which no slot is kept
+	// After so many attempts, that was evidently too short for the run's children.
+	manyReplays     = 4
+	longHoldPerName = 2 * time.Second
+	longestHold     = 10 * time.Minute
 )
 
 // Hold returns for how much longer a wait that is not over should keep its slot; 0: the handler should
@@ -102,19 +106,30 @@ const (
 func (v Saver) Hold(w *HandlerWait) time.Duration {
 	e, run := v.e, v.e.task.Run()
 	names := run.Names + run.Bytes/bytesPerName
-	end := w.began.Add(time.Duration(names) * holdPerName)
+	if names < smallRun || v.s.slotNeeded(e) {
+		return 0
+	}
+	end, earliest := w.began.Add(time.Duration(names)*holdPerName), w.until
+	if len(w.Children) > 0 {
+		n := &e.ledger().names[w.Children[w.ended]]
+		switch child := v.s.tasks.byID[n.childID]; {
+		case n.Restart || !w.Any && len(w.Children)-w.ended >= names/2: // few waits can be that large
+			return 0
+		case child == nil:
+		case child.state == task.Scheduled && child.attempt == 0 && child.due.After(v.now): // it is manual, or delayed
+			earliest = child.due
+		case e.attempt > manyReplays && !e.current.session.remote(): // slotNeeded does not know the queues of a peer
+			end = w.began.Add(min(time.Duration(names)*longHoldPerName, longestHold))
+		}
+	}
 	if limit := e.current.started().Add(e.task.AttemptTimeout / 16); e.task.AttemptTimeout > 0 && limit.Before(end) {
 		end = limit // the handler expects a wait to take none of its time
 	}
-	if names < smallRun || w.until.After(end) || v.s.slotNeeded(e) {
+	if earliest.After(end) {
 		return 0
 	}
 	if len(w.Children) == 0 {
-		return w.until.Sub(v.now)
-	}
-	n := &e.ledger().names[w.Children[w.ended]]
-	if child := v.s.tasks.byID[n.childID]; n.Restart || child != nil && child.state == task.Scheduled && child.attempt == 0 && child.due.After(end) {
-		return 0 // it is manual, or delayed
+		end = w.until
 	}
 	return max(end.Sub(v.now), 0)
 }
@@ -122,8 +137,9 @@ func (v Saver) Hold(w *HandlerWait) time.Duration {
 // slotNeeded reports whether the running task e may keep another from starting, or its worker from leaving.
 func (s *State) slotNeeded(e *entry) bool {
 	ses := e.current.session
+	ready := func(o offer) bool { return o.fn.queue.first != nil && !o.fn.paused && !o.fn.queue.closed() }
 	return s.draining || ses.draining || len(e.fn.queue.waiting) > 0 ||
-		ses.free() <= 0 && slices.ContainsFunc(ses.offers, func(o offer) bool { return len(o.fn.queue.waiting) > 0 })
+		ses.free() <= 0 && (len(s.bidding.bidders) > 0 || slices.ContainsFunc(ses.offers, ready))
 }
 
 // suspend ends an attempt whose handler waits until the first of r.Suspend is over. failed is the

@@ -436,6 +436,11 @@ func TestWait_LargeRun_KeepsItsSlotWhileThatIsIdle(t *testing.T) {
 		wait("slow child", allOf("b"), false, 400*time.Millisecond)
 		wait("short sleep", task.Suspend{SleepName: "nap", Sleep: time.Millisecond}, true, time.Millisecond)
 		wait("long sleep", task.Suspend{SleepName: "night", Sleep: time.Minute}, false, 0)
+		for range 4 {
+			w.suspend(allOf("a"))
+			w.take()
+		}
+		wait("slow child, after many replays", allOf("b"), false, 204*time.Second)
 		time.AfterFunc(time.Millisecond, func() { enqueueGraph(t, w.d, dependent("f")) })
 		wait("slot is needed", allOf("b"), false, holdCheck)
 	})

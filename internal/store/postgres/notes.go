@@ -34,17 +34,41 @@ func (s *Store) HasNotes() bool { return s.upgraded.Load() }
 
 // notesOf collects the tasks with notes in these columns; see taskNotes.Add.
 func (s *Store) notesOf(unsure bool, all ...*columns) (w taskNotes) {
-	if w.most = maxFolded; !s.keepsNotes.Load() {
-		w.most = math.MaxInt64
-	}
+	w.most = s.foldedBytes()
 	for _, c := range all {
 		for _, e := range c.entries {
-			if e.change.Record.HasNotes() && s.HasNotes() {
+			if e.change.Record.HasNotes() && s.HasNotes() && (unsure || !foldsAtEnd(&e.change)) {
 				w.Add(&e.change, e.record, unsure)
 			}
 		}
 	}
 	return w
+}
+
+// foldedBytes returns the size up to which the notes of a task are folded.
+func (s *Store) foldedBytes() int64 {
+	if s.keepsNotes.Load() {
+		return maxFolded
+	}
+	return math.MaxInt64
+}
+
+// foldsAtEnd reports whether c finishes a stored task and changes none of its notes. queueEnded then folds them.
+func foldsAtEnd(c *task.Change) bool {
+	return c.Record.HasNotes() && len(c.Notes) == 0 && !c.New && !c.Was.Terminal() && c.Record.State.Terminal()
+}
+
+// queueEnded moves the tasks of t.ended to the outcomes.
+func (t *transaction) queueEnded() *pgx.QueuedQuery {
+	c := &t.ended
+	if !t.s.HasNotes() || !slices.ContainsFunc(c.entries, func(e *entry) bool { return foldsAtEnd(&e.change) }) {
+		return t.queueFinish(c, false)
+	}
+	folds := make([]bool, len(c.entries))
+	for i, e := range c.entries {
+		folds[i] = foldsAtEnd(&e.change)
+	}
+	return t.batch.Queue(finishAndFold, &c.ids, &c.journals, &c.states, &c.forgetAt, &c.records, &c.messages, &c.results, folds, &c.finished, t.s.foldedBytes(), noteRowBytes)
 }
 
 // The notes of an unfinished task are rows of reparto.note. With its outcome they are folded into
@@ -83,6 +107,21 @@ kept AS (UPDATE reparto.outcome SET note_names = '{}', note_bodies = '{}' WHERE 
 moved AS (DELETE FROM reparto.note WHERE task = ANY((SELECT small FROM sorted)::text[]) RETURNING task, name, body)
 UPDATE reparto.outcome o SET note_names = m.names, note_bodies = m.bodies
 FROM (SELECT task, array_agg(name), array_agg(body) FROM moved GROUP BY task) m (task, names, bodies) WHERE o.id = ANY(ARRAY[m.task])`
+
+	// finishAndFold is finishTasks3 and foldNotes in one, so that an outcome and its index entries are
+	// written once. It takes whether to fold each task ($8), and as $10 and $11 the sizes of foldNotes.
+	// The insertion still sees the notes that the statement deletes.
+	finishAndFold = `WITH ended AS (
+	DELETE FROM reparto.task t
+	USING (SELECT unnest($1::text[]), unnest($2::int[]), unnest($3::smallint[]), unnest($4::timestamptz[]), unnest($5::bytea[]), unnest($6::bytea[]), unnest($7::bytea[]), unnest($8::bool[]), unnest($9::bigint[])) u (id, journal, state, forget_at, record, messages, result, folds, finished)
+	WHERE t.id = ANY(ARRAY[u.id]) AND t.journal + 0 = u.journal AND t.state <> 0
+	RETURNING t.id, t.journal, t.function, t.owner, u.state, u.forget_at, u.record, coalesce(u.messages, t.messages) AS messages, t.payload, t.metadata, u.result, t.enqueued, u.finished,
+		CASE WHEN u.folds THEN (SELECT sum(length(body) + $11::int) > $10::bigint FROM (SELECT body FROM reparto.note WHERE task = ANY(ARRAY[t.id]) LIMIT $10::bigint / $11::int + 1) n) END AS large),
+moved AS (DELETE FROM reparto.note WHERE task = ANY((SELECT array_agg(id) FILTER (WHERE NOT large) FROM ended)::text[]))
+INSERT INTO reparto.outcome (id, journal, function, owner, state, forget_at, drop_on, record, messages, payload, metadata, result, enqueued, finished, note_names, note_bodies)
+SELECT id, journal, function, owner, state, forget_at, reparto.drop_on(forget_at), record, messages, payload, metadata, result, enqueued, finished,
+	CASE WHEN large THEN '{}' ELSE names END, CASE WHEN large THEN '{}' ELSE bodies END
+FROM ended e, LATERAL (SELECT array_agg(name), array_agg(body) FROM reparto.note WHERE task = ANY(ARRAY[e.id]) AND NOT e.large) n (names, bodies)`
 
 	// changedNotes selects the notes of those tasks ($1) whose record is stored as expected ($2) in the
 	// table that replaces TASKS. So it needs no answer of the balancer to skip changes that were in

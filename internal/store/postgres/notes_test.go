@@ -109,3 +109,28 @@ func TestNotes_TooLargeToFold_LastAsLongAsTheirTask(t *testing.T) {
 	wantNoteCount(t, s, "reused", 1)
 	wantNoteCount(t, s, "lapsed", 0)
 }
+
+func TestWrite_EndingsOfAllKindsTogether_KeepTheirNotes(t *testing.T) {
+	t.Parallel()
+	s := open(t, database(t), "a")
+	notes := map[string]int{"none": 0, "small": 2, "large": 20, "changed": 1}
+	for id, n := range notes {
+		withOutput(t, s, id, n)
+	}
+	storetest.Write(t, s, storetest.New(storetest.Small("plain", task.Running)))
+	notes["plain"], notes["changed"] = 0, 2
+	for range 2 { // as after a Write whose answer was lost
+		storetest.Write(t, s, failure("none"), failure("small"), failure("large"), storetest.WithNotes(failure("changed"), "n1", "one"),
+			storetest.Later(storetest.Small("plain", task.Succeeded), task.Running))
+		var rows int
+		if err := s.reads.QueryRow(t.Context(), "SELECT count(*) FROM reparto.note").Scan(&rows); err != nil || rows != notes["large"] {
+			t.Errorf("%d notes are not folded, want only those of the large task; error %v", rows, err)
+		}
+		if err := sweepNotes(t.Context(), s.reads); err != nil {
+			t.Fatal(err)
+		}
+		for id, n := range notes {
+			wantNoteCount(t, s, id, n)
+		}
+	}
+}

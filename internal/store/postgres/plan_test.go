@@ -90,6 +90,8 @@ func TestStore_VacuumFoundNoTask_ReadsOnlyRowsThatItNeeds(t *testing.T) {
 				}
 				if j%2 == 0 {
 					changes[j].Record.Durable = storetest.Noted(id, state).Durable
+				}
+				if j%4 == 0 || j%2 == 0 && !state.Terminal() { // the others end with the notes that they have
 					changes[j] = storetest.WithNotes(changes[j], "n1", state.String())
 				}
 				if changes[j].WasCold = j%2 == 1 && i > 0 && steps[i-1] == task.Queued; j%2 == 1 && state == task.Queued {

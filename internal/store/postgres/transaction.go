@@ -225,7 +225,7 @@ func (t *transaction) queueKnown() (missing *bool) {
 		t.queueUpdate(c, "").Exec(check(c))
 	}
 	if c := &t.ended; len(c.entries) > 0 {
-		t.queueFinish(c, false).Exec(check(c))
+		t.queueEnded().Exec(check(c))
 	}
 	return missing
 }

@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/record"
@@ -10,6 +12,9 @@ import (
 
 // maxGets is how many calls of Get share a query.
 const maxGets = 32
+
+// getPatience is how long calls of Get wait for the query before theirs. Then they use another connection.
+const getPatience = 2 * time.Millisecond
 
 const selectTasks = `SELECT id, journal, record, messages, payload, metadata, NULL FROM reparto.task WHERE id = ANY($1::text[])
 UNION ALL SELECT id, journal, record, messages, payload, metadata, result FROM reparto.outcome WHERE id = ANY($1::text[])`
@@ -27,7 +32,7 @@ type get struct {
 // Get returns a task with its payload, or nil if there is none. If the task is unfinished,
 // its Journal says which balancer holds it.
 //
-// Calls that wait for a connection share the next query: to open all partitions costs the
+// Calls that arrive during a query share the next one: to open all partitions costs the
 // server much more than to read a task.
 func (s *Store) Get(ctx context.Context, id string) (*task.Record, error) {
 	ctx, end, err := s.begin(ctx)
@@ -48,14 +53,27 @@ func (s *Store) Get(ctx context.Context, id string) (*task.Record, error) {
 	}
 }
 
-// runGets answers calls of Get, one query at a time, until the Store is closed.
-func (s *Store) runGets() {
+// runGets answers calls of Get, one query at a time, until the Store is closed. Several goroutines
+// run it, and the one that fills turn takes the next calls.
+func (s *Store) runGets(turn chan struct{}) {
 	for {
 		select {
 		case <-s.life.Done():
 			return
+		case turn <- struct{}{}:
+		}
+		select {
+		case <-s.life.Done():
+			return
 		case first := <-s.gets:
-			s.answer(s.withWaiting(first))
+			calls, passTurn := s.withWaiting(first), sync.OnceFunc(func() { <-turn })
+			if len(calls) == maxGets { // the next query would not grow by waiting
+				passTurn()
+			}
+			slow := time.AfterFunc(getPatience, passTurn)
+			s.answer(calls)
+			slow.Stop()
+			passTurn()
 		}
 	}
 }

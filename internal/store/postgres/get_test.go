@@ -3,11 +3,13 @@ package postgres
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 
 	"reparto/internal/core/task"
 	"reparto/internal/store/record"
 	"reparto/internal/store/storetest"
+	"reparto/internal/test/testkit"
 )
 
 func TestGet_CallsShareAQuery_EachHasItsOwnResult(t *testing.T) {
@@ -36,5 +38,22 @@ func TestGet_CallsShareAQuery_EachHasItsOwnResult(t *testing.T) {
 		if g := calls[3]; g.found != nil || g.err != nil {
 			t.Errorf("beside %q: the missing task is %+v, %v", neighbour, g.found, g.err)
 		}
+	}
+}
+
+func TestGet_QueryHangs_NextCallUsesAnotherConnection(t *testing.T) {
+	t.Parallel()
+	url := database(t)
+	s := open(t, url, "a")
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	defer lockTable(t, url)()
+	for n := 1; n <= 2; n++ {
+		calls.Go(func() { _, _ = s.Get(t.Context(), "t") })
+		testkit.Eventually(t, "each call has a query", func() bool {
+			const count = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state = 'active' AND query = $1"
+			var queries int
+			return s.writes.QueryRow(t.Context(), count, selectTasks).Scan(&queries) == nil && queries == n
+		})
 	}
 }

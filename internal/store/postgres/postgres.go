@@ -163,8 +163,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.work.Go(s.runMaintenance)
+	turn := make(chan struct{}, 1)
 	for range s.o.Connections {
-		s.work.Go(s.runGets)
+		s.work.Go(func() { s.runGets(turn) })
 	}
 	return nil
 }

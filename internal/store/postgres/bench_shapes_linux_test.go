@@ -1,0 +1,90 @@
+package postgres
+
+import (
+	"fmt"
+	"strconv"
+	"sync"
+	"testing"
+
+	"reparto/client"
+	"reparto/internal/test/testkit"
+)
+
+// BenchmarkShapes measures what a task costs in a cluster, for each way in which tasks are used. With -v,
+// it lists the statements.
+func BenchmarkShapes(b *testing.B) {
+	programs := &testkit.Binaries{Programs: []string{"balancer"}}
+	defer programs.Remove()
+	server := countingServer(b)
+	execute(b, server.URL("postgres"), "ALTER SYSTEM SET fsync = on", "SELECT pg_reload_conf()") // it sets the size of groups
+	for _, shape := range []struct {
+		name         string
+		nodes, tasks int // at most; in a round
+		run          func(c *cluster, tasks int)
+	}{
+		{"busy", 1, 30720, func(c *cluster, n int) { awaitAll(b, c.clients[0], enqueueRandom(b, c.clients[0], 1024, n/1024, 100)) }},
+		{"plain", 3, 2400, func(c *cluster, n int) { c.runTogether("echo", n) }},
+		{"home", 3, 2400, func(c *cluster, n int) { c.runTogether(homeFunction, n) }},
+		{"inputs", 1, 4000, (*cluster).runFanOut},
+		{"chain", 2, 300, (*cluster).runChain},
+	} {
+		for nodes := 1; nodes <= shape.nodes; nodes++ {
+			b.Run(fmt.Sprintf("%s/balancers=%d", shape.name, nodes), func(b *testing.B) {
+				c := startCluster(b, programs, server, nodes)
+				if shape.name == "home" {
+					c.claimHome()
+				}
+				measure := func() map[string]float64 {
+					totals := measureCosts(b, c.url, server, c.balancers[0])
+					for _, p := range c.balancers[1:] {
+						totals["balancer-µs"] += float64(familyTime(strconv.Itoa(p.Cmd.Process.Pid)).Microseconds())
+					}
+					return totals
+				}
+				before, tasks := measure(), 0
+				c.resetCounts()
+				for ; b.Loop(); tasks += shape.tasks {
+					shape.run(c, shape.tasks)
+				}
+				each, list := c.costOfEach(tasks, 0)
+				if testing.Verbose() {
+					b.Log(list)
+				}
+				for unit, total := range measure() {
+					b.ReportMetric((total-before[unit])/float64(tasks), unit)
+				}
+				b.ReportMetric(each.statements, "statements")
+				b.ReportMetric(0, "ns/op")
+			})
+		}
+	}
+}
+
+// runTogether has 24 callers, spread over the balancers. Each waits for an outcome before its next task.
+func (c *cluster) runTogether(function string, tasks int) {
+	const callers = 24
+	var running sync.WaitGroup
+	for i := range callers {
+		running.Go(func() {
+			for range tasks / callers {
+				if _, err := c.clients[i%len(c.clients)].Run(c.t.Context(), client.DurableTask{Function: function, Payload: smallTask.Payload}); err != nil {
+					c.t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	running.Wait()
+}
+
+// runFanOut runs tasks that all have the result of one task as their input.
+func (c *cluster) runFanOut(tasks int) {
+	first, all := c.enqueue(0, smallTask), make([]client.DurableTask, tasks)
+	for i := range all {
+		all[i] = client.DurableTask{Function: "echo", After: client.After{IDs: []string{first}}}
+	}
+	for _, e := range c.clients[0].EnqueueAll(c.t.Context(), all) {
+		c.must(e.Err)
+	}
+	c.awaitOutcomes()
+}

@@ -36,7 +36,7 @@ A title.
 
 ![Tasks a second, by in flight](plots/live-rate.svg)
 
-Lost or failed tasks: 2 with theirs. Medians of 1 `
+Lost or failed tasks: 2 with theirs. One round `
 	if got, err := os.ReadFile(page); err != nil || !strings.HasPrefix(string(got), want) {
 		t.Errorf("the page is\n%s\n%v; want it to begin with\n%s", got, err, want)
 	}

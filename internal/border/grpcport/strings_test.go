@@ -15,6 +15,7 @@ import (
 	pb "reparto/gen/reparto/v1"
 	"reparto/internal/api"
 	"reparto/internal/engine/dispatch"
+	"reparto/internal/store/memory"
 	"reparto/internal/test/testkit"
 )
 
@@ -131,6 +132,10 @@ func (b *border) addTasks() {
 		func() *pb.WaitTaskRequest { return &pb.WaitTaskRequest{} })
 	unary(b, "ListTasks", func(r *pb.ListTasksRequest) (*pb.ListTasksResponse, error) { return h.tasks.ListTasks(h.ctx, r) },
 		func() *pb.ListTasksRequest { return &pb.ListTasksRequest{} })
+	unary(b, "AnswerTask", func(r *pb.AnswerTaskRequest) (*pb.AnswerTaskResponse, error) { return h.tasks.AnswerTask(h.ctx, r) },
+		func() *pb.AnswerTaskRequest {
+			return &pb.AnswerTaskRequest{TaskId: "t", Failure: &pb.Failure{Reason: "NO"}}
+		})
 	unary(b, "CancelTask", func(r *pb.CancelTaskRequest) (*pb.CancelTaskResponse, error) { return h.tasks.CancelTask(h.ctx, r) },
 		func() *pb.CancelTaskRequest { return &pb.CancelTaskRequest{} })
 	unary(b, "RetryTask", func(r *pb.RetryTaskRequest) (*pb.RetryTaskResponse, error) { return h.tasks.RetryTask(h.ctx, r) },
@@ -273,6 +278,8 @@ func TestStrings_OverlongInAnyRequest_AreRefused(t *testing.T) {
 	ignored := []string{"ReportTextPeers text_peers.adapter_id"}
 	elsewhere := []string{"Work task_results", "Work progress"} // covered by the next test
 	elsewhere = append(elsewhere, "Work output")                // see TestOutput_OverlongTexts_AreCut
+	elsewhere = append(elsewhere, "Work saves")                 // see TestStrings_OverlongInASave_AreRefused
+	elsewhere = append(elsewhere, "AnswerTask failure")         // cut by the same function as the failure of a worker
 	elsewhere = append(elsewhere, notKeptOfSchedules...)
 	seen := 0
 	for _, file := range []protoreflect.FileDescriptor{pb.File_reparto_v1_task_proto, pb.File_reparto_v1_worker_proto, pb.File_reparto_v1_admin_proto, pb.File_reparto_v1_payload_proto, pb.File_reparto_v1_schedule_proto} {
@@ -313,7 +320,7 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 	all := stringsOf(m.ProtoReflect(), "")
 	all[n].set()
 	if w, ok := m.(*pb.WorkRequest); ok { // a first frame contains only the registration
-		w.TaskResults, w.Progress, w.Output, w.Heartbeat, w.Drain = nil, nil, nil, nil, nil
+		w.TaskResults, w.Progress, w.Output, w.Heartbeat, w.Drain, w.Saves = nil, nil, nil, nil, nil, nil
 	}
 	if put, ok := m.(*pb.PutScheduleRequest); ok && !strings.Contains(path, ".after.") { // a schedule's task can't wait for others
 		put.Schedule.Task.After = nil
@@ -332,7 +339,7 @@ func (b *border) refuses(t *testing.T, name string, m proto.Message, n int, igno
 			field := bad.FieldViolations[0].Field
 			field = field[strings.LastIndex(field, ".")+1:]
 			if strings.HasSuffix(path, "text") {
-				path += " payload"
+				path += " payload result"
 			}
 			if !strings.Contains(path, strings.TrimSuffix(field, "_too_large")) {
 				t.Errorf("%s was refused for %s: %v", name, field, err)
@@ -352,7 +359,7 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 	}
 	seen := 0
 	for n, f := range stringsOf(base().ProtoReflect(), "") {
-		if strings.HasPrefix(f.path, "register.") {
+		if strings.HasPrefix(f.path, "register.") || strings.HasPrefix(f.path, "saves.") {
 			continue
 		}
 		seen++
@@ -363,7 +370,7 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			a := w.Task()
 			m := base()
 			stringsOf(m.ProtoReflect(), "")[n].set()
-			m.Register, m.Heartbeat, m.Drain = nil, nil, nil
+			m.Register, m.Heartbeat, m.Drain, m.Saves = nil, nil, nil, nil
 			r := m.TaskResults[0]
 			r.Attempt, r.Token, m.Progress[0].Token = a.Attempt, a.Token, a.Token
 			if strings.HasPrefix(f.path, "progress") {
@@ -382,8 +389,49 @@ func TestStrings_OverlongFromAWorker_AreCut(t *testing.T) {
 			}
 		})
 	}
-	if seen != 11 {
-		t.Errorf("%d strings, want 11: look whether the new one is cut", seen)
+	if seen != 13 {
+		t.Errorf("%d strings, want 13: look whether the new one is cut", seen)
+	}
+}
+
+func TestStrings_OverlongInASave_AreRefused(t *testing.T) {
+	h := serve(t, dispatch.Options{Store: memory.New(), MaxPayload: 10_000}, api.Options{})
+	if _, err := h.tasks.Enqueue(h.ctx, &pb.EnqueueRequest{Tasks: []*pb.EnqueueTask{{Function: "run"}, {Function: "f", TaskId: "first"}}}); err != nil {
+		t.Fatal(err)
+	}
+	stream, _ := testkit.Register(h.ctx, t, h.conn, &pb.Register{Functions: []string{"run"}, Slots: 1, Saves: true})
+	next := func() *pb.WorkResponse {
+		for {
+			frame, err := stream.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(frame.AssignTasks)+len(frame.Saved) > 0 {
+				return frame
+			}
+		}
+	}
+	token := next().AssignTasks[0].Token
+	base := func(n int) *pb.Save {
+		name := fmt.Sprint("child", n)
+		child := &pb.EnqueueTask{Function: "f", OnFinish: &pb.Callback{Function: "f"}, After: &pb.After{TaskIds: []string{"first"}}}
+		return &pb.Save{Token: token, Steps: []*pb.Step{{Name: "step"}}, Children: []*pb.Child{{Name: name, Task: child}}, Wait: &pb.Suspend{Children: []string{name}}}
+	}
+	refused := func(save *pb.Save) bool {
+		if err := stream.Send(&pb.WorkRequest{Saves: []*pb.Save{save}}); err != nil {
+			t.Fatal(err)
+		}
+		got := next().Saved[0]
+		return proto.Size(got) < 2000 && (got.Error != nil || got.Children[0].Error != nil)
+	}
+	if refused(base(-1)) {
+		t.Fatal("the valid save is refused")
+	}
+	for n, f := range stringsOf(base(0).ProtoReflect(), "") {
+		save := base(n)
+		if stringsOf(save.ProtoReflect(), "")[n].set(); !refused(save) {
+			t.Errorf("%s was not refused in a few words", f.path)
+		}
 	}
 }
 

@@ -268,3 +268,33 @@ func readAtRandom(t *testing.T, r *rand.Rand, doors *[2]atomic.Pointer[dispatch.
 		from.Close()
 	}
 }
+
+// An assignment that reaches no worker is taken back, and the attempt before it may still win.
+func TestSaw_LaterAttemptIsTakenBack_ReturnsToTheOneBefore(t *testing.T) {
+	for name, c := range map[string]struct {
+		firstSave int
+		want      string
+	}{"plain": {0, "1:1 1:2 1:3"}, "a run is not discarded": {1, "1:3"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := begin(t, dispatch.Options{})
+				r := s.open(s.d)
+				s.send(1, 2, "x")
+				rec := &task.Record{Task: task.Task{HasOutput: true, Durable: &task.Durable{}}, State: task.Running, Attempts: []task.Attempt{{Number: 1}, {Number: 2}}}
+				rec.SetRun(task.Run{FirstSave: c.firstSave})
+				r.Saw(rec)
+				r.want("1:1 1:2")
+				resumed := &reader{t, s.d.Outputs().Open("t", output.Request{Kinds: allKinds, After: r.Position()})}
+				defer resumed.Close()
+
+				s.send(3, 3, "x")
+				s.finish(3)
+				rec.State, rec.Attempts = task.Succeeded, rec.Attempts[:1]
+				for _, r := range []*reader{r, resumed} {
+					r.Saw(rec)
+					r.want(c.want)
+				}
+			})
+		})
+	}
+}

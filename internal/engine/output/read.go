@@ -39,7 +39,7 @@ type Reader struct {
 	pos     Position // of the last item that Next has passed
 	buf     []Item   // after pos
 	filled  int      // the memory of buf when it was filled
-	attempt int32    // the task's last, as far as Saw has reported
+	attempt int32    // the task's last that began anew, as far as Saw has reported
 	left    int      // bytes until a reader that does not follow stops, even if more have come
 
 	// Guarded by Streams.mu:
@@ -98,7 +98,14 @@ func (r *Reader) Saw(rec *task.Record) {
 		if rec.State == task.Succeeded && rec.Outcome.Attempt > 0 && rec.Outcome.Attempt < last {
 			last++ // the items of the last attempt don't count
 		}
-		r.attempt = max(r.attempt, int32(last))
+		// An assignment that reaches no worker is taken back, and the attempt before it may go on or win.
+		if r.pos.Number == 0 && int(r.pos.Attempt) > last && (rec.State == task.Running || rec.State.Terminal()) {
+			r.Rewind(Position{Attempt: int32(last)})
+		}
+		if first := rec.Run().FirstSave; first > 0 {
+			last = min(last, first) // later attempts continue its output
+		}
+		r.attempt = int32(last)
 	}
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()

@@ -10,21 +10,7 @@ type knownFault struct {
 	explains func(f *findings, about []*story) bool
 }
 
-var knownFaults = []knownFault{
-	{
-		"a reader misses the output of an attempt whose worker lost contact, and is shown no gap", // as with seed 38
-		[]promise{wholeOutput},
-		func(f *findings, about []*story) bool {
-			s := about[0]
-			return slices.ContainsFunc(s.readings, func(r reading) bool {
-				return !r.skipped && slices.ContainsFunc(s.attempts, func(a *attempt) bool {
-					hits := func(o *fault) bool { return o.hitsWorker() && o.target == a.worker }
-					return a.result != "" && a.result == string(r.task.Result) && !f.history.calm(a.span, hits)
-				})
-			})
-		},
-	},
-}
+var knownFaults []knownFault
 
 // known returns the known fault that explains a finding, or nil. Nothing may change the history meanwhile.
 func (f *findings) known(o finding) *knownFault {

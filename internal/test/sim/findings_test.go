@@ -36,6 +36,11 @@ const (
 	allIsCounted      promise = "19 all is counted and given back"
 	callsAreBounded   promise = "20 no call of the store is unbounded"
 	noRightOutlives   promise = "21 no call outlives its right"
+	savedOnce         promise = "22 a step is saved once"
+	oneChild          promise = "23 a name has one child"
+	waitsAreTrue      promise = "23 a wait returns what has happened"
+	endsWithParent    promise = "24 a child ends with its parent"
+	firstAnswerWins   promise = "25 the first answer wins"
 	invariant         promise = "the core's invariants"
 	harness           promise = "the simulation's own set-up"
 )
@@ -72,7 +77,8 @@ func (f *findings) checkPromises() {
 		for _, check := range []func(*story){
 			f.checkOneOutcome, f.checkInItsTime, f.checkNoStaleStart, f.checkCancelArrives, f.checkWholeOutput,
 			f.checkReplacedBySure, f.checkFirstIsKept, f.checkAfterDependencies, f.checkDeletableOnceDone, f.checkRepairable,
-			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.countOutcome,
+			f.checkWaitingJoinRuns, f.checkTroubleStaysApart, f.checkSavedOnce, f.checkSleeps, f.checkOneChild, f.checkEndsWithParent,
+			f.checkFirstAnswerWins, f.countOutcome,
 		} {
 			if !s.foreign {
 				check(s)
@@ -164,6 +170,9 @@ func (s *story) lastOutcome() (sight, bool) {
 // unique reports whether the task was stored only once. A call that is repeated after the task was
 // deleted stores it again.
 func (f *findings) unique(s *story) bool {
+	if s.parent != nil && !f.unique(s.parent) {
+		return false
+	}
 	if f.history.calm(span{s.sent.from - time.Second, s.sent.to}, anyFault) {
 		return true
 	}

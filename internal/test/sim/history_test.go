@@ -62,6 +62,12 @@ type story struct {
 	after   []*story
 	firstID string // of the task with which keep-first has answered the call
 
+	parent   *story
+	detached bool
+	children map[string][]*story // by name
+
+	calls    []namedCall
+	answers  []*answer
 	attempts []*attempt
 	sights   []sight
 	readings []reading
@@ -153,23 +159,23 @@ func (h *history) add(stories ...*story) {
 }
 
 // started records the start of a handler, and returns what it must do.
-func (h *history) started(t worker.Task, name string) (a *attempt, s script, broken bool) {
+func (h *history) started(t worker.Task, name string) (a *attempt, st *story, broken bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	st := h.byID[t.ID]
+	st = h.identify(t.ID, string(t.Payload))
 	if st == nil {
 		st = &story{id: t.ID, foreign: true, task: client.DurableTask{Function: t.Function, Metadata: t.Metadata}}
 		h.stories, h.byID[t.ID] = append(h.stories, st), st
 	}
 	a = &attempt{span: span{h.now(), never}, number: t.Attempt, worker: name, payload: string(t.Payload), inputs: t.Inputs, cancelled: never}
 	st.attempts = append(st.attempts, a)
-	return a, st.script, st.script.Broken && !h.may(retries, st, span{0, a.from})
+	return a, st, st.script.Broken && !h.may(retries, st, span{0, a.from})
 }
 
 // saw records an answer about a task, unless it only repeats the one before.
 func (h *history) saw(id string, v sight) {
 	h.locked(func() {
-		s := h.byID[id]
+		s := h.identify(id, v.ParentID+" "+v.ChildName)
 		if s == nil {
 			return
 		}
@@ -236,6 +242,12 @@ func (h *history) tell(s *story) string {
 	if !t.ExpireAt.IsZero() {
 		lines[0] += " expires=" + short(h.at(t.ExpireAt))
 	}
+	if t.Manual {
+		lines[0] += " manual"
+	}
+	if s.parent != nil {
+		lines[0] += fmt.Sprintf(" child of %s, detached=%t", t.Payload, s.detached)
+	}
 	type event struct {
 		at   moment
 		text string
@@ -243,6 +255,12 @@ func (h *history) tell(s *story) string {
 	var events []event
 	for _, a := range s.attempts {
 		events = append(events, event{a.from, fmt.Sprintf("%v attempt %d at %s, cancelled %s, result %q", a.span, a.number, a.worker, short(a.cancelled), a.result)})
+	}
+	for _, c := range s.calls {
+		events = append(events, event{c.from, c.String()})
+	}
+	for _, a := range s.answers {
+		events = append(events, event{a.from, a.String()})
 	}
 	for _, a := range h.actions {
 		if a.reaches(s) {

@@ -130,6 +130,14 @@ func (b *batch) newStory(function string) *story {
 
 // addOptions chooses the options that only durable tasks have.
 func (b *batch) addOptions(s *story) *story {
+	if b.addTaskOptions(s); b.w.plan.has(runs) && !s.task.Manual && b.dice.chance(25) {
+		b.addMoves(s, 2)
+	}
+	return s
+}
+
+// addTaskOptions chooses those that are not about steps and children.
+func (b *batch) addTaskOptions(s *story) {
 	p, d, t := b.w.plan, b.dice, &s.task
 	if p.has(delays) && d.chance(25) {
 		t.Delay = d.between(time.Second, 30*time.Second)
@@ -146,7 +154,7 @@ func (b *batch) addOptions(s *story) *story {
 	if p.has(output) && d.chance(60) {
 		s.script.Items, s.script.ItemSize = 1+d.IntN(6), pick(d, 0, 0, 6000)
 	}
-	return s
+	t.Manual = p.has(questions) && d.chance(15)
 }
 
 // addGraph adds a chain, a join or any graph, across all functions.

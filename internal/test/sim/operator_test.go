@@ -50,8 +50,7 @@ type action struct {
 // reaches reports whether the action may have changed a task.
 func (a *action) reaches(s *story) bool {
 	if a.named == nil {
-		succeeded := func(o *attempt) bool { return o.result != "" && o.to < a.to }
-		return a.batch == s.batch && (a.kind != deleteAll || slices.ContainsFunc(s.attempts, succeeded))
+		return a.batch == s.batch && (a.kind != deleteAll || len(s.results(a.to)) > 0)
 	}
 	// A dependent is retried with all that it needs, which may be any task of its graph.
 	return a.named == s || a.kind == retryOne && a.named.needs(s) || a.kind == repair && a.batch == s.batch
@@ -71,6 +70,9 @@ func (s *story) needs(o *story) bool {
 
 // may reports whether an action of these kinds may have changed a task within a span.
 func (h *history) may(kinds []actionKind, s *story, within span) bool {
+	if s.parent != nil && slices.Contains(kinds, retryOne) && h.may(retries, s.parent, span{0, within.to}) {
+		return true // the parent's handler retries the child, at any later time
+	}
 	return slices.ContainsFunc(h.actions, func(a *action) bool {
 		return slices.Contains(kinds, a.kind) && a.overlaps(within) && a.reaches(s)
 	})

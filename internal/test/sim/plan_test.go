@@ -59,11 +59,16 @@ const (
 	backlogs     feature = "backlogs"
 	reminders    feature = "reminders" // tasks that are due after the end, and only take room
 	probes       feature = "probes"    // plain calls whose duration counts
+	runs         feature = "runs"      // steps, sleeps and children
+	questions    feature = "questions" // manual tasks
 )
 
 var allFeatures = []feature{
 	submits, priorities, delays, deadlines, failures, longHandlers, graphs, callbacks, ticks, output, owners, backlogs, reminders, probes,
 }
+
+// rarerFeatures have dice of their own, so that a new one leaves the rest of each plan as it is.
+var rarerFeatures = []feature{runs, questions}
 
 // The functions. Each of the last five has the limits that its name says.
 const (
@@ -129,6 +134,11 @@ func planOf(seed uint64) *plan {
 	}
 	if diceOf(seed, first).chance(25) {
 		p.Functions = append(p.Functions, first)
+	}
+	for _, f := range rarerFeatures {
+		if diceOf(seed, string(f)).chance(35) {
+			p.Features = append(p.Features, f)
+		}
 	}
 	p.chooseFunctionLimits(diceOf(seed, "functions"))
 	return p

@@ -37,10 +37,8 @@ func (f *findings) checkAfterDependencies(s *story) {
 				}
 				result, failed = string(a.inputs[i].Result), a.inputs[i].Failure != nil
 			}
-			returned := func(o *attempt) bool {
-				return o.to < a.from && o.result != "" && (o.result == result || s.task.After.OmitResults)
-			}
-			if !failed && !slices.ContainsFunc(d.attempts, returned) || failed && !s.task.After.Always {
+			returned := func(r string) bool { return r == result || s.task.After.OmitResults }
+			if !failed && !slices.ContainsFunc(d.results(a.from), returned) || failed && !s.task.After.Always {
 				f.report(afterDependencies, about, "attempt %d has the result %q of %s (failed: %t)", a.number, result, d.id, failed)
 			}
 			if v, is := d.succeededBy(f.assigned(s, a)); failed && is && !f.stale(a) {
@@ -69,7 +67,7 @@ func (f *findings) checkDeletableOnceDone(s *story) {
 		return is && f.once(d)
 	}
 	all := len(s.after) > 0 && !slices.ContainsFunc(s.after, func(d *story) bool { return !succeeded(d) })
-	if v, seen := s.lastOutcome(); seen && all && s.acked && reasonOf(v.Err) == string(reason.DependencyFailed) {
+	if v, seen := s.lastOutcome(); seen && all && s.acked && reasonOf(v.Err) == string(reason.DependencyFailed) && !s.failedInRun(v) {
 		f.report(deletableOnceDone, append([]*story{s}, s.after...), "%s was cancelled, although its dependencies have succeeded", s.id)
 	}
 	for _, r := range f.refusedRetries(s) {
@@ -126,7 +124,7 @@ func (f *findings) checkRepairable(s *story) {
 func (f *findings) checkWaitingJoinRuns(s *story) {
 	forItsDependencies := []string{string(reason.NotesTooLarge), string(reason.DependencyFailed), string(reason.DependencyMissing)}
 	for _, v := range s.sights {
-		if s.task.After.Always && s.task.After.OmitResults && slices.Contains(forItsDependencies, reasonOf(v.Err)) {
+		if s.task.After.Always && s.task.After.OmitResults && slices.Contains(forItsDependencies, reasonOf(v.Err)) && !s.failedInRun(v) {
 			f.report(waitingJoinRuns, []*story{s}, "the join has ended with %s", reasonOf(v.Err))
 		}
 	}

@@ -69,7 +69,7 @@ func (f *findings) checkLatestWins() {
 					if !f.precedes(older, newer) || older.task.Delay > 0 {
 						continue
 					}
-					if a := f.overtaken(older, newer); a != nil && f.unique(older) && !f.history.may(retriesByID, older, span{0, a.from}) {
+					if a := f.overtaken(older, newer); a != nil && !older.continues(a) && f.unique(older) && !f.history.may(retriesByID, older, span{0, a.from}) {
 						f.report(latestWins, []*story{older, newer}, "%s starts after %s", older.id, newer.id)
 					}
 				}
@@ -87,7 +87,7 @@ func (f *findings) checkReplacedBySure(s *story) {
 	}
 	replaces := func(o *story) bool {
 		renewed := o.task.Delay > 0 || !f.once(o)
-		sure := !o.submitted || len(o.attempts) > 0 || !f.history.quiet(o.sent)
+		sure := (!o.submitted || len(o.attempts) > 0 || !f.history.quiet(o.sent)) && (!o.task.Manual || s.task.Manual || len(o.answers) > 0)
 		return o != s && sure && o.sent.from < f.history.at(v.Finished)+f.plan.tolerance() && (renewed || !f.precedes(o, s))
 	}
 	if line := f.lines(s.task.Function)[s.line()]; !slices.ContainsFunc(line, replaces) {

@@ -14,12 +14,12 @@ import (
 func (f *findings) checkOneOutcome(s *story) {
 	h, about := f.history, []*story{s}
 	for _, a := range s.attempts {
-		if !s.task.After.Pipe && a.payload != s.id {
+		if !s.task.After.Pipe && a.payload != string(s.task.Payload) {
 			f.report(oneOutcome, about, "attempt %d got the payload %q", a.number, a.payload)
 		}
 	}
 	for _, v := range s.sights {
-		if v.Result != nil && !slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.result == string(v.Result) }) {
+		if v.Result != nil && !slices.Contains(s.results(never), string(v.Result)) {
 			f.report(oneOutcome, about, "no attempt has returned the result %q", v.Result)
 		}
 		if v.missing && s.acked && v.from > s.sent.to && !f.mayBeGone(s, v.to) {
@@ -203,6 +203,10 @@ func (f *findings) checkWholeOutput(s *story) {
 		var whole []string
 		for i := range s.script.Items {
 			whole = append(whole, strings.TrimSpace(string(itemOf(s.script, s.attempts[winner].number, i))))
+		}
+		if len(s.script.Moves) > 0 {
+			f.checkOutputOfRun(s, r, strings.Join(whole, ""))
+			continue
 		}
 		foreign := slices.ContainsFunc(strings.SplitAfter(r.text, ";"), func(item string) bool { return item != "" && !slices.Contains(whole, item) })
 		if foreign || !r.skipped && r.text != strings.Join(whole, "") {

@@ -35,7 +35,9 @@ func (w *world) settle() {
 		return
 	}
 	var stories []*story
-	w.history.locked(func() { stories = slices.Clone(w.history.stories) })
+	w.history.locked(func() {
+		stories = slices.DeleteFunc(slices.Clone(w.history.stories), func(s *story) bool { return s.id == "" })
+	})
 	for _, s := range stories {
 		if !s.submitted && !s.foreign && !w.until(func() bool { return w.finish(s) }) {
 			w.findings.report(everyTaskEnds, []*story{s}, "the task can't be read, or the reminder can't be cancelled")
@@ -63,12 +65,17 @@ func (w *world) until(done func() bool) bool {
 	return true
 }
 
-// lastProgress returns when a handler last started or ended. Ticks don't count, nor do tasks that run
-// again and again.
+// lastProgress returns when a handler last started or ended, or an answer was taken. Ticks don't count,
+// nor do tasks that run again and again.
 func (h *history) lastProgress() (last moment) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range h.stories {
+		for _, a := range s.answers {
+			if a.err == nil {
+				last = max(last, a.to%never)
+			}
+		}
 		for _, a := range s.attempts {
 			if s.task.Function != tick && a.number < 50 {
 				last = max(last, a.from, a.to%never)

@@ -19,7 +19,7 @@ import (
 var (
 	exploreFor = flag.Duration("sim.for", 0, "try new seeds for this long, in place of the fixed ones")
 	firstSeed  = flag.Uint64("sim.from", 0, "the first of the new seeds (default: a random one)")
-	onlyTheme  = flag.String("sim.theme", "", "try only the new seeds that have this theme")
+	onlyTheme  = flag.String("sim.theme", "", "try only the new seeds that have this theme or feature")
 	repeatSeed = flag.Uint64("sim.repeat", 0, "run this seed until it fails, but no longer than -sim.for")
 	failKnown  = flag.Bool("sim.known", false, "also fail for the faults of known_test.go")
 	showLog    = flag.Bool("sim.log", false, "print the logs of all processes with a failure")
@@ -72,8 +72,9 @@ func run(t *testing.T, seed uint64) *findings {
 
 // explore runs new seeds until its time is over or Ctrl-C, and prints how often each rare path was reached.
 func explore(t *testing.T) {
-	if *onlyTheme != "" && !slices.ContainsFunc(themes, func(o theme) bool { return o.name == *onlyTheme }) {
-		t.Fatalf("-sim.theme %q: name one of themes_test.go", *onlyTheme)
+	if *onlyTheme != "" && !slices.Contains(slices.Concat(allFeatures, rarerFeatures), feature(*onlyTheme)) &&
+		!slices.ContainsFunc(themes, func(o theme) bool { return o.name == *onlyTheme }) {
+		t.Fatalf("-sim.theme %q: name a theme of themes_test.go, or a feature of plan_test.go", *onlyTheme)
 	}
 	first := *firstSeed
 	if first == 0 {
@@ -83,7 +84,7 @@ func explore(t *testing.T) {
 	defer stop()
 	began, seeds, simulated, counts := time.Now(), 0, time.Duration(0), map[string]int{}
 	for seed := first; seeds == 0 || time.Since(began) < *exploreFor && ctx.Err() == nil; seed++ {
-		if *onlyTheme != "" && planOf(seed).Theme != *onlyTheme {
+		if p := planOf(seed); *onlyTheme != "" && p.Theme != *onlyTheme && !p.has(feature(*onlyTheme)) {
 			continue
 		}
 		f := run(t, seed)

@@ -27,6 +27,7 @@ type script struct {
 	Message  int           // bytes of a failure's message
 	Items    int           // of output
 	ItemSize int
+	Moves    []move
 }
 
 func workerNumber(name string) int { return int(name[1] - '0') }
@@ -97,7 +98,8 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 	if l.isDead() {
 		return nil, errKilled
 	}
-	a, s, broken := w.history.started(t, name)
+	a, st, broken := w.history.started(t, name)
+	s := st.script
 	noted := context.AfterFunc(ctx, func() { w.history.locked(func() { a.cancelled = w.history.now() }) })
 	defer func() {
 		noted()
@@ -113,6 +115,9 @@ func (w *world) handle(ctx context.Context, t worker.Task, name string, l *life)
 		case <-alive.Done():
 		}
 	})
+	if err := (mover{w.history, st, t.Attempt}).run(ctx, alive); err != nil {
+		return nil, err
+	}
 	if !work(ctx, alive, s, t.Attempt) {
 		sleep(alive, s.Outlasts)
 		return nil, errors.Join(ctx.Err(), alive.Err())

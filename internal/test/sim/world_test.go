@@ -122,6 +122,9 @@ func (w *world) load() {
 	if w.plan.has(owners) {
 		w.processes.Go(w.visit)
 	}
+	if w.plan.has(questions) {
+		w.processes.Go(w.answerQuestions)
+	}
 	actors.Go(func() { w.operate(ctx) })
 	actors.Go(func() { w.injectFaults(ctx) })
 	actors.Go(func() {
@@ -184,7 +187,7 @@ func (w *world) writeAuth(guestObserves bool) {
 		"ann":     fmt.Sprintf(`submit: ["*"], limits: {tasks_in_flight: %d}`, w.plan.Quota),
 		"bob":     `submit: ["*"]`,
 		"ops":     `submit: ["*"], schedule: ["*"], administer: true`,
-		"workers": `work: ["*"]`,
+		"workers": `work: ["*"], submit: ["*"]`,
 		"guest":   fmt.Sprintf(`submit: [none], observe: %t, payloads: %[1]t`, guestObserves),
 	} {
 		text += fmt.Sprintf("  - {name: %s, tokens: [\"sha256:%x\"], %s}\n", name, sha256.Sum256([]byte(w.token(name))), rights)

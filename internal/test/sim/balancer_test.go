@@ -53,6 +53,7 @@ func (b *balancer) serve(l *life) {
 		if o.Cluster.Store != nil {
 			_ = o.Cluster.Store.Close(time.Second)
 		}
+		sleep(l.ctx, time.Second/2) // else an outage of the store costs thousands of starts
 		return
 	}
 	b.server.Store(s)

@@ -20,7 +20,7 @@ func TestCluster_ClocksAnHourApart_AdoptedTasksRunAtOnce(t *testing.T) {
 	t.Parallel()
 	url := servers.SharedPostgres(t).Database(t)
 	b := namedBalancer(t, "b", Options{Store: url})
-	b.work(worker.Handlers{"f": quick}, 1)
+	b.work(worker.Handlers{"f": echoing}, 1)
 	a, err := postgres.Open(t.Context(), url, postgres.Options{Node: "a", Cluster: t.Name(), Migrate: true})
 	if err != nil {
 		t.Fatal(err)

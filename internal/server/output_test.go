@@ -296,3 +296,16 @@ func TestOutput_EarlierAttemptWins_RestartsAndReportsItsItemsAsSkipped(t *testin
 		r.Want("restarted", "skipped 3", "SUCCEEDED")
 	})
 }
+
+// sharing starts n balancers on a new database, and returns when they know each other.
+func sharing(t testing.TB, n int, o Options) (all []*linked) {
+	t.Helper()
+	o.Store = servers.SharedPostgres(t).Database(t)
+	for i := range n {
+		all = append(all, namedBalancer(t, fmt.Sprint("b", i), o))
+	}
+	for _, b := range all {
+		testkit.Eventually(t, "the balancers know each other", func() bool { return len(b.s.cluster.Nodes()) == n })
+	}
+	return all
+}

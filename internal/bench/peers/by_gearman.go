@@ -4,47 +4,9 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	"reparto/internal/bench/peers/gearman"
 )
-
-// openGearmanBlocking works like the common libraries: each call in flight uses its own
-// connection for one task and its result.
-func openGearmanBlocking(ctx context.Context, c config, _ resultFunc) (way, error) {
-	conns := make([]*gearman.Conn, c.InFlight)
-	for i := range conns {
-		var err error
-		if conns[i], err = gearman.Dial(ctx, c.Address); err != nil {
-			return way{}, err
-		}
-	}
-	return way{
-		call: func(_ context.Context, slot int, payload []byte) ([]byte, error) {
-			conn := conns[slot]
-			conn.Put(gearman.SubmitJob, []byte(function), nil, payload)
-			if err := conn.Flush(); err != nil {
-				return nil, err
-			}
-			for {
-				p, err := conn.Next()
-				if err != nil {
-					return nil, err
-				}
-				if p.Kind == gearman.JobCreated {
-					continue
-				}
-				_, result, err := completed(p)
-				return result, err
-			}
-		},
-		close: func() {
-			for _, conn := range conns {
-				_ = conn.Close()
-			}
-		},
-	}, nil
-}
 
 func completed(p gearman.Packet) (handle string, result []byte, err error) {
 	if p.Kind != gearman.WorkComplete {
@@ -144,29 +106,23 @@ func (g *pipelined) read() error {
 	}
 }
 
-// grabber is a worker with a limit on the sum of its open requests for tasks and its
-// tasks in progress. A limit of one gives the behaviour of the common libraries.
+// grabber is a worker that keeps several requests for tasks open. The common libraries keep one.
 type grabber struct {
-	conn *gearman.Conn
-	most int
-
-	mu     sync.Mutex
-	grabs  int // open requests for tasks
-	inHand int
+	conn  *gearman.Conn
+	most  int
+	grabs int // open requests for tasks
 }
 
-func workGearman(ctx context.Context, c config, most int, ready func()) error {
+func workGearman(ctx context.Context, c config, ready func()) error {
 	conn, err := gearman.Dial(ctx, c.Address)
 	if err != nil {
 		return err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	w := &grabber{conn: conn, most: most}
+	w := &grabber{conn: conn, most: 64}
 	conn.Put(gearman.CanDo, []byte(function))
-	w.mu.Lock()
 	w.grab()
-	w.mu.Unlock()
 	if err := conn.Flush(); err != nil {
 		return err
 	}
@@ -176,24 +132,22 @@ func workGearman(ctx context.Context, c config, most int, ready func()) error {
 			return err
 		}
 		ready()
-		if err := w.take(ctx, p, c.Takes); err != nil {
+		if err := w.take(p); err != nil {
 			return err
 		}
 	}
 }
 
-// grab requests as many tasks as the limit allows. The caller holds w.mu.
+// grab requests as many tasks as the limit allows.
 func (w *grabber) grab() {
-	for ; w.grabs+w.inHand < w.most; w.grabs++ {
+	for ; w.grabs < w.most; w.grabs++ {
 		w.conn.Put(gearman.GrabJob)
 	}
 }
 
 // take handles a packet. It sends the answers once no more packets are waiting to be
 // read.
-func (w *grabber) take(ctx context.Context, p gearman.Packet, takes time.Duration) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (w *grabber) take(p gearman.Packet) error {
 	switch p.Kind {
 	case gearman.Noop:
 		w.grab()
@@ -207,19 +161,8 @@ func (w *grabber) take(ctx context.Context, p gearman.Packet, takes time.Duratio
 		if err != nil {
 			return err
 		}
-		w.grabs--
-		w.inHand++
-		if takes == 0 {
-			w.finish(args[0], args[2])
-			break
-		}
-		go func() { // ends with the task
-			spend(ctx, takes)
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.finish(args[0], args[2])
-			_ = w.conn.Flush() // the reader also notices a broken connection
-		}()
+		w.conn.Put(gearman.WorkComplete, args[0], args[2])
+		w.conn.Put(gearman.GrabJob)
 	default:
 		return fmt.Errorf("gearmand sent a packet of kind %d", p.Kind)
 	}
@@ -227,12 +170,4 @@ func (w *grabber) take(ctx context.Context, p gearman.Packet, takes time.Duratio
 		return nil
 	}
 	return w.conn.Flush()
-}
-
-// finish answers a task and requests the next one. The caller holds w.mu.
-func (w *grabber) finish(handle, result []byte) {
-	w.conn.Put(gearman.WorkComplete, handle, result)
-	w.inHand--
-	w.conn.Put(gearman.GrabJob)
-	w.grabs++
 }

@@ -49,14 +49,14 @@ func TestGrabber_AllRequestsEmpty_Sleeps(t *testing.T) {
 		{gearman.Packet{Kind: gearman.Noop}, nil},
 		{assign, []gearman.Kind{complete, grab}},
 	} {
-		if err := w.take(t.Context(), step.packet, 0); err != nil {
+		if err := w.take(step.packet); err != nil {
 			t.Fatal(err)
 		}
 		if got := out.requests(); !slices.Equal(got, step.want) {
 			t.Errorf("step %d: wrote %v, want %v", i, got, step.want)
 		}
 	}
-	if err := w.take(t.Context(), gearman.Packet{Kind: gearman.WorkFail}, 0); err == nil {
+	if err := w.take(gearman.Packet{Kind: gearman.WorkFail}); err == nil {
 		t.Error("a packet that no server sends to a worker passed")
 	}
 }

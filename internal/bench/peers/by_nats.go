@@ -71,16 +71,7 @@ func workNATS(ctx context.Context, c config, ready func()) error {
 			}
 		}
 	}
-	sub, err := conn.QueueSubscribe(natsSubject, "workers", func(m *nats.Msg) {
-		if c.Takes == 0 {
-			respond(m)
-			return
-		}
-		go func() { // ends with the task
-			spend(ctx, c.Takes)
-			respond(m)
-		}()
-	})
+	sub, err := conn.QueueSubscribe(natsSubject, "workers", respond)
 	if err != nil {
 		return err
 	}

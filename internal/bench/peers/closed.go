@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -17,23 +16,13 @@ type report struct {
 	Rate  float64 // results a second within the window
 	Tasks uint64  // results within the window
 	Lost  uint64  // tasks without a result, long after the window
-
-	// For an open loop. Asked is the number of tasks a second that were due, Offered of
-	// those that were sent, and Refused of those that were refused at once. Failed is
-	// the number of tasks that failed for other reasons.
-	Asked, Offered, Refused float64 `json:",omitempty"`
-	Failed                  uint64  `json:",omitempty"`
 }
 
 // patience is how long after the window a result may still arrive.
 const patience = 10 * time.Second
 
-// runClient sends "go" after the warm-up, "end" at the end of the window, and then its
-// report.
+// runClient makes calls for the warm-up and the window, and sends its report.
 func runClient(ctx context.Context, c config, onResult say) error {
-	if c.Rate > 0 {
-		return runOpen(ctx, c, onResult)
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	l := &closed{
@@ -59,7 +48,6 @@ type closed struct {
 	idle      chan struct{} // one for each slot that has stopped
 
 	measuring, stopped atomic.Bool
-	lost               atomic.Uint64 // tasks in the window without a result, after which the client continued
 }
 
 func (l *closed) run(ctx context.Context, c config, onResult say) error {
@@ -72,13 +60,11 @@ func (l *closed) run(ctx context.Context, c config, onResult say) error {
 		wg.Go(func() { l.calls(ctx, slot) })
 	}
 	spend(ctx, c.Warmup)
-	onResult("go", nil)
 	began := time.Now()
 	l.measuring.Store(true)
 	spend(ctx, c.Window)
 	l.measuring.Store(false)
 	took := time.Since(began)
-	onResult("end", nil)
 	l.stopped.Store(true)
 	r := report{Lost: uint64(c.InFlight)}
 	for limit := time.After(patience); r.Lost > 0; r.Lost-- {
@@ -98,7 +84,6 @@ func (l *closed) run(ctx context.Context, c config, onResult say) error {
 		wg.Wait()
 	}
 	r.Tasks, r.quantiles = l.latencies.sum()
-	r.Lost += l.lost.Load()
 	r.Rate = float64(r.Tasks) / took.Seconds()
 	onResult("report", r)
 	return nil
@@ -108,12 +93,6 @@ func (l *closed) calls(ctx context.Context, slot int) {
 	for !l.stopped.Load() {
 		began := time.Now()
 		result, err := l.way.call(ctx, slot, l.payload)
-		if errors.Is(err, errLost) {
-			if l.measuring.Load() {
-				l.lost.Add(1)
-			}
-			continue
-		}
 		if !l.over(slot, began, result, err) {
 			return
 		}

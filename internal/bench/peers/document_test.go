@@ -1,96 +1,71 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
-func TestWrite_Results_ReplaceTheTableAndItsNote(t *testing.T) {
-	docs := t.TempDir()
-	page := filepath.Join(docs, "benchmarks.md")
-	if err := os.WriteFile(page, []byte("<!-- bench-peers:live -->\nFrom an earlier version.\n"+closing), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	at := func(name, point string, rate float64, lost uint64) result {
-		r := report{Rate: rate, Lost: lost, quantiles: quantiles{P50: 200, P99: 3000}}
-		return result{Row: name, Point: point, sample: sample{report: r, BrokerPeak: 20 << 20}}
-	}
-	p := part{
-		name: headline, title: "a title", axis: "in flight", base: "ours", rows: []row{{name: "ours"}, {name: "theirs"}},
-		points: []point{{Label: "1", InFlight: 1}, {Label: "64", InFlight: 64}},
-	}
-	d := p.document([]result{at("ours", "1", 1000, 0), at("ours", "64", 8000, 0), at("theirs", "1", 500, 2)})
-	if err := d.write(docs, headline, machine{rounds: 1}); err != nil {
-		t.Fatal(err)
-	}
-	want := `<!-- bench-peers:live -->
-A title.
+func TestMeasure_WithinBudget_ReportsMediansAndFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rates := []float64{9000, 1000, 2000}
+		works := func(context.Context, *stage) (cells, error) {
+			time.Sleep(10 * time.Second)
+			rate := rates[0]
+			rates = rates[1:]
+			return cells{"rate": rate}, nil
+		}
+		broken := errors.New("broken")
+		fails := func(context.Context, *stage) (cells, error) { return cells{"rate": 1}, broken }
+		of := table{
+			head: "language | system", columns: []column{{"rate", count}}, budget: 39 * time.Second,
+			rows: []row{{"Go | ours", []trial{works}}, {"Go | theirs", []trial{fails}}},
+		}
+		r, err := of.measure(t.Context(), 0)
+		want := `| language | system | rate |
+|---|---|---|
+| Go | ours | 2,000 |
+| Go | theirs | – |
 
-| in flight | 1: tasks/s | p50 | 64: tasks/s | p99 | memory |
-| --- | --- | --- | --- | --- | --- |
-| ours | 1,000 | 200 µs | 8,000 | 3.0 ms | 20 MiB |
-| theirs | 500 (0.50) | 200 µs |  |  |  |
-
-![Tasks a second, by in flight](plots/live-rate.svg)
-
-Lost or failed tasks: 2 with theirs. One round `
-	if got, err := os.ReadFile(page); err != nil || !strings.HasPrefix(string(got), want) {
-		t.Errorf("the page is\n%s\n%v; want it to begin with\n%s", got, err, want)
-	}
-	checkPlots(t, page)
+Medians of 3 rounds. Failed measurements of Go, theirs: 3.`
+		if got := of.markdown(r); got != want || !errors.Is(err, broken) {
+			t.Errorf("%s\n%v; want\n%s", got, err, want)
+		}
+	})
 }
 
-func TestOpenSummary_MissingLoads_HaveEmptyCells(t *testing.T) {
-	r := report{Rate: 900, Refused: 300, quantiles: quantiles{P99: 3000}}
-	g := openSummary([]string{"ours"}, []string{"50 %", "120 %"}, []result{{Row: "ours", Point: "120 %", sample: sample{report: r, BrokerPeak: 20 << 20}}})
-	if got, want := strings.Join(g.body[0], "|"), "ours||||900|3.0 ms|300|20 MiB"; got != want || len(g.head) != len(g.body[0]) {
-		t.Errorf("%q under %q, want %q", got, g.head, want)
+func TestPublish_EachTable_HasItsPlaceInTheManual(t *testing.T) {
+	root, pages := t.TempDir(), []string{"README.md", "docs/benchmarks.md"}
+	read := func(dir, page string) string {
+		text, err := os.ReadFile(filepath.Join(dir, page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
 	}
-}
-
-func TestDurableSummary_OtherSystems_AreMultiplesOfTheFirst(t *testing.T) {
-	at := func(name string, rate float64) result {
-		return result{Row: name, Point: "enqueue", sample: sample{report: report{Rate: rate}}}
-	}
-	d := durableDocument([]contender{{name: "ours"}, {name: "theirs"}, {name: "failed"}}, []load{{name: "enqueue"}}, []result{at("ours", 2000), at("theirs", 500)})
-	if got, want := strings.Join(d.summary.body[0], "|"), "enqueue|2,000|0.25|"; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
-}
-
-func TestPage_EachPart_HasItsMarkers(t *testing.T) {
-	page := filepath.Join(top(), "docs", "benchmarks.md")
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range strings.Split(allParts, ",") {
-		if _, err := replaced(string(text), name, "new"); err != nil {
-			t.Error(err)
+	for _, page := range pages {
+		file := filepath.Join(root, page)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(read(top(), page)), 0o600)); err != nil {
+			t.Fatal(err)
 		}
 	}
-	if checkPlots(t, page) == 0 {
-		t.Error("no links to plots")
-	}
-}
-
-// checkPlots checks that the plots linked from a page exist, and returns their number.
-func checkPlots(t *testing.T, page string) int {
-	t.Helper()
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	links := regexp.MustCompile(`!\[.*\]\((.*)\)`).FindAllStringSubmatch(string(text), -1)
-	for _, link := range links {
-		if _, err := os.Stat(filepath.Join(filepath.Dir(page), link[1])); err != nil {
-			t.Errorf("a broken link: %v", err)
+	for _, of := range allTables(1) {
+		r := results{rounds: 1}
+		if err := of.publish(root, "The setup.", r); err != nil {
+			t.Fatal(err)
+		}
+		if page := read(root, pages[1]); !strings.Contains(page, of.markdown(r)) || strings.Count(page, "The setup.") != 1 {
+			t.Errorf("%s: want the table, and the setup once, in\n%s", of.name, page)
+		}
+		if of.headline != nil && !strings.Contains(read(root, pages[0]), of.headline(r)) {
+			t.Errorf("%s: the README lacks the headline", of.name)
 		}
 	}
-	return len(links)
 }
 
 func TestReplaced_OtherText_IsUnchanged(t *testing.T) {
@@ -106,21 +81,6 @@ func TestReplaced_OtherText_IsUnchanged(t *testing.T) {
 		if got, err := replaced(broken, "live", "new"); err == nil {
 			t.Errorf("%q became %q", broken, got)
 		}
-	}
-}
-
-// A round counts only if both systems have a result.
-func TestRatios_SeveralRounds_ComparedWithinRound(t *testing.T) {
-	rate := func(r result) float64 { return r.Rate }
-	at := func(round int, rate float64) result {
-		return result{Round: round, sample: sample{report: report{Rate: rate}}}
-	}
-	of, base := []result{at(0, 10), at(1, 300), at(2, 50)}, []result{at(0, 10), at(2, 100), at(3, 1)}
-	if got, want := ratio(of, base, rate), "0.75 (0.50 to 1.00)"; got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-	if got := ratio(of, nil, rate); got != "" {
-		t.Errorf("%q without a base", got)
 	}
 }
 

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -12,40 +10,32 @@ import (
 // jetStream is NATS JetStream with file storage and a work queue. Messages are
 // published asynchronously, which is its fastest mode.
 type jetStream struct {
-	sync    string // sync_interval, such as "always"; "" for the default
-	dir     string
-	address string
-	server  *process
-	workers []*process
-	conn    *nats.Conn
-	js      jetstream.JetStream
-	stream  jetstream.Stream
+	js     jetstream.JetStream
+	stream jetstream.Stream
 }
 
-func (j *jetStream) start(ctx context.Context, dir string) error {
-	j.dir = dir
-	conf := fmt.Sprintf("jetstream { store_dir: %q\n", dir)
-	if j.sync != "" {
-		conf += "sync_interval: " + j.sync + "\n"
-	}
-	b, err := startNATS(ctx, dir, conf+"}\n")
+func openJetStream(ctx context.Context, s *stage, _ library) (jobClient, error) {
+	conn, err := nats.Connect(s.addresses[0])
 	if err != nil {
-		return err
+		return nil, err
 	}
-	j.server, j.address = b.process, b.clients
-	if j.conn, err = nats.Connect(j.address); err != nil {
-		return err
-	}
-	if j.js, err = jetstream.New(j.conn, jetstream.WithPublishAsyncMaxPending(4096)); err != nil {
-		return err
+	s.onEnd(conn.Close)
+	j := &jetStream{}
+	if j.js, err = jetstream.New(conn, jetstream.WithPublishAsyncMaxPending(4096)); err != nil {
+		return nil, err
 	}
 	j.stream, err = j.js.CreateStream(ctx, jetstream.StreamConfig{
 		Name: "TASKS", Subjects: []string{"tasks"}, Storage: jetstream.FileStorage, Retention: jetstream.WorkQueuePolicy,
 	})
-	return err
+	if err != nil {
+		return nil, err
+	}
+	_, err = j.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 65536})
+	return j, err
 }
 
-func (j *jetStream) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
+func (j *jetStream) enqueue(ctx context.Context, l jobLoad) error {
+	n, inFlight, payload := l.Calls, l.InFlight, l.payloads()
 	pending := make([]jetstream.PubAckFuture, inFlight)
 	take := func(f jetstream.PubAckFuture) error {
 		if f == nil {
@@ -78,44 +68,13 @@ func (j *jetStream) enqueue(ctx context.Context, n, inFlight int, payload func()
 	return nil
 }
 
-func (j *jetStream) work(ctx context.Context, n, inFlight int, payload func() []byte) error {
-	if len(j.workers) == 0 {
-		if _, err := j.stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
-			Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 65536,
-		}); err != nil {
-			return err
-		}
-	}
-	for range 3 - len(j.workers) {
-		p, err := startWorker(j.dir, config{Role: "jetstream", Address: j.address})
-		if err != nil {
-			return err
-		}
-		j.workers = append(j.workers, p)
-	}
-	if err := j.enqueue(ctx, n, inFlight, payload); err != nil {
-		return err
-	}
-	for { // a work queue is empty once all messages are acknowledged
-		info, err := j.stream.Info(ctx)
-		if err != nil || info.State.Msgs == 0 {
-			return err
-		}
-		time.Sleep(time.Millisecond)
-	}
+// finished relies on the work queue being empty once all messages are acknowledged.
+func (j *jetStream) finished(ctx context.Context, _ int) (bool, error) {
+	info, err := j.stream.Info(ctx)
+	return err == nil && info.State.Msgs == 0, err
 }
 
-func (j *jetStream) stop() {
-	for _, w := range j.workers {
-		w.end()
-	}
-	if j.conn != nil {
-		j.conn.Close()
-	}
-	j.server.end()
-}
-
-func jetStreamWorker(ctx context.Context, c config, onResult say) error {
+func workJetStream(ctx context.Context, c config, ready func()) error {
 	conn, err := nats.Connect(c.Address)
 	if err != nil {
 		return err
@@ -131,7 +90,7 @@ func jetStreamWorker(ctx context.Context, c config, onResult say) error {
 	if _, err := consumer.Consume(func(m jetstream.Msg) { _ = m.Ack() }, jetstream.PullMaxMessages(2048)); err != nil {
 		return err
 	}
-	onResult("ready", nil)
+	ready()
 	<-ctx.Done()
 	return nil
 }

@@ -3,14 +3,9 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"google.golang.org/grpc/codes"
-
-	"reparto/client"
 )
 
 // loop runs a client with a way that needs no network, inside synctest, and returns its
@@ -32,7 +27,7 @@ func loop(t *testing.T, c config, open func(resultFunc) way) (r report) {
 				_ = json.Unmarshal(raw, &r)
 			}
 		})
-		if err != nil || len(kinds) != 3 || kinds[0] != "go" || kinds[1] != "end" || kinds[2] != "report" {
+		if err != nil || len(kinds) != 1 || kinds[0] != "report" {
 			t.Errorf("said %v, %v", kinds, err)
 		}
 	})
@@ -78,46 +73,6 @@ func TestClosedLoop_LostTasks_AreDetected(t *testing.T) {
 		}}
 	})
 	if r.Lost != 1 {
-		t.Errorf("%+v", r)
-	}
-}
-
-// If a client is delayed, its tasks have to wait. Their latency counts from the time
-// when they were due.
-func TestOpenLoop_LateTasks_LatencyCountsFromDueTime(t *testing.T) {
-	sent := 0
-	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(onResult resultFunc) way {
-		return way{send: func(slot int, payload []byte) error {
-			if sent++; sent == 100 {
-				time.Sleep(400 * time.Millisecond)
-			}
-			time.AfterFunc(time.Millisecond, func() { onResult(slot, payload, nil) })
-			return nil
-		}}
-	})
-	if r.Lost != 0 || r.Offered < 850 || r.Offered > 1150 || r.P50 > 100_000 || r.P99 < 350_000 || r.P999 > 420_000 {
-		t.Errorf("%+v", r)
-	}
-}
-
-func TestOpenLoop_RefusedAndFailed_AreCountedSeparately(t *testing.T) {
-	sent := 0
-	r := loop(t, config{Rate: 1000, Size: 9, Window: time.Second}, func(onResult resultFunc) way {
-		return way{send: func(slot int, payload []byte) error {
-			var err error
-			switch sent++; {
-			case sent%4 == 0:
-				err = &client.Error{Code: codes.ResourceExhausted, Reason: "QUEUE_FULL"}
-			case sent == 1:
-				err = errors.New("broken")
-			case sent == 2: // never answered
-				return nil
-			}
-			go onResult(slot, payload, err)
-			return nil
-		}}
-	})
-	if r.Lost != 1 || r.Failed != 1 || r.Refused < 200 || r.Refused > 300 || r.Rate+r.Refused+2 != r.Offered {
 		t.Errorf("%+v", r)
 	}
 }

@@ -1,50 +1,22 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"runtime"
-	"runtime/debug"
 	"strings"
 )
 
-// machine describes the machine and the versions with which a part was measured.
-type machine struct {
-	rounds                                 int
-	cpu, memory, kernel, versions, command string
-}
-
-func thisMachine(args string, rounds int, systems string) machine {
-	if systems == "" {
-		systems = versions()
-	}
-	m := machine{
-		rounds: rounds, cpu: "unknown processor", memory: "unknown memory",
-		versions: systems, command: "make bench-peers",
-	}
-	m.kernel, _, _ = strings.Cut(firstLine("/proc/sys/kernel/osrelease"), "-")
-	if args = strings.TrimSpace(strings.ReplaceAll(" "+args+" ", " -write ", " ")); args != "" {
-		m.command += " ARGS='" + args + "'"
-	}
-	if model := field("/proc/cpuinfo", "model name"); model != "" {
-		m.cpu = model
-	}
+// describeSetup returns a sentence about the machine, and one about the versions.
+func describeSetup() string {
+	kernel, _, _ := strings.Cut(firstLine("/proc/sys/kernel/osrelease"), "-")
 	var kib float64
-	if _, err := fmt.Sscan(field("/proc/meminfo", "MemTotal"), &kib); err == nil {
-		m.memory = fmt.Sprintf("%.0f GiB", kib/(1<<20))
-	}
-	return m
-}
-
-func (m machine) String() string {
-	rounds := fmt.Sprintf("Medians of %d rounds", m.rounds)
-	if m.rounds == 1 {
-		rounds = "One round"
-	}
-	return fmt.Sprintf("%s on %d cores of %s, %s, Linux %s; %s. `%s`",
-		rounds, runtime.NumCPU(), m.cpu, m.memory, m.kernel, m.versions, m.command)
+	_, _ = fmt.Sscan(field("/proc/meminfo", "MemTotal"), &kib)
+	return fmt.Sprintf("Machine: %d cores of %s, %.0f GiB, Linux %s. Versions: %s.",
+		runtime.NumCPU(), field("/proc/cpuinfo", "model name"), kib/(1<<20), kernel, strings.Join(versions(), ", "))
 }
 
 func firstLine(file string) string {
@@ -64,60 +36,24 @@ func field(file, name string) string {
 	return ""
 }
 
-// versions returns the versions of all installed systems.
-func versions() string {
-	list := []string{runtime.Version()}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, d := range info.Deps {
-			switch d.Path {
-			case "google.golang.org/grpc":
-				list = append(list, "grpc-go "+d.Version)
-			case "github.com/nats-io/nats.go":
-				list = append(list, "nats.go "+d.Version)
-			case "github.com/riverqueue/river":
-				list = append(list, "River "+d.Version)
-			case "github.com/rabbitmq/amqp091-go":
-				list = append(list, "amqp091-go "+d.Version)
-			}
-		}
+func versions() []string {
+	module := func(path string) string { return output("go", "list", "-m", "-f", "{{.Version}}", path) }
+	debian := func(name string) string { return output("dpkg-query", "-W", "-f", "${source:Upstream-Version}", name) }
+	npm := func(name string) string {
+		return output("node", "-p", "require(process.argv[1]).version", cached("drivers", "node_modules", name, "package.json"))
 	}
-	if bin, err := built(natsServer); err == nil {
-		list = append(list, "nats-server "+orUnknown(strings.TrimPrefix(output(bin, "--version"), "nats-server: ")))
+	var list []string
+	number := regexp.MustCompile(`\d+(\.\d+)+`)
+	for _, v := range [][2]string{
+		{"Go", runtime.Version()}, {"Node", output(condaProgram("node"), "--version")}, {"Python", debian("python3")},
+		{"grpcio", debian("python3-grpcio")}, {"PostgreSQL", output("psql", "--version")}, {"Redis", debian("redis-server")},
+		{"NATS", module(natsModule)}, {"gearmand", debian("gearman-job-server")}, {"River", module("github.com/riverqueue/river")},
+		{"BullMQ", npm("bullmq")}, {"Celery", debian("python3-celery")}, {"DBOS", npm("@dbos-inc/dbos-sdk")},
+		{"Restate", npm("@restatedev/restate-server")}, {"Temporal's CLI", temporalCLI},
+	} {
+		list = append(list, v[0]+" "+cmp.Or(number.FindString(v[1]), "of an unknown version"))
 	}
-	if installed(gearmand) {
-		_, version, _ := strings.Cut(output(gearmand, "--version"), " ")
-		version, _, _ = strings.Cut(version, " ")
-		list = append(list, "gearmand "+orUnknown(version))
-	}
-	if installed(rabbitServer) {
-		list = append(list, "RabbitMQ "+orUnknown(output("dpkg-query", "-W", "-f", "${Version}", "rabbitmq-server")))
-	}
-	if version := postgresVersion(); version != "" {
-		list = append(list, "PostgreSQL "+version)
-	}
-	for _, debian := range []string{"redis-server", "python3-celery"} {
-		if version := output("dpkg-query", "-W", "-f", "${source:Upstream-Version}", debian); version != "" {
-			list = append(list, debian+" "+version)
-		}
-	}
-	if version := output("node", "-p", "require(process.argv[1]).version", filepath.Join(bullMQPackages(), "node_modules/bullmq/package.json")); version != "" {
-		list = append(list, "BullMQ "+version)
-	}
-	return strings.Join(list, ", ")
-}
-
-func postgresVersion() string {
-	if words := strings.Fields(output("psql", "--version")); len(words) > 2 {
-		return words[2]
-	}
-	return ""
-}
-
-func orUnknown(version string) string {
-	if version == "" {
-		return "of an unknown version"
-	}
-	return version
+	return list
 }
 
 // output returns what a program prints on its standard output and error, or "" if it

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -60,37 +59,6 @@ func speaking(dir string, env []string, name string, args ...string) (*process, 
 	return p, p.cmd.Start()
 }
 
-// role starts this program again in a role.
-func role(dir string, c config) (*process, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	raw, err := json.Marshal(c)
-	if err != nil {
-		return nil, err
-	}
-	p, err := speaking(dir, []string{roleVariable + "=" + string(raw)}, self)
-	if err != nil {
-		return nil, err
-	}
-	p.name = c.Role + " " + c.Kind
-	return p, nil
-}
-
-// startWorker starts this program in a worker's role, and waits until it is ready.
-func startWorker(dir string, c config) (*process, error) {
-	p, err := role(dir, c)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.expect("ready", nil); err != nil {
-		p.end()
-		return nil, err
-	}
-	return p, nil
-}
-
 // silence is the time limit for an expected message from a child.
 const silence = time.Minute
 
@@ -100,6 +68,9 @@ func (p *process) expect(kind string, v any) error {
 	defer stuck.Stop()
 	var l line
 	if err := p.lines.Decode(&l); err != nil {
+		if !stuck.Stop() {
+			err = fmt.Errorf("killed after %v", silence)
+		}
 		return fmt.Errorf("%s: no word of %q: %w", p.name, kind, err)
 	}
 	if l.Kind != kind {
@@ -111,17 +82,12 @@ func (p *process) expect(kind string, v any) error {
 	return json.Unmarshal(l.Value, v)
 }
 
-// end ends the child with its descendants, and waits for it.
+// end kills the child with its descendants, and waits for it. It may be called again.
 func (p *process) end() {
-	if p == nil || p.cmd.Process == nil {
+	if p == nil || p.cmd.Process == nil || p.cmd.ProcessState != nil {
 		return
 	}
-	if p.in != nil {
-		_ = p.in.Close()
-	}
-	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGTERM)
-	slow := time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) })
-	defer slow.Stop()
+	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	_ = p.cmd.Wait() // its exit status has no meaning after the signal
 }
 
@@ -141,33 +107,6 @@ func dialled(ctx context.Context, address string) error {
 		}
 	}
 }
-
-var builds = map[string]string{} // by package; used only by the main goroutine
-
-// built builds a program once and returns its path. For package bench it builds the
-// test binary, which contains the relay.
-func built(pkg string) (string, error) {
-	if to := builds[pkg]; to != "" {
-		return to, nil
-	}
-	to := cached(filepath.Base(strings.TrimSuffix(pkg, "/v2")))
-	cmd := exec.Command("go", "build", "-o", to, pkg)
-	if pkg == benchmarks {
-		cmd = exec.Command("go", "test", "-c", "-o", to, pkg)
-	}
-	cmd.Dir = here()
-	if strings.HasPrefix(pkg, "reparto/") { // with the versions in the main module
-		cmd.Dir = top()
-	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
-	}
-	builds[pkg] = to
-	return to, nil
-}
-
-// benchmarks is the package with the relay without logic and its raw workers.
-const benchmarks = "reparto/internal/bench"
 
 // here returns the directory of this program's source, top the root of the repository. The
 // program must run in that directory: with -trimpath, its binary does not know the path.

@@ -2,121 +2,65 @@ package main
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"reparto/client"
-	"reparto/internal/test/testkit/servers"
-	"reparto/worker"
+	"reparto/client/admin"
 )
 
-// reparto is the balancer with its store in a directory. The SDK uses one blocked
-// goroutine for each task in flight.
-type reparto struct {
-	onPostgres bool // and not in a directory
-	database   *servers.Postgres
-	dir        string
-	address    string
-	server     *process
-	workers    []*process
-	client     *client.Client
+// repartoJobs has a client for each balancer. The callers are spread over them.
+type repartoJobs []*client.Client
+
+func openReparto(_ context.Context, s *stage, _ library) (jobClient, error) {
+	var r repartoJobs
+	for _, address := range s.addresses {
+		c, err := client.Dial(address)
+		if err != nil {
+			return nil, err
+		}
+		s.onEnd(func() { _ = c.Close() })
+		r = append(r, c)
+	}
+	return r, nil
 }
 
-func (r *reparto) start(ctx context.Context, dir string) (err error) {
-	r.dir = dir
-	var flags []string
-	if r.onPostgres {
-		if r.database, err = startPostgres(ctx); err != nil {
+func (r repartoJobs) enqueue(ctx context.Context, l jobLoad) error {
+	payload := l.payloads()
+	return l.each(func(caller int) error {
+		c := r[caller%len(r)]
+		if l.Batch == 1 {
+			_, err := c.Enqueue(ctx, client.DurableTask{Function: function, Payload: payload()})
 			return err
 		}
-		flags = []string{"--store", r.database.URL("postgres")}
-	}
-	b, err := startBalancer(ctx, dir, flags...)
-	if err != nil {
-		return err
-	}
-	r.server, r.address = b.process, b.clients
-	r.client, err = client.Dial(r.address)
-	return err
-}
-
-// each calls do n times, from inFlight goroutines.
-func each(n, inFlight int, do func() error) error {
-	var left atomic.Int64
-	left.Store(int64(n))
-	var failed atomic.Pointer[error]
-	var wg sync.WaitGroup
-	for range inFlight {
-		wg.Go(func() {
-			for left.Add(-1) >= 0 && failed.Load() == nil {
-				if err := do(); err != nil {
-					failed.Store(&err)
-				}
+		tasks := make([]client.DurableTask, l.Batch)
+		for i := range tasks {
+			tasks[i] = client.DurableTask{Function: function, Payload: payload()}
+		}
+		for _, e := range c.EnqueueAll(ctx, tasks) {
+			if e.Err != nil {
+				return e.Err
 			}
-		})
-	}
-	wg.Wait()
-	if err := failed.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
-func (r *reparto) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
-	return each(n, inFlight, func() error {
-		_, err := r.client.Enqueue(ctx, client.DurableTask{Function: "kept", Payload: payload()})
-		return err
+		}
+		return nil
 	})
 }
 
-func (r *reparto) work(ctx context.Context, n, inFlight int, payload func() []byte) error {
-	for range 3 - len(r.workers) {
-		p, err := startWorker(r.dir, config{Role: "reparto", Address: r.address})
-		if err != nil {
-			return err
-		}
-		r.workers = append(r.workers, p)
-	}
-	last := make([]string, min(n, inFlight)) // the other tasks were queued earlier and run first
-	var count atomic.Int64
-	err := each(n, inFlight, func() error {
-		id, err := r.client.Enqueue(ctx, client.DurableTask{Function: "echo", Payload: payload()})
-		if left := n - int(count.Add(1)); left < len(last) {
-			last[left] = id
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	for _, err := range r.client.WaitAll(ctx, last) {
-		if err != nil {
-			return err
+func (r repartoJobs) finished(ctx context.Context, total int) (bool, error) {
+	for _, c := range r {
+		for f, err := range admin.New(c).Functions(ctx) {
+			if err != nil {
+				return false, err
+			}
+			total -= int(f.Succeeded)
 		}
 	}
-	return nil
-}
-
-func (r *reparto) stop() {
-	for _, w := range r.workers {
-		w.end()
+	if total > 0 {
+		return false, nil
 	}
-	if r.client != nil {
-		r.client.Close()
+	// A balancer counts an outcome before it is stored. It writes in order, so wait for a later write.
+	for _, c := range r {
+		if _, err := c.Enqueue(ctx, client.DurableTask{Function: "barrier"}); err != nil {
+			return false, err
+		}
 	}
-	r.server.end()
-	stopPostgres(r.database)
-}
-
-func repartoWorker(ctx context.Context, c config, onResult say) error {
-	conn, err := grpc.NewClient(c.Address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return err
-	}
-	return worker.Run(ctx, conn, worker.Handlers{
-		"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return t.Payload, nil },
-	}, worker.Options{OnRegistered: func(worker.Registration) { onResult("ready", nil) }})
+	return true, nil
 }

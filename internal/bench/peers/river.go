@@ -10,17 +10,12 @@ import (
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
-
-	"reparto/internal/test/testkit/servers"
 )
 
-// riverJobs is River on a PostgreSQL of its own. Each task is one call of Insert.
+// riverJobs is River on a PostgreSQL of its own.
 type riverJobs struct {
-	dir      string
-	database *servers.Postgres
-	pool     *pgxpool.Pool
-	client   *river.Client[pgx.Tx]
-	workers  []*process
+	pool   *pgxpool.Pool
+	client *river.Client[pgx.Tx]
 }
 
 type echoJob struct {
@@ -29,64 +24,46 @@ type echoJob struct {
 
 func (echoJob) Kind() string { return "echo" }
 
-func (r *riverJobs) start(ctx context.Context, dir string) (err error) {
-	r.dir = dir
-	if r.database, err = startPostgres(ctx); err != nil {
-		return err
-	}
-	if r.pool, err = pgxpool.New(ctx, r.database.URL("postgres")+"&pool_max_conns=20"); err != nil {
-		return err
-	}
-	driver := riverpgxv5.New(r.pool)
-	migrator, err := rivermigrate.New(driver, nil)
+func openRiver(ctx context.Context, s *stage, _ library) (jobClient, error) {
+	pool, err := pgxpool.New(ctx, s.databaseURL()+"&pool_max_conns=20")
 	if err != nil {
-		return err
+		return nil, err
+	}
+	s.onEnd(pool.Close)
+	migrator, err := rivermigrate.New(riverpgxv5.New(pool), nil)
+	if err != nil {
+		return nil, err
 	}
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
-		return err
+		return nil, err
 	}
-	r.client, err = river.NewClient(driver, &river.Config{})
-	return err
+	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{})
+	return &riverJobs{pool, client}, err
 }
 
-func (r *riverJobs) enqueue(ctx context.Context, n, inFlight int, payload func() []byte) error {
-	return each(n, inFlight, func() error {
-		_, err := r.client.Insert(ctx, echoJob{payload()}, nil)
+func (r *riverJobs) enqueue(ctx context.Context, l jobLoad) error {
+	payload := l.payloads()
+	return l.each(func(int) error {
+		if l.Batch == 1 {
+			_, err := r.client.Insert(ctx, echoJob{payload()}, nil)
+			return err
+		}
+		jobs := make([]river.InsertManyParams, l.Batch)
+		for i := range jobs {
+			jobs[i].Args = echoJob{payload()}
+		}
+		_, err := r.client.InsertManyFast(ctx, jobs)
 		return err
 	})
 }
 
-func (r *riverJobs) work(ctx context.Context, n, inFlight int, payload func() []byte) error {
-	for range 3 - len(r.workers) {
-		p, err := startWorker(r.dir, config{Role: "river", Address: r.database.URL("postgres")})
-		if err != nil {
-			return err
-		}
-		r.workers = append(r.workers, p)
-	}
-	if err := r.enqueue(ctx, n, inFlight, payload); err != nil {
-		return err
-	}
-	for ; ; time.Sleep(5 * time.Millisecond) {
-		var open bool
-		err := r.pool.QueryRow(ctx, "SELECT EXISTS (SELECT FROM river_job WHERE state IN ('available', 'running'))").Scan(&open)
-		if err != nil || !open {
-			return err
-		}
-	}
+// finished searches from the newest job, so that its query takes little of River's time.
+func (r *riverJobs) finished(ctx context.Context, _ int) (done bool, err error) {
+	err = r.pool.QueryRow(ctx, "SELECT (SELECT id FROM river_job WHERE state::text <> 'completed' ORDER BY id DESC LIMIT 1) IS NULL").Scan(&done)
+	return done, err
 }
 
-func (r *riverJobs) stop() {
-	for _, w := range r.workers {
-		w.end()
-	}
-	if r.pool != nil {
-		r.pool.Close()
-	}
-	stopPostgres(r.database)
-}
-
-func riverWorker(ctx context.Context, c config, onResult say) error {
+func workRiver(ctx context.Context, c config, ready func()) error {
 	pool, err := pgxpool.New(ctx, c.Address)
 	if err != nil {
 		return err
@@ -105,7 +82,7 @@ func riverWorker(ctx context.Context, c config, onResult say) error {
 	if err := client.Start(ctx); err != nil {
 		return err
 	}
-	onResult("ready", nil)
+	ready()
 	<-client.Stopped()
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
 	"time"
 )
 
@@ -21,15 +20,11 @@ type config struct {
 	Address string // of the broker
 	Size    int    // of a payload, in bytes
 
-	// For a client. A closed loop keeps InFlight tasks in flight. If Rate is set, an
-	// open loop sends that many tasks a second, whether or not earlier ones are done.
+	// For a client of calls.
 	InFlight       int
-	Rate           float64
 	Warmup, Window time.Duration
 
-	// For a worker process: the number of workers in it, and the duration of a task.
-	Workers int
-	Takes   time.Duration
+	Workers int // in a worker process
 }
 
 // say sends a message to the parent.
@@ -43,15 +38,7 @@ type line struct {
 
 // roles are the roles of this program. Each returns when its work is done or ctx ends.
 // ctx ends when the parent closes the child's standard input.
-var roles map[string]func(ctx context.Context, c config, onResult say) error
-
-func init() { // not in the declaration, because the roles themselves refer to it
-	roles = map[string]func(context.Context, config, say) error{
-		"client": runClient, "worker": runWorker,
-		"text-relay": runTextRelay, "reparto": repartoWorker, "jetstream": jetStreamWorker, "rabbitmq": rabbitWorker,
-		"river": riverWorker,
-	}
-}
+var roles = map[string]func(context.Context, config, say) error{"client": runClient, "worker": runWorker}
 
 // gcPercent is the same for all clients and workers, so that their garbage collectors
 // do not affect the comparison.
@@ -63,7 +50,6 @@ func play(raw string) int {
 		fmt.Fprintln(os.Stderr, "role:", err)
 		return 2
 	}
-	debug.SetGCPercent(gcPercent)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() { // ends with the process

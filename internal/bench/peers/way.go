@@ -2,14 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 )
-
-// errLost is returned by a call that continues without its result.
-var errLost = errors.New("lost")
 
 // way is how a client submits tasks. call blocks until it has the result. send returns
 // at once, and the result is passed to a resultFunc later. Each way has one of the two.
@@ -26,29 +22,22 @@ type resultFunc func(slot int, result []byte, err error)
 // ways are the kinds of clients by name. close ends them. They report an error that
 // occurs after opening with slot -1.
 var ways = map[string]func(ctx context.Context, c config, onResult resultFunc) (way, error){
-	"gearman-blocking":  openGearmanBlocking,
-	"gearman-pipelined": openGearmanPipelined,
-	"nats-blocking":     openNATSBlocking,
-	"nats-async":        openNATSAsync,
-	"rabbitmq":          openRabbit,
-	"unary":             openUnary,
-	"framed":            openFramed,
-	"framed-blocking":   openBlocking,
-	"sdk":               openSDK,
-	"sdk-func":          openSDKFunc,
-	"text":              openText,
-	lossy:               openLossyText,
+	"gearman":       openGearmanPipelined,
+	"nats-blocking": openNATSBlocking,
+	"nats-async":    openNATSAsync,
+	"unary":         openUnary,
+	"sdk":           openSDK,
+	"sdk-func":      openSDKFunc,
 }
 
 // crafts are the kinds of workers by name. Each function runs one worker until ctx
 // ends.
 var crafts = map[string]func(ctx context.Context, c config, ready func()) error{
-	"gearman-1":  func(ctx context.Context, c config, ready func()) error { return workGearman(ctx, c, 1, ready) },
-	"gearman-64": func(ctx context.Context, c config, ready func()) error { return workGearman(ctx, c, 64, ready) },
-	"nats":       workNATS,
-	"rabbitmq":   workRabbit,
-	"sdk":        workSDK,
-	"text":       workText,
+	"gearman":   workGearman,
+	"jetstream": workJetStream,
+	"nats":      workNATS,
+	"river":     workRiver,
+	"sdk":       workSDK,
 }
 
 const function = "echo"
@@ -122,7 +111,7 @@ func (q *queue[T]) drain(ctx context.Context, most int, send func([]T) error) er
 	}
 }
 
-// spend waits for the duration of a task.
+// spend waits for d, or until ctx ends.
 func spend(ctx context.Context, d time.Duration) {
 	if d == 0 {
 		return

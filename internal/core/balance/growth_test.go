@@ -150,7 +150,7 @@ func (g *grownCycle) step(tb testing.TB) {
 }
 
 // BenchmarkGrowth measures a task from submission to outcome while one dimension grows
-// and all others stay the same. docs/benchmarks.md has the numbers.
+// and all others stay the same.
 func BenchmarkGrowth(b *testing.B) {
 	for _, g := range growths {
 		for _, n := range g.sizes {

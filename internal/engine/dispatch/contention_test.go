@@ -14,7 +14,7 @@ import (
 )
 
 // The benchmarks of this file measure the effect of many tasks and many cores on the
-// single mutex. docs/benchmarks.md has the numbers and explains them.
+// single mutex.
 
 var noLimits = balance.Options{
 	MaxQueuedTasks: 1 << 30, MaxFunctionQueuedTasks: 1 << 30, MaxFunctionQueuedBytes: 1 << 40, MaxBytes: 1 << 40}

@@ -12,7 +12,7 @@ import (
 )
 
 // Clients that submit one task at a time keep their share of the slots beside a backlog
-// of durable tasks. docs/benchmarks.md has the results.
+// of durable tasks.
 func TestSubmitShare_BesideABacklog_KeepsItsRate(t *testing.T) {
 	const slots = 16
 	span := testkit.Scale(5*time.Second, 20*time.Second)

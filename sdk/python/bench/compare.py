@@ -1,7 +1,6 @@
-"""Compares the SDK with a bare grpcio stream and with Celery, in about a minute.
+"""Compares the SDK with a bare grpcio stream, in about a minute.
 
-Python clients are served by the Go worker, and Python workers are fed by the Go client. Against
-Celery both sides are Python; that needs the packages celery and redis, and redis-server.
+Python clients are served by the Go worker, and Python workers are fed by the Go client.
 
 The two contenders of a row take turns of 0.1 s, so that changes in the machine's speed affect
 both alike. A rate is the total over all turns.
@@ -9,9 +8,7 @@ both alike. A rate is the total over all turns.
 
 import argparse
 import contextlib
-import importlib.util
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -22,7 +19,7 @@ from subprocess import DEVNULL, PIPE
 
 SDK = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(SDK))
-os.environ.update(PYTHONPATH=str(SDK), C_FORCE_ROOT="1")
+os.environ.update(PYTHONPATH=str(SDK))
 
 from reparto.testing import balancer
 
@@ -38,8 +35,7 @@ ROWS = [
     ("suspending handler, 1,024", "sdk_suspending_worker", "bare_worker", 1024),
     ("suspending control, 64", "bare_suspending_worker", "bare_worker", 64),
     ("suspending control, 1,024", "bare_suspending_worker", "bare_worker", 1024),
-    ("both, async def, 64", "sdk_client+sdk_worker", "celery_client+celery_worker", 64),
-    ("both, plain def, 64", "sdk_client+sdk_thread_worker", "celery_client+celery_worker", 64),
+    ("plain def, 64", "sdk_thread_worker", "bare_worker", 64),
 ]
 
 
@@ -48,9 +44,8 @@ def python(*args):
 
 
 @contextlib.contextmanager
-def launch(contender, in_flight, programs):
+def launch(name, in_flight, programs):
     """Start a contender with servers of its own, and yield its process, warmed up and paused."""
-    name, _, partner = contender.partition("+")
     with contextlib.ExitStack() as stack:
 
         def start(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL):
@@ -59,17 +54,8 @@ def launch(contender, in_flight, programs):
             stack.callback(process.kill)
             return process
 
-        if name == "celery_client":
-            socket = Path(stack.enter_context(tempfile.TemporaryDirectory()), "redis")
-            redis = start("redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
-            while not socket.exists() and redis.poll() is None:
-                time.sleep(0.01)
-            address = f"redis+socket://{socket}"
-        else:
-            address = stack.enter_context(balancer(binary=f"{programs}/balancer")).address
-        if partner:
-            start(*python(partner, address, in_flight))
-        elif name.endswith("client"):
+        address = stack.enter_context(balancer(binary=f"{programs}/balancer")).address
+        if name.endswith("client"):
             start(f"{programs}/worker", "--balancer", address, "--slots=1024")
         else:
             lines = start("yes", "1,2,3,4,5", stdout=PIPE).stdout
@@ -79,7 +65,7 @@ def launch(contender, in_flight, programs):
         give_up = time.monotonic() + 60
         while not counters(process)[0]:
             if time.monotonic() > give_up:
-                sys.exit(f"{contender} has finished no task in a minute")
+                sys.exit(f"{name} has finished no task in a minute")
             time.sleep(0.01)
         time.sleep(0.2)
         process.send_signal(signal.SIGSTOP)
@@ -109,20 +95,16 @@ def total(turns):
 
 
 def compare(programs, args):
-    has_celery = shutil.which("redis-server") and importlib.util.find_spec("celery")
     print(f"{'':26}{'tasks/s':>9}  {'against':8}{'tasks/s':>9}{'ratio':>8}   CPU µs per task")
     for title, ours, other, in_flight in ROWS:
         against = other.split("_")[0]
         if args.only not in title:
             continue
-        if against == "celery" and not has_celery:
-            print(f"{title:26}SKIPPED: Celery or Redis is not installed")
-            continue
         with launch(ours, in_flight, programs) as a, launch(other, in_flight, programs) as b:
             turns = [(turn(a), turn(b)) for _ in range(max(1, round(args.seconds / TURN)))]
         (rate, cpu), (other_rate, other_cpu) = map(total, zip(*turns))
         line = f"{title:26}{rate:9,.0f}  {against:8}{other_rate:9,.0f}{rate / other_rate:8.2f}"
-        print(line + (f"   {cpu:.1f} against {other_cpu:.1f}" if against == "bare" else ""))
+        print(f"{line}   {cpu:.1f} against {other_cpu:.1f}")
 
 
 if __name__ == "__main__":

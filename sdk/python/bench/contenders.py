@@ -8,7 +8,6 @@ import itertools
 import sys
 import threading
 import time
-from collections import deque
 
 import grpc
 
@@ -132,37 +131,6 @@ async def sdk_thread_worker(address, in_flight):
         return payload
 
     await worker.serve()
-
-
-def celery_echo(address):
-    import celery
-
-    app = celery.Celery(broker=address, backend=address)
-
-    @app.task(name="echo")
-    def echo(payload):
-        return payload
-
-    return app, echo
-
-
-def celery_client(address, in_flight):
-    global done
-    _, echo = celery_echo(address)
-    text = PAYLOAD.decode()
-    calls = deque(echo.delay(text) for _ in range(in_flight))
-    while True:
-        result = calls.popleft().get()
-        assert result == text
-        calls.append(echo.delay(text))
-        done += 1
-
-
-def celery_worker(address, in_flight):
-    """Run tasks in the worker's own process, which is fastest for such short ones."""
-    app, _ = celery_echo(address)
-    flags = ["--pool=solo", "--prefetch-multiplier=0", "--without-mingle", "--without-gossip"]
-    app.worker_main(["--quiet", "worker", *flags])
 
 
 def report():

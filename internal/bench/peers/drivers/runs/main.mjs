@@ -1,16 +1,15 @@
-// Measures one load of the part "runs"; see runs.go. This process is both the client and the worker.
-// Usage: main.mjs ORDER
+// Measures one load of the table of runs; see runs.go. This process is both the client and the worker.
 import { setTimeout as sleep } from "node:timers/promises";
+import { config, say, sdk } from "../role.mjs";
 
 const STEPS = 10;
-const { Driver, Addresses, SDK, Callers, Children, WindowMs, LimitMs } = JSON.parse(process.argv[2]);
-globalThis.console = new console.Console(process.stderr);
+const { Driver, Addresses, Callers, Children, WindowMs, LimitMs } = config;
 
 // Each step and each child calls `work` once.
 let worked = 0;
 const work = async (n) => (worked++, n + 1);
 const { connect } = await import(`./${Driver}.mjs`);
-const system = await connect({ addresses: Addresses, sdk: SDK, work });
+const system = await connect({ addresses: Addresses, sdk, work });
 
 /** Both kinds of run return their size. */
 async function run(size) {
@@ -36,4 +35,4 @@ const began = performance.now();
 const size = Children || STEPS;
 const runs = await Promise.race([load(Callers, size, WindowMs), sleep(LimitMs).then(() => worked / size)]);
 const rate = (runs * (Children || 1) * 1000) / (performance.now() - began);
-process.stdout.write(`${JSON.stringify({ Kind: "rate", Value: rate })}\n`, () => process.exit());
+say("rate", rate);

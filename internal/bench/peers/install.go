@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+)
+
+// The versions of conda-forge's packages. drivers/package.json pins the rest.
+const (
+	temporalCLI = "1.7.0"
+	nodeJS      = "26" // Restate's SDK fails on 20
+	condaPrefix = "temporal-" + temporalCLI + "-node-" + nodeJS
+)
+
+// cached returns a path in the directory for the programs that the benchmark installs.
+func cached(elements ...string) string {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		dir = os.TempDir()
+	}
+	return filepath.Join(dir, "reparto-peers", filepath.Join(elements...))
+}
+
+func typeScriptSDK() string { return filepath.Join(top(), "sdk", "typescript") }
+
+func condaProgram(name string) string { return cached(condaPrefix, "bin", name) }
+
+func restateProgram() string {
+	arch := strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
+	return cached("drivers", "node_modules", "@restatedev", "restate-server-linux-"+arch, "bin", "restate-server")
+}
+
+const natsModule = "github.com/nats-io/nats-server/v2"
+
+func installed(program string) bool {
+	_, err := exec.LookPath(program)
+	return err == nil
+}
+
+// prepare builds the programs and the SDK, and installs the drivers and what they lack into the cache.
+func prepare(ctx context.Context, withDebian bool) error {
+	commands := [][]string{
+		{"go", "build", "-C", top(), "-o", cached("balancer"), "./cmd/balancer"},
+		{"go", "build", "-o", cached("nats-server"), natsModule},
+		{"cp", "-R", filepath.Join(here(), "drivers"), cached()},
+		{"npm", "install", "--prefix", cached("drivers"), "--no-audit", "--no-fund"},
+	}
+	if installed(filepath.Join(typeScriptSDK(), "node_modules", ".bin", "tsc")) {
+		commands = append(commands, []string{"npm", "run", "--prefix", typeScriptSDK(), "prepare"})
+	} else {
+		commands = append(commands, []string{"npm", "ci", "--prefix", typeScriptSDK(), "--no-audit", "--no-fund"})
+	}
+	if !installed(condaProgram("temporal")) {
+		commands = append(commands, []string{"micromamba", "create", "-y", "-p", cached(condaPrefix), "-c", "conda-forge", "temporalio-cli=" + temporalCLI, "nodejs=" + nodeJS})
+	}
+	if withDebian {
+		commands = append(commands, []string{
+			"apt-get", "install", "-y", "--no-install-recommends", "--no-upgrade",
+			"gearman-job-server", "postgresql", "redis-server", "python3-celery", "python3-redis", "python3-grpcio", "python3-protobuf",
+		})
+	}
+	for _, c := range commands {
+		if out, err := exec.CommandContext(ctx, c[0], c[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", strings.Join(c, " "), err, out)
+		}
+	}
+	return nil
+}

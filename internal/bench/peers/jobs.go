@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// jobLoad is a number of durable tasks, and how a client enqueues them.
+type jobLoad struct {
+	Calls, InFlight int
+	Batch           int // tasks in a call; above 1, the client uses its bulk call
+	Size            int // of a payload
+}
+
+func (l jobLoad) tasks() int { return l.Calls * l.Batch }
+
+// jobClient is the client of a system for durable tasks.
+type jobClient interface {
+	// enqueue returns once all tasks are acknowledged.
+	enqueue(context.Context, jobLoad) error
+	// finished reports whether all tasks are done, of which total have been enqueued.
+	finished(ctx context.Context, total int) (bool, error)
+}
+
+// library is a system's client and worker in one language.
+type library struct {
+	driver driver
+	kind   string
+	open   func(context.Context, *stage, library) (jobClient, error)
+}
+
+var (
+	repartoGo      = library{self, "sdk", openReparto}
+	jetStreamGo    = library{self, "jetstream", openJetStream}
+	riverGo        = library{self, "river", openRiver}
+	repartoNode    = library{node("jobs.mjs"), "reparto", openRepartoScript}
+	bullMQ         = library{node("jobs.mjs"), "bullmq", openScript}
+	repartoThreads = library{python("jobs.py"), "threads", openRepartoScript}
+	repartoAsyncio = library{python("jobs.py"), "asyncio", openRepartoScript}
+	celery         = library{python("jobs.py"), "celery", openScript}
+)
+
+// jobSystem is one row of the table of durable tasks.
+type jobSystem struct {
+	name  string
+	start starter
+	library
+	load jobLoad // about 1.5 s of work
+}
+
+var (
+	toDone     = column{"to done", count}
+	enqueued   = column{"only enqueued", count}
+	oneEnqueue = column{"one enqueue", duration}
+)
+
+func jobsTable(z scale) table {
+	const (
+		onFile    = "Go | Reparto | always"
+		jetStream = "Go | JetStream | every 2 minutes"
+		ourBulk   = "Go | Reparto on PostgreSQL, `EnqueueAll` | always"
+		riverBulk = "Go | River, `InsertManyFast` | always"
+	)
+	single := func(tasks int) jobLoad { return jobLoad{z.count(tasks), 1024, 1, 100} }
+	bulk := func(tasks int) jobLoad { return jobLoad{z.count(tasks / 1000), 4, 1000, 100} }
+	t := table{
+		name: "jobs", head: "language | system | syncs", columns: []column{toDone, enqueued, oneEnqueue}, budget: z.time(200 * time.Second),
+		headline: func(r results) string {
+			return fmt.Sprintf("Reparto finishes %s jobs a second, each synced to disk; JetStream finishes %s without syncing. "+
+				"On PostgreSQL and with bulk calls, Reparto finishes %s, and River %s.",
+				r.cell(onFile, toDone), r.cell(jetStream, toDone), r.cell(ourBulk, toDone), r.cell(riverBulk, toDone))
+		},
+	}
+	for _, j := range []jobSystem{
+		{onFile, (*stage).balancer, repartoGo, single(90_000)},
+		{jetStream, natsServer(`jetstream { store_dir: "data" }`), jetStreamGo, single(90_000)},
+		{"Go | JetStream | always", natsServer(`jetstream { store_dir: "data", sync_interval: always }`), jetStreamGo, single(3000)},
+		{"Go | Reparto on PostgreSQL | always", cluster(1), repartoGo, single(30_000)},
+		{"Go | Reparto on PostgreSQL, 3 balancers | always", cluster(3), repartoGo, single(30_000)},
+		{"Go | River | always", (*stage).postgres, riverGo, single(4000)},
+		{ourBulk, cluster(1), repartoGo, bulk(30_000)},
+		{riverBulk, (*stage).postgres, riverGo, bulk(30_000)},
+		{"TypeScript | Reparto | always", (*stage).balancer, repartoNode, single(20_000)},
+		{"TypeScript | BullMQ | every second", (*stage).redis, bullMQ, single(10_000)},
+		{"TypeScript | Reparto, `enqueueAll` | always", (*stage).balancer, repartoNode, bulk(20_000)},
+		{"TypeScript | BullMQ, `addBulk` | every second", (*stage).redis, bullMQ, bulk(10_000)},
+		{"Python | Reparto, threads | always", (*stage).balancer, repartoThreads, single(3000)},
+		{"Python | Celery on Redis | every second", (*stage).redis, celery, single(1200)},
+		{"Python | Reparto, asyncio | always", (*stage).balancer, repartoAsyncio, single(15_000)},
+	} {
+		t.rows = append(t.rows, row{j.name, []trial{j.trial}})
+	}
+	return t
+}
+
+// jobRun is a system whose servers, client and workers have started.
+type jobRun struct {
+	jobClient
+	workers []*process
+	total   int // tasks so far
+}
+
+// begin starts the system, and warms it up with a fifth of its load.
+func (j jobSystem) begin(ctx context.Context, s *stage) (r *jobRun, err error) {
+	if err := j.start(s, ctx); err != nil {
+		return nil, err
+	}
+	r = &jobRun{}
+	if r.jobClient, err = j.open(ctx, s, j.library); err != nil {
+		return nil, err
+	}
+	if r.workers, err = s.hire(j.driver, config{Kind: j.kind, Workers: 1}); err != nil {
+		return nil, err
+	}
+	j.load.Calls = max(j.load.Calls/5, 1)
+	return r, r.work(ctx, j.load)
+}
+
+// work enqueues a load, and waits until it is done.
+func (r *jobRun) work(ctx context.Context, l jobLoad) error {
+	if err := r.enqueue(ctx, l); err != nil {
+		return err
+	}
+	for r.total += l.tasks(); ctx.Err() == nil; spend(ctx, 10*time.Millisecond) {
+		if done, err := r.finished(ctx, r.total); done || err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func (j jobSystem) trial(ctx context.Context, s *stage) (cells, error) {
+	r, err := j.begin(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	rate := func(do func(context.Context, jobLoad) error, l jobLoad) float64 {
+		began := time.Now()
+		if err == nil {
+			err = do(ctx, l)
+		}
+		return float64(l.tasks()) / time.Since(began).Seconds()
+	}
+	measured := cells{toDone.title: rate(r.work, j.load)}
+	for _, w := range r.workers {
+		w.end()
+	}
+	measured[enqueued.title] = rate(r.enqueue, j.load)
+	if j.load.Batch == 1 {
+		measured[oneEnqueue.title] = 1e6 / rate(r.enqueue, jobLoad{min(j.load.Calls, 300), 1, 1, j.load.Size})
+	}
+	return measured, err
+}
+
+// each makes the calls of a load, from a goroutine for each call in flight.
+func (l jobLoad) each(call func(caller int) error) error {
+	var begun atomic.Int64
+	var callers errgroup.Group
+	for caller := range l.InFlight {
+		callers.Go(func() (err error) {
+			for err == nil && begun.Add(1) <= int64(l.Calls) {
+				err = call(caller)
+			}
+			return err
+		})
+	}
+	return callers.Wait()
+}
+
+// payloads returns a source of payloads that a store can't compress, neither alone nor together
+// with their neighbours. It may be called concurrently.
+func (l jobLoad) payloads() func() []byte {
+	const different = 1024
+	all := make([]byte, different*l.Size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(all) // never fails
+	var n atomic.Int64
+	return func() []byte { return all[int(n.Add(1)%different)*l.Size:][:l.Size] }
+}

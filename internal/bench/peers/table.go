@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+// table is one table of docs/benchmarks.md, with the means to measure it.
+type table struct {
+	name     string
+	head     string // the titles of the cells in a row's name
+	columns  []column
+	rows     []row
+	budget   time.Duration        // another round begins if it should end within this time
+	headline func(results) string // for the README; may be nil
+}
+
+type column struct {
+	title  string
+	format func(float64) string
+}
+
+type row struct {
+	name   string // its leading cells, separated by " | "
+	trials []trial
+}
+
+// trial measures some cells of a row on an empty stage.
+type trial func(context.Context, *stage) (cells, error)
+
+// cells holds values by the title of their column.
+type cells map[string]float64
+
+// results holds the values of all rounds.
+type results struct {
+	rounds int
+	values map[[2]string][]float64 // by row and column
+	failed map[string]int          // trials, by row
+}
+
+// scale multiplies the durations and sizes of measurements.
+type scale float64
+
+func (z scale) time(d time.Duration) time.Duration { return time.Duration(float64(d) * float64(z)) }
+
+func (z scale) count(n int) int { return max(int(float64(n)*float64(z)), 1) }
+
+// measure runs the rows in a new order in each round. With 0 rounds, the budget decides their number.
+// The results are valid also with an error.
+func (t table) measure(ctx context.Context, rounds int) (r results, failures error) {
+	r = results{values: map[[2]string][]float64{}, failed: map[string]int{}}
+	for began := time.Now(); ; {
+		r.rounds++
+		for _, i := range rand.Perm(len(t.rows)) {
+			failures = errors.Join(failures, r.add(ctx, t.rows[i]))
+		}
+		took := time.Since(began)
+		if ctx.Err() != nil || r.rounds == rounds || rounds == 0 && took+took/time.Duration(r.rounds) >= t.budget {
+			return r, failures
+		}
+	}
+}
+
+// add runs each trial of a row once.
+func (r results) add(ctx context.Context, of row) (failures error) {
+	for _, try := range of.trials {
+		if ctx.Err() != nil {
+			break
+		}
+		began := time.Now()
+		measured, err := onStage(ctx, try)
+		if err != nil {
+			r.failed[of.name]++
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", of.name, err))
+			complain("FAILED: %s: %v", of.name, err)
+			continue
+		}
+		for title, v := range measured {
+			at := [2]string{of.name, title}
+			r.values[at] = append(r.values[at], v)
+		}
+		complain("round %d, %.1f s: %s: %v", r.rounds, time.Since(began).Seconds(), of.name, measured)
+	}
+	return failures
+}
+
+// cell returns the formatted median, or a dash if nothing was measured.
+func (r results) cell(row string, c column) string {
+	values := r.values[[2]string{row, c.title}]
+	if len(values) == 0 {
+		return "–"
+	}
+	return c.format(median(values))
+}

@@ -248,6 +248,15 @@ func TestCheckpoint_RetryByHand_ContinuesAtAWorkerThatKnowsSteps(t *testing.T) {
 
 func TestSleep_HoweverTheHandlerEnds_SuspendsWithoutAnError(t *testing.T) {
 	nap := func(ctx context.Context) error { return worker.Sleep(ctx, "nap", time.Minute) }
+	swallowing := func(ctx context.Context, wait func(context.Context) error) error {
+		if over, _ := worker.Step(ctx, "over", func(ctx context.Context) (bool, error) { return wait(ctx) == nil, nil }); !over {
+			return errors.New("the step has the value of a wait that was not over")
+		}
+		return nil
+	}
+	withOuter := func(ctx context.Context) error {
+		return swallowing(ctx, func(context.Context) error { return nap(ctx) })
+	}
 	for name, handler := range map[string]func(context.Context) error{
 		"returned":  nap,
 		"swallowed": func(ctx context.Context) error { _ = nap(ctx); return nil },
@@ -257,11 +266,10 @@ func TestSleep_HoweverTheHandlerEnds_SuspendsWithoutAnError(t *testing.T) {
 			}
 			return nil
 		},
-		"swallowed in a step": func(ctx context.Context) error {
-			if over, _ := worker.Step(ctx, "outer", func(ctx context.Context) (bool, error) { return nap(ctx) == nil, nil }); !over {
-				return errors.New("the step has the value of a wait that was not over")
-			}
-			return nil
+		"swallowed in a step":               func(ctx context.Context) error { return swallowing(ctx, nap) },
+		"swallowed, with the outer context": withOuter,
+		"swallowed, with the context of an outer step": func(ctx context.Context) error {
+			return errorOf(worker.Step(ctx, "outer", func(ctx context.Context) (bool, error) { return true, withOuter(ctx) }))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

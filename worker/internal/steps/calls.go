@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -21,9 +20,10 @@ func (r *Run) Step(ctx context.Context, name string, f func(context.Context) ([]
 			value = e.value
 			return nil
 		}
-		began, unwound := time.Now(), &atomic.Bool{}
-		value, err = f(context.WithValue(ctx, unwoundKey{}, unwound))
-		if unwound.Load() { // a value would come from a wait that is not over
+		_, depth := scopeOf(ctx)
+		began, s := time.Now(), &scope{depth: depth + 1}
+		value, err = s.run(ctx, f)
+		if s.unwound.Load() || r.strayWait.Load() { // a value would come from a wait that is not over
 			return ErrSuspended
 		} else if err != nil {
 			return err

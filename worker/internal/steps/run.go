@@ -50,6 +50,9 @@ type entry struct {
 // Run is one call of a handler. Its methods may be called concurrently.
 type Run struct {
 	save Saver
+	// strayWait means that a step's function got ErrSuspended for a context other than its own. That
+	// does not identify the step, so none that is still running is saved.
+	strayWait atomic.Bool
 
 	mu    sync.Mutex
 	saved map[string]entry
@@ -101,10 +104,7 @@ func (r *Run) Names() int {
 	return len(r.saved)
 }
 
-type (
-	runKey     struct{}
-	unwoundKey struct{} // in the context of a step's function: an *atomic.Bool
-)
+type runKey struct{}
 
 // In returns a context for a handler that has no worker.
 func (r *Run) In(ctx context.Context) context.Context { return context.WithValue(ctx, runKey{}, r) }
@@ -117,16 +117,21 @@ func RunIn(ctx context.Context) *Run {
 
 // call runs f as one call of the handler, which takes these names unless it fails.
 func (r *Run) call(ctx context.Context, k kind, names []string, f func() error) error {
-	unwound, inStep := ctx.Value(unwoundKey{}).(*atomic.Bool)
-	err := r.enter(context.Cause(ctx), k, names, inStep)
+	in, depth := scopeOf(ctx)
+	err := r.enter(context.Cause(ctx), k, names, in != nil)
 	if err == nil {
 		defer func() { r.leave(names) }() // also after a panic
 		if err = f(); err == nil {
 			names = nil
 		}
 	}
-	if inStep && errors.Is(err, ErrSuspended) {
-		unwound.Store(true)
+	if errors.Is(err, ErrSuspended) {
+		if in != nil {
+			in.unwound.Store(true)
+		}
+		if scopesOnStack() > depth {
+			r.strayWait.Store(true)
+		}
 	}
 	return err
 }

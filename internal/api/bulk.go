@@ -39,7 +39,7 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 	}
 	for start, found := time.Now(), 0; ; {
 		q.Limit = min(maxPage, maxBulk-found)
-		records, before, err := s.backend.ListTasks(ctx, q)
+		records, before, err := s.listPage(ctx, q)
 		if err != nil {
 			return "", failed(ctx, s.log.log, err)
 		}

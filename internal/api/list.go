@@ -20,7 +20,7 @@ func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.Li
 	if err != nil {
 		return nil, err
 	}
-	found, next, err := s.backend.ListTasks(ctx, q)
+	found, next, err := s.listPage(ctx, q)
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
@@ -44,6 +44,20 @@ func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.Li
 		resp.NextPageToken = pageToken(orderMark(q.Order) + next)
 	}
 	return resp, nil
+}
+
+// listPage reads a page. A store may end it at any task that it has examined, and a position contains
+// an ID. So with Query.Visible, listPage reads on until the page can end at a visible task.
+func (s *Tasks) listPage(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
+	for ; ctx.Err() == nil; q.Before = next {
+		if page, next, err = s.backend.ListTasks(ctx, q); err != nil || next == "" || q.Visible == nil {
+			return page, next, err
+		}
+		if len(page) > 0 {
+			return page, q.Order.Position(&page[len(page)-1]), nil
+		}
+	}
+	return nil, "", ctx.Err()
 }
 
 // listDetails reads the progress and the previews of a page, as far as the caller may see them.

@@ -1,6 +1,9 @@
 package api_test
 
 import (
+	"context"
+	"encoding/base64"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -159,4 +162,28 @@ func TestFailedRetention_OlderBalancerOnTheStore_IsRefused(t *testing.T) {
 	wants(t, err, missing)
 	_, err = h.services.PutSchedule(h.ctx, &pb.PutScheduleRequest{Schedule: &pb.Schedule{ScheduleId: "s", Cron: []string{"@daily"}, Task: kept}})
 	wants(t, err, missing)
+}
+
+// shortScans is a store that examines two tasks for a page.
+type shortScans struct{ *memory.Store }
+
+func (s shortScans) List(ctx context.Context, q task.Query) ([]task.Record, string, error) {
+	page, next, err := s.Store.List(ctx, task.Query{Order: q.Order, Before: q.Before, Limit: 2})
+	return slices.DeleteFunc(page, func(r task.Record) bool { return !q.Matches(&r) }), next, err
+}
+
+func TestListTasks_Answerer_GetsNoTokenWithTheIDOfAHiddenTask(t *testing.T) {
+	d, as := apitest.Principals(t, map[string]string{"shop": `submit: [f]`, "boss": `answer: [f]`})
+	h := serve(t, dispatch.Options{Store: shortScans{memory.New()}}, api.Options{Directory: d})
+	boss := as(h.ctx, "boss")
+	h.ctx = as(h.ctx, "shop")
+	h.graph(question("a"), step("b", "f"), question("c"), step("d", "f"), step("e", "f"))
+	page, err := h.tasks.ListTasks(boss, &pb.ListTasksRequest{})
+	if id, _ := base64.RawURLEncoding.DecodeString(page.GetNextPageToken()); err != nil || string(id) != "c" {
+		t.Errorf("the first page ends at %q: %v", id, err)
+	}
+	h.ctx = boss
+	if got := h.listed(&pb.ListTasksRequest{}); got != "ca" {
+		t.Errorf("all pages have %q, want ca", got)
+	}
 }

@@ -111,6 +111,8 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		}
 		if p := n.Progress; p != nil && n.State == runs.Running {
 			details = fmt.Sprintf("%d%% %s", int(p.GetPercent()), p.GetMessage())
+		} else if n.State == runs.Missing {
+			details = "deleted, or you may not see it"
 		} else if len(n.After) > 3 {
 			details = "after " + count(len(n.After), "task", "tasks")
 		} else if len(n.After) > 0 {
@@ -126,7 +128,9 @@ func (t *treeTable) add(r *runs.Row, branch, indent string) {
 		name = string(r.Kind) + " " + r.Name
 	}
 	if f := r.Failure; f != nil && (r.State != runs.Cancelled || details == "") {
-		details = f.GetReason() + ": " + f.GetMessage()
+		if details = f.GetReason(); f.GetMessage() != "" {
+			details += ": " + f.GetMessage()
+		}
 	}
 	t.rows = append(t.rows, []string{branch + clean(name), clean(id), state, span(r.Length(t.now)), t.bars(r.Spans), t.short(details, 100)})
 	for i, below := range r.Rows {

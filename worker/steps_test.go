@@ -111,14 +111,14 @@ func (s *site) wantResult(want string) client.Outcome {
 	return o
 }
 
-func (s *site) wantFailure(reason, message string) *client.TaskError {
+func (s *site) wantFailure(reason, message string) (attempt int) {
 	s.Helper()
 	_, err := s.Wait(s.Context(), "run")
 	e, ok := errors.AsType[*client.TaskError](err)
 	if !ok || e.Reason != reason || !strings.Contains(e.Message, message) {
 		s.Fatalf("got %v; want %s with %q", err, reason, message)
 	}
-	return e
+	return e.Attempt
 }
 
 // runs returns f as the function "run", whose result is "ok", beside the function "echo".
@@ -363,8 +363,8 @@ func TestStep_Misuse_FailsAtOnceWithItsReason(t *testing.T) {
 			atSite(t, func(s *site) {
 				s.work(runs(c.handler).With(worker.RetryPolicy{}.Wrap), worker.Options{})
 				s.begin("")
-				if e := s.wantFailure(c.reason, `"a`); e.Attempt != 1 {
-					s.Errorf("it failed in attempt %d", e.Attempt)
+				if attempt := s.wantFailure(c.reason, `"a`); attempt != 1 {
+					s.Errorf("it failed in attempt %d", attempt)
 				}
 			})
 		})

@@ -57,7 +57,7 @@ func openNATSAsync(_ context.Context, c config, onResult resultFunc) (way, error
 }
 
 func workNATS(ctx context.Context, c config, ready func()) error {
-	conn, err := nats.Connect(c.Address)
+	conn, err := nats.Connect(c.Address, nats.Timeout(silence)) // many workers connect at once
 	if err != nil {
 		return err
 	}

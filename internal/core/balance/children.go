@@ -173,9 +173,10 @@ func (s *State) leaveRun(e *entry) {
 func (s *State) crowded() bool { return s.occupied() >= s.sixteenths(8) || s.memoryUsed() >= 8 }
 
 // followParent moves a new child to the place in its queue that its parent had, by their priorities.
+// Under keep-latest, its place must show its age, by which it finds its cold rivals.
 func (s *State) followParent(e *entry) {
 	parent := s.tasks.byID[e.task.ParentID()]
-	if e.state != task.Queued || !parent.isUnsettled() || parent.ledger() == nil {
+	if e.state != task.Queued || e.fn.keepsLatest() || !parent.isUnsettled() || parent.ledger() == nil {
 		return
 	}
 	l := parent.ledger()

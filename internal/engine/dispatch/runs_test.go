@@ -490,3 +490,25 @@ func TestChildren_ParentEnds_ItsSlotStartsNone(t *testing.T) {
 		}
 	})
 }
+
+func TestChildren_KeepLatestAndMemoryIsCrowded_ReplaceColdTasks(t *testing.T) {
+	withRun(t, Options{Balance: balance.Options{Window: 4, MaxWarmTasks: 64}}, func(t *testing.T, w *stepper) {
+		w.limit("f", task.FunctionLimits{OnLimit: task.KeepLatest})
+		const backlog = 80
+		for i := range backlog {
+			old := ownedBy("ann", ofFunction("f", dependent(backlogID(i))))
+			old.Key, old.Priority = old.ID, 2
+			time.Sleep(time.Millisecond)
+			enqueueGraph(t, w.d, old)
+		}
+		last, save := backlogID(backlog-1), childSave("f", "newest")
+		save.Children[0].Task.Key = last
+		w.save(save)
+		w.suspend(allOf("newest"))
+		for range backlog + 1 { // with the child and its parent, and without the last
+			w.take()
+			answer(w.ses, w.Assignment, "")
+		}
+		w.wantState(last, task.Cancelled, task.CancelSuperseded)
+	})
+}

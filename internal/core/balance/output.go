@@ -11,6 +11,8 @@ type OutputSource struct {
 	Attempt int32
 	// First says that the task had no output before.
 	First bool
+	// HasSaves is task.Task.HasSaves.
+	HasSaves bool
 }
 
 // AcceptOutput reports whether a session's token is that of the running attempt of a durable task. If
@@ -20,7 +22,7 @@ func (s *State) AcceptOutput(ses *Session, token uint64) (OutputSource, bool) {
 	if e == nil || e.d == nil || e.d.unsent {
 		return OutputSource{}, false
 	}
-	from := OutputSource{TaskID: e.task.ID, Attempt: e.current.attempt, First: !e.task.HasOutput}
+	from := OutputSource{TaskID: e.task.ID, Attempt: e.current.attempt, First: !e.task.HasOutput, HasSaves: e.task.HasSaves}
 	if from.First {
 		e.task.HasOutput = true
 		s.changes.touch(e)
@@ -42,7 +44,7 @@ func (s *State) AcceptOutputEnd(r *Result) (OutputSource, bool) {
 	first := !e.task.HasOutput
 	e.task.HasOutput = true
 	s.changes.touch(e) // a late failure changes nothing else, and only a record ends the stream
-	return OutputSource{TaskID: e.task.ID, Attempt: int32(last.Number), First: first}, true
+	return OutputSource{TaskID: e.task.ID, Attempt: int32(last.Number), First: first, HasSaves: e.task.HasSaves}, true
 }
 
 // ForeignOutput returns the waiter of a running foreign task whose owner takes its output. For any

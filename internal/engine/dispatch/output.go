@@ -73,7 +73,11 @@ func (s *session) passToOwner(o Output) bool {
 // caller holds d.mu and must settle.
 func (s *session) acceptOutput(token uint64) (output.Source, bool) {
 	from, ok := s.d.state.AcceptOutput(s.core, token)
-	return output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: token, Acker: &s.sendQueue}, ok
+	return sourceOf(from, token, &s.sendQueue), ok
+}
+
+func sourceOf(from balance.OutputSource, token uint64, worker output.Acker) output.Source {
+	return output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Continues: from.HasSaves, Token: token, Acker: worker}
 }
 
 // keepProgress stores a progress report with a durable task. The caller holds d.mu.
@@ -101,7 +105,7 @@ func (d *Dispatcher) endOutput(r *Result) {
 		return
 	}
 	if from, ok := d.state.AcceptOutputEnd(r); ok {
-		d.committer.outputs.End(output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: r.Token}, r.OutputItems)
+		d.committer.outputs.End(sourceOf(from, r.Token, nil), r.OutputItems)
 	}
 }
 
@@ -112,7 +116,7 @@ func (d *Dispatcher) skipOvertakenOutput(r *Result) {
 		return // see output.Reader.Saw
 	}
 	if from, ok := d.state.OvertakenOutput(r); ok {
-		d.committer.outputs.End(output.Source{TaskID: from.TaskID, Attempt: from.Attempt, First: from.First, Token: r.Token}, r.OutputItems)
+		d.committer.outputs.End(sourceOf(from, r.Token, nil), r.OutputItems)
 	}
 }
 

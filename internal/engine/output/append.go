@@ -24,6 +24,8 @@ type Source struct {
 	Acker Acker
 	// First says that the task has had no output, so that the store has none.
 	First bool
+	// Continues says that the output of earlier attempts counts too, as after a saved step.
+	Continues bool
 }
 
 // writer is the state of a stream whose items come from a worker of this balancer.

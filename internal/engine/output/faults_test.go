@@ -298,3 +298,21 @@ func TestSaw_LaterAttemptIsTakenBack_ReturnsToTheOneBefore(t *testing.T) {
 		})
 	}
 }
+
+func TestAppend_RunExceedsItsLimit_ReadersCountTheItemsOfDeletedAttempts(t *testing.T) {
+	for _, sleep := range []time.Duration{0, time.Minute} { // without a sleep, no write ends an attempt
+		synctest.Test(t, func(t *testing.T) {
+			s := begin(t, dispatch.Options{Output: output.Options{MaxTask: 16 << 10}})
+			for i := range 4 {
+				s.send(1, 2, strings.Repeat("x", 9000))
+				time.Sleep(time.Second)
+				r := s.result(2)
+				r.Failure, r.Suspend = &task.Failure{Reason: task.ReasonCancelled, Retry: true}, []task.Suspend{{SleepName: fmt.Sprint(i), Sleep: sleep}}
+				s.ses.Results([]dispatch.Result{r})
+				s.task = <-s.got
+			}
+			s.finish(0)
+			s.open(s.d).want("skipped 2 skipped 2 skipped 2 4:1 4:2")
+		})
+	}
+}

@@ -72,6 +72,9 @@ func (s *Streams) index(ctx context.Context) (again bool) {
 			s.mu.Unlock()
 			return true
 		}
+		for w.from.Continues && len(stored.notes) > 0 && stored.notes[0].name.ending == endsAttempt {
+			stored.dropThrough(stored.notes[0].name) // trim has left it
+		}
 		for _, n := range w.index.notes {
 			stored.add(n)
 		}

@@ -70,6 +70,11 @@ func nameOf(items []Item) noteName {
 	return noteName{last.Position, endsWithItem}
 }
 
+// endNote returns the note that says where an attempt has ended.
+func endNote(last Position) task.Note {
+	return task.Note{Name: noteName{last, endsAttempt}.String(), Body: encode([]Item{{Position: last}})}
+}
+
 // encode returns the body of a note. The items must be of one attempt, in ascending order.
 func encode(items []Item) []byte {
 	size := 2 * binary.MaxVarintLen64

@@ -68,7 +68,7 @@ func begin(t *testing.T, o dispatch.Options) *scene {
 
 // attach connects the worker, which claims its task.
 func (s *scene) attach() {
-	r := dispatch.Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1}
+	r := dispatch.Registration{WorkerID: "w", Functions: []string{"f"}, Slots: 1, Saves: true}
 	if a := s.task; a.Token != 0 {
 		r.Running = []dispatch.Claim{{TaskID: a.TaskID, Attempt: a.Attempt, Token: a.Token}}
 	}

@@ -100,7 +100,7 @@ func (w *Write) Changes() (changes []task.Change) {
 		}
 		p.change, p.markChange = add(p.st.id, notes), -1
 		if p.mark != (Position{}) { // apart, so that it tells of the items if the store refuses those
-			p.markChange = add(p.st.id, []task.Note{{Name: noteName{p.mark, endsAttempt}.String(), Body: encode([]Item{{Position: p.mark}})}})
+			p.markChange = add(p.st.id, []task.Note{endNote(p.mark)})
 		}
 	}
 	return changes
@@ -120,8 +120,9 @@ func (p *part) encode(noteBytes int) (notes []task.Note) {
 	return notes
 }
 
-// trim returns the deletions of the notes that the task does not keep beside those of p.
-func (s *Streams) trim(p *part) (deletions []task.Note) {
+// trim returns the deletions of the notes that the task does not keep beside those of p. If earlier
+// attempts count, the Mark of each one's end stays, so that readers learn how many items they lack.
+func (s *Streams) trim(p *part) (changes []task.Note) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := &p.st.w.index
@@ -132,17 +133,24 @@ func (s *Streams) trim(p *part) (deletions []task.Note) {
 	for _, n := range p.added {
 		rest += n.bytes
 	}
+	continues := p.st.w.from.Continues
 	for _, list := range [...][]indexed{x.notes, p.added} {
 		for _, n := range list {
-			if rest -= n.bytes; rest < s.opt.MaxTask {
-				return deletions
+			if last := p.deleted; continues && last != (noteName{}) && last.ending != endsAttempt && last.last.Attempt < n.name.last.Attempt {
+				changes = append(changes, endNote(last.last)) // it has none if one write ended it and began the next
 			}
-			if deletions = append(deletions, task.Note{Name: n.name.String()}); p.deleted.compare(n.name) < 0 {
+			if rest -= n.bytes; rest < s.opt.MaxTask {
+				return changes
+			}
+			if !continues || n.name.ending != endsAttempt {
+				changes = append(changes, task.Note{Name: n.name.String()})
+			}
+			if p.deleted.compare(n.name) < 0 {
 				p.deleted = n.name
 			}
 		}
 	}
-	return deletions
+	return changes
 }
 
 // Written reports the verdicts on Changes; nil: all are stored. It acknowledges the items, also those

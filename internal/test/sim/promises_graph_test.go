@@ -18,7 +18,7 @@ func (s *story) succeededBy(by moment) (sight, bool) {
 }
 
 // checkAfterDependencies: a task starts after its dependencies have ended, and gets the outcomes that
-// they have at that time.
+// they have at that time. A run keeps those from which its steps were computed.
 func (f *findings) checkAfterDependencies(s *story) {
 	for _, a := range s.attempts {
 		for i, d := range s.after {
@@ -41,7 +41,7 @@ func (f *findings) checkAfterDependencies(s *story) {
 			if !failed && !slices.ContainsFunc(d.results(a.from), returned) || failed && !s.task.After.Always {
 				f.report(afterDependencies, about, "attempt %d has the result %q of %s (failed: %t)", a.number, result, d.id, failed)
 			}
-			if v, is := d.succeededBy(f.assigned(s, a)); failed && is && !f.stale(a) {
+			if v, is := d.succeededBy(f.assigned(s, a)); failed && is && !f.stale(a) && !s.continues(a) {
 				f.report(afterDependencies, about, "attempt %d has a failure of %s, which had succeeded by %v", a.number, d.id, v.span)
 			}
 		}

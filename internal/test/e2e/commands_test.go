@@ -47,7 +47,7 @@ func TestDemo_RunsUntilInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if page, err := io.ReadAll(resp.Body); err != nil || !bytes.Contains(page, []byte("<td>echo</td>")) {
+	if page, err := io.ReadAll(resp.Body); err != nil || !bytes.Contains(page, []byte(">echo<")) {
 		t.Errorf("the console does not list the samples: %v\n%s", err, page)
 	}
 	p.Signal(syscall.SIGINT)

@@ -70,7 +70,7 @@ func runCaddy(t *testing.T, balancer1, balancer2 string, rewrite func(string) st
 func TestCaddy_AllCalls_Pass(t *testing.T) {
 	testkit.Program(t, "caddy")
 	t.Parallel()
-	b := startBalancer(t, dispatch.Options{Heartbeat: 100 * time.Millisecond})
+	b := startBalancer(t, dispatch.Options{})
 	clients, workers := startCaddy(t, b)
 	allKindsOfCallsPass(t, clients, workers)
 }

@@ -24,7 +24,8 @@ type bidTimes struct {
 type bidding struct {
 	accepted bool // the peer takes bids
 	sent     []*linkpb.Bid
-	stale    bool // the peer may have used up a part of them
+	stale    bool      // the peer may have used up a part of them
+	released time.Time // when it last gave reserved slots back
 }
 
 // bidsChanged announces new reservations at once, and has the bids sent soon.
@@ -72,6 +73,14 @@ func (p *peer) bid() {
 	if len(m.Released) == 0 && unchanged && (!p.bidding.stale || len(m.Bids) == 0) {
 		p.bidding.stale = false
 		return
+	}
+	if len(m.Released) > 0 {
+		// Two owners that can't use a slot would pass it back and forth without rest.
+		if time.Since(p.bidding.released) < reportPause {
+			m.Bids = nil
+			loop.Wake(p.l.bids.soon)
+		}
+		p.bidding.released = time.Now()
 	}
 	assign := &linkpb.Assign{Conversation: p.conversation, Number: p.sent + 1, Bids: m, Answer: len(m.Released) > 0}
 	if p.l.send(p.address, &linkpb.Message{Assign: assign}) {

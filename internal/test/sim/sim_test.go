@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -87,7 +88,12 @@ func explore(t *testing.T) {
 		if p := planOf(seed); *onlyTheme != "" && p.Theme != *onlyTheme && !p.has(feature(*onlyTheme)) {
 			continue
 		}
+		watchdog := time.AfterFunc(2*time.Minute, func() {
+			debug.SetTraceback("all")
+			panic(fmt.Sprintf("seed %d does not end: look for a goroutine that runs, or waits for a mutex", seed))
+		})
 		f := run(t, seed)
+		watchdog.Stop()
 		seeds, simulated = seeds+1, simulated+f.length
 		for path, n := range f.history.counts {
 			counts[path] += n

@@ -68,6 +68,8 @@ func (w *waitingCall) wait(ctx context.Context) bool {
 // lastState returns the result of a wait that has ended without an outcome. last may be nil.
 func (b *Backend) lastState(ctx context.Context, id string, last *task.Record) (*task.Record, error) {
 	switch r, err := b.read(context.WithoutCancel(ctx), id, false); {
+	case r != nil && !r.State.Terminal() && ctx.Err() == nil: // without an error, the caller would ask again at once
+		return nil, errCutOff
 	case r != nil || err != nil:
 		return r, err
 	case ctx.Err() == nil || b.c.CutOff(): // the lease has ended the wait, or last may be old

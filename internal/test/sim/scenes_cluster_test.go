@@ -6,8 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"reparto/client"
+	pb "reparto/gen/reparto/v1"
 	"reparto/internal/core/task"
+	"reparto/internal/test/testkit"
+	"reparto/worker"
 )
 
 func TestCluster_CleanStop_HandsOverAtOnce(t *testing.T) {
@@ -151,5 +158,21 @@ func TestLink_TaskEndsWithoutOwner_AdopterGetsResult(t *testing.T) {
 		w.stop() // it delivers the result first
 		time.Sleep(2 * time.Second)
 		s.wantOnce(s.balancer(2), ids...)
+	})
+}
+
+// An early answer without an error would make its caller ask again without rest.
+func TestWait_LeaseEndsButStoreAnswers_IsUnavailable(t *testing.T) {
+	play(t, func(s *scene) {
+		s.options.Cluster.Lease = 4 * time.Second
+		a, b := s.balancer(0), s.balancer(1)
+		ids := s.enqueue(a, 1, "f", 0)
+		a.store.failBeats.Store(true)
+		b.store.failBeats.Store(true)
+		conn := testkit.Dial(s, b.address, append(worker.DialOptions(nil), grpc.WithContextDialer(s.network.Host().Dial))...)
+		got, err := pb.NewTaskServiceClient(conn).WaitTask(s.Context(), &pb.WaitTaskRequest{TaskId: ids[0]})
+		if status.Code(err) != codes.Unavailable {
+			s.Errorf("got %v, %v; want UNAVAILABLE", got, err)
+		}
 	})
 }

@@ -17,8 +17,8 @@ var errStore = errors.New("simulated failure of the store")
 // of faults of its kind that are in force.
 type storeFaults struct {
 	cut, slow, failWrites, loseAnswers, failMail atomic.Int32
-	// These fail all reads of one kind.
-	failNotes, failLooks, failReceive atomic.Bool
+	// These fail all calls of one kind.
+	failNotes, failLooks, failReceive, failBeats atomic.Bool
 
 	mu   sync.Mutex // guards dice
 	dice dice
@@ -134,6 +134,9 @@ func (s *sharedStore) Receive(ctx context.Context) (task.Inbox, error) {
 }
 
 func (s *sharedStore) Beat(ctx context.Context) ([]task.JournalInfo, error) {
+	if s.faults.failBeats.Load() {
+		return nil, errStore
+	}
 	return call(ctx, s, func() ([]task.JournalInfo, error) { return s.Store.Beat(ctx) })
 }
 

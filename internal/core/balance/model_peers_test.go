@@ -147,7 +147,7 @@ func (b *model) join(ses *Session, r *Registration) {
 		switch past := j.findPast(c.Token, c.Attempt); {
 		case past == nil || !slices.Contains(p.offers, j.t.Function):
 			b.wantCancel(h, task.CancelSuperseded)
-		case past.lost && j.state != task.Running:
+		case past.lost && j.state != task.Running && (j.awaited == "" || j.awaitedAttempt == past):
 			b.dequeue(j)
 			if past.counted {
 				j.lost--

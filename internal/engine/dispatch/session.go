@@ -261,6 +261,7 @@ func (s *session) ResultsAndNext(results []Result, f *Frame) bool {
 		return false
 	}
 	s.d.releaseFetched(s, f)
+	s.withdrawExpired(f)
 	return true
 }
 
@@ -302,6 +303,7 @@ func (s *session) Next(f *Frame) error {
 		runtime.Gosched()
 		if s.take(f) {
 			s.d.releaseFetched(s, f)
+			s.withdrawExpired(f)
 			return nil
 		}
 		select {

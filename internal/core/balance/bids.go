@@ -46,7 +46,7 @@ func (s *State) Bids(now time.Time, ses *Session) (bids []Bid) {
 			queues &^= durableQueues
 		}
 		next := s.next(o.fn, queues, ses.capacity())
-		if next == nil {
+		if next == nil || !s.mayHandOver(now, next) { // older tasks wait behind it, so a slot would stay unused
 			continue
 		}
 		for _, k := range o.fn.queue.readyKeys(next.key) {

@@ -75,7 +75,8 @@ func (p *peer) bid() {
 		return
 	}
 	if len(m.Released) > 0 {
-		// Two owners that can't use a slot would pass it back and forth without rest.
+		// A bid does not say whether its tasks need a worker that takes inputs or steps. Two owners
+		// would pass the slot of another worker back and forth without rest.
 		if time.Since(p.bidding.released) < reportPause {
 			m.Bids = nil
 			loop.Wake(p.l.bids.soon)

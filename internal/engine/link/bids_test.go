@@ -3,6 +3,7 @@ package link
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -199,6 +200,57 @@ func TestBids_OlderPeer_GetsNone(t *testing.T) {
 		}
 		if say(&linkpb.Message{Report: &linkpb.Report{Offers: offers, TakesBids: true}}); len(bids) == 0 {
 			t.Error("a peer that takes bids got none")
+		}
+	})
+}
+
+// releases counts the messages that give reserved slots back, from now on.
+func (c *contest) releases() *atomic.Int32 {
+	var n atomic.Int32
+	c.watch(func(_, _ string, m *linkpb.Message) {
+		n.Add(int32(btoi(len(m.GetAssign().GetBids().GetReleased()) > 0)))
+	})
+	return &n
+}
+
+// An owner hands its tasks over in their order, so it can't use a slot for an old one before that.
+func TestBids_NextTaskWaitsForALocalWorker_NoSlotIsReserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &contest{network: newNetwork(), nodes: map[string]*node{}}
+		for _, name := range []string{"a", "b", "c"} {
+			c.nodes[name] = start(t, c.network, name, dispatch.Options{Balance: balance.Options{HandoverAfter: time.Second}}, Options{})
+			c.worker = c.nodes[name].work(t, "w", 1, nil, "f")
+			c.add(t, backlog{name, "-", 1, nil})
+		}
+		for _, b := range []backlog{{"a", "I", 1, priority(5)}, {"a", "U", 1, priority(1)}} {
+			meet()
+			c.add(t, b)
+			b.at = "b"
+			c.add(t, b)
+		}
+		releases := c.releases()
+		c.worker.answer(c.worker.task(t, 0), "done")
+		if got := c.order(t, 2); got != "-U" || releases.Load() > 0 {
+			t.Errorf("the worker got %s after %d releases", got, releases.Load())
+		}
+	})
+}
+
+func TestBids_FreeWorkerCannotContinueTheTasks_OwnersPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newContest(t)
+		if _, err := c.nodes["b"].Attach(dispatch.Registration{WorkerID: "saver", Slots: 1, Functions: []string{"f"}, Saves: true}); err != nil {
+			t.Fatal(err)
+		}
+		meet()
+		for _, at := range []string{"a", "c"} {
+			c.add(t, backlog{at, "S", 3, func(t *task.Task) { t.HasSaves = true }})
+		}
+		releases := c.releases()
+		c.add(t, backlog{"b", "b", 1, nil})
+		time.Sleep(time.Second)
+		if n := releases.Load(); n == 0 || n > 2*2*int32(time.Second/reportPause) { // each owner, twice in a pause
+			t.Errorf("the slot was released %d times", n)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 
@@ -26,6 +27,8 @@ type retrier struct {
 	// graph holds a value while dependencies are retried, so that tasks of one graph don't all search it.
 	graph chan struct{}
 	done  sync.Map // the owners of the tasks that were retried, by their IDs
+	// overtaken counts the listed tasks that a newer one has outdated since the listing.
+	overtaken atomic.Int64
 }
 
 func newRetrier(backend TaskBackend, include bool) *retrier {
@@ -80,15 +83,19 @@ func (r *retrier) mayRetry(ctx context.Context, t *task.Record) (strict bool, _ 
 		return false, err
 	}
 	lined, strict := r.backend.Lined(t.Function)
-	replaced, err := outdated(ctx, r.backend, t)
+	replaced, err := r.backend.Outdated(ctx, t)
 	if err != nil {
 		return false, err
 	}
 	if replaced || lined && (!strict || r.bulk) {
-		return false, NewRefusal(codes.FailedPrecondition, reason.DependencyFailed,
-			"its dependency "+t.ID+" would run after newer tasks of its key; if it should, retry that task first")
+		return false, outOfOrder(t.ID)
 	}
 	return strict, nil
+}
+
+func outOfOrder(dependency string) error {
+	return NewRefusal(codes.FailedPrecondition, reason.DependencyFailed,
+		"its dependency "+dependency+" would run after newer tasks of its key; if it should, retry that task first")
 }
 
 // mayRetryChild refuses a child that the end of its parent would cancel again. A bulk retry leaves all
@@ -112,14 +119,20 @@ func (r *retrier) all(ctx context.Context, tasks []*task.Record) error {
 	for i, t := range tasks {
 		records[i].ID = t.ID
 	}
-	return new(bulk).change(ctx, records, func(ctx context.Context, t *task.Record) (bool, error) { return true, r.one(ctx, t.ID) })
+	return new(bulk).change(ctx, records, func(ctx context.Context, t *task.Record) (bool, error) {
+		err := r.one(ctx, t.ID)
+		if errors.Is(err, dispatch.ErrOutdated) {
+			err = outOfOrder(t.ID)
+		}
+		return true, err
+	})
 }
 
 func (r *retrier) one(ctx context.Context, id string) error {
 	if r.did(id) {
 		return nil
 	}
-	t, err := r.backend.RetryTask(ctx, id)
+	t, err := r.backend.RetryUnlessOutdated(ctx, id)
 	if err == nil {
 		r.note(t)
 	}
@@ -142,6 +155,10 @@ func (r *retrier) listed(ctx context.Context, t *task.Record) (bool, error) {
 	}
 	if err == nil {
 		err = r.one(ctx, t.ID)
+	}
+	if errors.Is(err, dispatch.ErrOutdated) {
+		r.overtaken.Add(1)
+		return false, nil
 	}
 	if errors.Is(err, dispatch.ErrNotFinished) { // perhaps it is being retried as a dependency
 		r.graph <- struct{}{}

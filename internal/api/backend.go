@@ -91,6 +91,7 @@ type DurableTasks interface {
 	CancelTask(ctx context.Context, id string) (*task.Record, error)
 	AnswerTask(ctx context.Context, a *task.Answer) (*task.Record, error)
 	RetryTask(ctx context.Context, id string) (*task.Record, error)
+	RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error)
 	// DeleteTask deletes a finished task that ListTasks has returned, unless it has changed.
 	DeleteTask(ctx context.Context, listed *task.Record) error
 	// Follow passes changes of tasks to f until stop is called. Position returns a time

@@ -80,7 +80,7 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 		}
 		lined, _ := s.backend.Lined(r.Function)
 		if !lined && unread == nil {
-			lined, unread = outdated(ctx, s.backend, r)
+			lined, unread = s.backend.Outdated(ctx, r)
 		}
 		if lined { // they would run in the order of the listing, or after newer ones
 			ordered++
@@ -98,11 +98,12 @@ func (s *Tasks) RetryTasks(ctx context.Context, req *pb.RetryTasksRequest) (*pb.
 	if unread != nil {
 		return nil, failed(ctx, s.log.log, unread)
 	}
+	overtaken := graph.overtaken.Load()
 	dependents, err := graph.dependents(ctx, func(r *task.Record) bool { return s.selects(ctx, &q, r) })
 	if err != nil {
 		return nil, failed(ctx, s.log.log, err)
 	}
-	return &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered, Matched: b.matched, Changed: b.changed.Load(), NextPageToken: b.next}, nil
+	return &pb.RetryTasksResponse{Dependents: dependents, Ordered: ordered + overtaken, Matched: b.matched - overtaken, Changed: b.changed.Load(), NextPageToken: b.next}, nil
 }
 
 func everyTask(*task.Record) bool { return true }

@@ -16,7 +16,7 @@ import (
 type Orders interface {
 	Lined(function string) (lined, strict bool)
 	Homes() map[string]dispatch.Home
-	NewerStarted(ctx context.Context, r *task.Record) (bool, error)
+	Outdated(ctx context.Context, r *task.Record) (bool, error)
 }
 
 // markOrdered sets Enqueued.Ordered in the results of a request.

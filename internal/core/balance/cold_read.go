@@ -21,6 +21,8 @@ type coldRead struct {
 	// gone holds the tasks that have left memory since it began. It may have their earlier records.
 	gone map[string]struct{}
 	void bool // its result must not be used
+	// starts has the marks of StartsRead, and those that were made since it began, by name.
+	starts map[string]task.Start
 
 	last    *entry // the task that was queued last: the next one probably belongs beside it
 	emptied []*shelf
@@ -146,7 +148,7 @@ func (s *State) ColdQuery(ids []string) *task.ColdQuery {
 	if c.unsure {
 		return nil
 	}
-	rd := &coldRead{query: task.ColdQuery{IDs: ids}, gone: map[string]struct{}{}}
+	rd := &coldRead{query: task.ColdQuery{IDs: ids}, gone: map[string]struct{}{}, starts: map[string]task.Start{}}
 	for tasks := 0; len(c.wanted) > 0 && len(rd.shelves) < maxReadShelves && tasks < maxReadTasks; {
 		sh := c.wanted[0]
 		c.wanted[0], c.wanted = nil, c.wanted[1:]
@@ -347,6 +349,9 @@ func (s *State) load(now time.Time, r *task.ColdRecord) (e *entry, passed bool) 
 	}
 	if r.State == task.Queued && !r.Cold.Shelf.Delayed() {
 		r.Due = time.Unix(0, r.Cold.At).Add(s.wall.ahead())
+	}
+	if s.overtakenWhileCold(&r.Record) {
+		r.CountedLost += task.ReplacedMark
 	}
 	s.cold.loadingBytes, s.cold.loadingLine = max(r.Cold.Bytes, 1), r.Cold.Shelf.OfLine()
 	e = s.tasks.get(s.Restore(now, &r.Record, now))

@@ -49,14 +49,19 @@ func (s *State) TakeMarks(changes []task.Change) []task.Change {
 // PendingMark returns a mark that TakeMarks has yet to return, or nil.
 func (s *State) PendingMark(name string) *task.Setting { return s.marks.pending[name].Setting }
 
-// markStart records the first start of a rival. A bulk retry needs that once the task is gone.
+// markStart records the first start of a rival. A bulk retry needs that once the task is gone. Cold
+// tasks need the later starts too, since the first may have preceded the limit; see StartsToRead.
 func (s *State) markStart(now time.Time, r *rival) {
 	e, since := r.entry, now
-	if !s.marks.enabled || e.attempt > 1 || r.standing == reporting || e.d == nil && s.marks.unwritten >= maxUnwrittenMarks {
+	if !s.marks.enabled || e.attempt > 1 && len(e.fn.shelves) == 0 || r.standing == reporting || e.d == nil && s.marks.unwritten >= maxUnwrittenMarks {
 		return
 	}
 	if !r.retried {
 		since = s.mayRunSince(now, e)
 	}
-	s.marks.put(task.Change{Setting: task.StartOf(&e.task, s.wall.wallTime(since), e.seq)})
+	mark := task.StartOf(&e.task, s.wall.wallTime(since), e.seq)
+	s.marks.put(task.Change{Setting: mark})
+	if rd := s.cold.read; rd != nil {
+		rd.starts[mark.Name] = task.Start{TaskID: e.task.ID, Since: task.ListTime(s.wall.wallTime(since)), Seq: e.seq}
+	}
 }

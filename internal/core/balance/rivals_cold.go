@@ -99,3 +99,46 @@ func (s *State) releaseRead() {
 func (e *entry) hidesItsAge() bool {
 	return e.fn.keepsLatest() && (e.attempt > 0 || e.held() || e.awaitsAnswer()) || e.replaced
 }
+
+// hidItsAge reports whether a cold task would have stayed in memory, had task.KeepLatest been set earlier.
+func (s *State) hidItsAge(r *task.Record) bool {
+	if len(r.Attempts) == 0 || r.HasSaves {
+		return false
+	}
+	f := s.functions[r.Function]
+	return f != nil && f.keepsLatest()
+}
+
+// StartsToRead returns the names of the marks that Loaded needs for these pages; pass them to
+// StartsRead before. No newer rival waits for a task that went cold after an attempt, so only the
+// mark of its key shows whether one has started.
+func (s *State) StartsToRead(p *task.ColdPages) (names []string) {
+	for _, page := range append(slices.Clip(p.Shelves), p.ByWake, p.ByID) {
+		for i := range page {
+			if r := &page[i].Record; s.hidItsAge(r) {
+				names = append(names, task.StartName(&r.Task))
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// StartsRead takes the marks of StartsToRead, in the order of their names.
+func (s *State) StartsRead(names []string, starts []task.Start) {
+	for i, name := range names {
+		if _, newer := s.cold.read.starts[name]; !newer {
+			s.cold.read.starts[name] = starts[i]
+		}
+	}
+}
+
+// overtakenWhileCold reports whether a newer rival of a task of the present read has started. As in
+// rival.precedes, the numbers and the times must agree.
+func (s *State) overtakenWhileCold(r *task.Record) bool {
+	if !s.hidItsAge(r) {
+		return false
+	}
+	start := s.cold.read.starts[task.StartName(&r.Task)]
+	return start.Seq > r.Seq && start.Outdates(r)
+}

@@ -68,6 +68,7 @@ type State struct {
 	outside     Outside
 	orphans     orphanTable
 	marks       marks
+	arrivals    arrivalWatches
 
 	functions        map[string]*function
 	functionsInOrder ordered[*function] // for listings

@@ -70,6 +70,9 @@ func (s *State) submit(now time.Time, t *task.Task, free *Session) (Ref, error) 
 		f.totals.Submitted++
 		s.measures.all.Submitted++
 		f.submitted.add(now)
+		if f.keepsLatest() {
+			s.arrivals.note(t)
+		}
 	}
 	if t.Durable != nil {
 		s.acceptDurable(now, e)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"reparto/internal/core/balance"
 	"reparto/internal/core/task"
 )
@@ -73,6 +75,28 @@ func (h coldState) query(ids []string) (*task.ColdQuery, error) {
 		return q, nil
 	}
 	return nil, &StoreError{h.d.health.err}
+}
+
+func (h coldState) readStarts(ctx context.Context, pages *task.ColdPages) error {
+	h.d.mu.Lock()
+	names := h.d.state.StartsToRead(pages)
+	h.d.mu.Unlock()
+	starts := make([]task.Start, len(names))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(h.d.opt.MaxReads)
+	for i, name := range names {
+		reads.Go(func() (err error) {
+			starts[i], err = marks(h).start(ctx, name)
+			return err
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	h.d.state.StartsRead(names, starts)
+	return nil
 }
 
 func (h coldState) notLoaded() {

@@ -108,20 +108,19 @@ func (m marks) adopt(ctx context.Context, journal uint32) error {
 	return err
 }
 
-// NewerStarted reports whether a newer task of its key has started under keep-latest, also one that
-// was submitted or is deleted. The error is a *StoreError.
-func (d *Dispatcher) NewerStarted(ctx context.Context, r *task.Record) (bool, error) {
-	m, name := marks{d}, task.StartName(&r.Task)
+// start returns the newest task of a key that has started under keep-latest, also one that was
+// submitted or is deleted; zero if there is none. The error is a *StoreError.
+func (m marks) start(ctx context.Context, name string) (task.Start, error) {
 	mark := m.unwritten(name)
 	if mark == nil {
 		page, err := m.read(ctx, task.SettingRange{Kind: task.StartMark, From: name, Limit: 1})
 		if err != nil || len(page) == 0 || page[0].Name != name {
-			return false, err
+			return task.Start{}, err
 		}
 		mark = &page[0]
 	}
 	start, _ := task.ParseStart(mark)
-	return start.Outdates(r), nil
+	return start, nil
 }
 
 // unwritten returns a mark that is on its way to the store, or nil.

@@ -52,7 +52,7 @@ func TestMarks_Sweep_KeepsStartsThatMayOutdateATask(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantMarks(t, s, task.StartMark, 2)
-		if started, err := d.NewerStarted(t.Context(), failed); err != nil || !started {
+		if started, err := (newerTasks{d}).stored(t.Context(), failed); err != nil || !started {
 			t.Errorf("got %t, %v", started, err)
 		}
 	})

@@ -17,12 +17,14 @@ import (
 // to the types here and in wire.go.
 var requests = mail.ReleasedTopic[request, []verdict]("home", mail.Gob)
 
-// request is a message to a home. One field is set.
+// request is a message to a home. One of the first four fields is set.
 type request struct {
 	Tasks   []newTask // enqueue these; the answer has a verdict for each
 	Retry   string    // retry this task; the answer has one verdict
 	Cancel  string    // cancel this task unless it runs; the answer has one verdict
 	Refresh bool      // apply the stored limits and homes; the answer has none
+
+	UnlessOutdated bool // a condition of Retry, which older balancers ignore
 }
 
 // newTask is the input of a dispatch.Enqueuing.
@@ -49,7 +51,7 @@ func (r *Router) handle(ctx context.Context, q request) (verdicts []verdict, _ e
 			return nil, err
 		}
 	case q.Retry != "":
-		_, err := r.Dispatcher.RetryTask(ctx, q.Retry)
+		_, err := r.retryHere(ctx, q)
 		verdicts = []verdict{{Refusal: r.refusalOf(err)}}
 	case q.Cancel != "":
 		_, err := r.Dispatcher.CancelWaiting(ctx, q.Cancel)
@@ -112,6 +114,7 @@ var sentinels = map[string]error{
 	"no worker":    dispatch.ErrNoWorker,
 	"not found":    dispatch.ErrTaskNotFound,
 	"not finished": dispatch.ErrNotFinished,
+	"outdated":     dispatch.ErrOutdated,
 }
 
 // refusalOf converts an error, which may be nil.

@@ -10,12 +10,21 @@ import (
 
 // RetryTask is like the dispatcher's, but queues the task at the home of its function.
 func (r *Router) RetryTask(ctx context.Context, id string) (*task.Record, error) {
+	return r.retry(ctx, request{Retry: id})
+}
+
+// RetryUnlessOutdated is like the dispatcher's, but the home of the function decides.
+func (r *Router) RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error) {
+	return r.retry(ctx, request{Retry: id, UnlessOutdated: true})
+}
+
+func (r *Router) retry(ctx context.Context, q request) (*task.Record, error) {
 	limited, cancel := context.WithTimeout(ctx, r.opt.AnswerLimit)
 	defer cancel()
 	for {
-		t, err := r.Dispatcher.RetryTask(ctx, id)
+		t, err := r.retryHere(ctx, q)
 		if errors.Is(err, dispatch.ErrNotHome) {
-			t, err = r.retryElsewhere(ctx, limited, id)
+			t, err = r.retryElsewhere(ctx, limited, q)
 		}
 		if !errors.Is(err, dispatch.ErrNotHome) {
 			return t, err
@@ -26,8 +35,15 @@ func (r *Router) RetryTask(ctx context.Context, id string) (*task.Record, error)
 	}
 }
 
-func (r *Router) retryElsewhere(ctx, limited context.Context, id string) (*task.Record, error) {
-	t, err := r.Task(ctx, id)
+func (r *Router) retryHere(ctx context.Context, q request) (*task.Record, error) {
+	if q.UnlessOutdated {
+		return r.Dispatcher.RetryUnlessOutdated(ctx, q.Retry)
+	}
+	return r.Dispatcher.RetryTask(ctx, q.Retry)
+}
+
+func (r *Router) retryElsewhere(ctx, limited context.Context, q request) (*task.Record, error) {
+	t, err := r.Task(ctx, q.Retry)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +51,7 @@ func (r *Router) retryElsewhere(ctx, limited context.Context, id string) (*task.
 	if journal == 0 || r.beat.Load().Own == 0 {
 		return nil, dispatch.ErrNotHome
 	}
-	return r.change(ctx, limited, journal, t, request{Retry: id})
+	return r.change(ctx, limited, journal, t, q)
 }
 
 // CancelWaiting is like the dispatcher's, but also for a task of another balancer.

@@ -159,6 +159,11 @@ func (k *Shelf) RetryTask(ctx context.Context, id string) (*task.Record, error) 
 	return c, nil
 }
 
+// RetryUnlessOutdated implements api.Backend.
+func (k *Shelf) RetryUnlessOutdated(ctx context.Context, id string) (*task.Record, error) {
+	return k.RetryTask(ctx, id)
+}
+
 // ListTasks implements api.Backend.
 func (k *Shelf) ListTasks(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
 	k.mu.Lock()

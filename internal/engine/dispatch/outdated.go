@@ -1,0 +1,103 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+
+	"reparto/internal/core/balance"
+	"reparto/internal/core/task"
+)
+
+// ErrOutdated is the refusal of RetryUnlessOutdated.
+var ErrOutdated = errors.New("the task would run after a newer one of its key")
+
+// Outdated reports whether a newer task of its key has replaced a finished one, or would have under
+// keep-latest. Only a retry of its own ID may revive such a task. A newer task may arrive at any
+// time, so only RetryUnlessOutdated can rely on the answer false.
+func (d *Dispatcher) Outdated(ctx context.Context, r *task.Record) (bool, error) {
+	n := newerTasks{d}
+	if !n.matter(r) {
+		return r.Reason() == task.CancelSuperseded, nil
+	}
+	d.mu.Lock()
+	submitted := d.state.NewerSubmitted(r)
+	d.mu.Unlock()
+	if submitted {
+		return true, nil
+	}
+	return n.stored(ctx, r)
+}
+
+// newerTasks looks for the tasks that outdate a finished one.
+type newerTasks struct{ d *Dispatcher }
+
+// matter reports whether the answer of Outdated depends on other tasks.
+func (n newerTasks) matter(r *task.Record) bool {
+	l, _ := n.d.FunctionLimits(r.Function)
+	return l.OnLimit == task.KeepLatest && !task.IsCallbackID(r.ID) && r.Reason() != task.CancelSuperseded
+}
+
+// watch notices the tasks that arrive until stop is called. Dispatcher.mu guards w.
+func (n newerTasks) watch(r *task.Record) (w *balance.ArrivalWatch, stop func()) {
+	n.d.mu.Lock()
+	defer n.d.mu.Unlock()
+	w = n.d.state.WatchArrivals(&r.Task)
+	return w, func() {
+		n.d.mu.Lock()
+		defer n.d.mu.Unlock()
+		n.d.state.EndWatch(w)
+	}
+}
+
+// ruleOut returns ErrOutdated if a newer task has arrived before the call, also one that is not on disk yet.
+func (n newerTasks) ruleOut(ctx context.Context, r *task.Record) error {
+	if home, hasHome := n.d.Homes()[r.Function]; hasHome && !home.Here { // they arrive there
+		return ErrNotHome
+	}
+	if n.matter(r) {
+		if err := n.awaitWrites(ctx); err != nil {
+			return err
+		}
+	}
+	outdated, err := n.d.Outdated(ctx, r)
+	if outdated {
+		return ErrOutdated
+	}
+	return err
+}
+
+func (n newerTasks) awaitWrites(ctx context.Context) error {
+	n.d.mu.Lock()
+	if err := n.d.storeProblem(); err != nil {
+		n.d.mu.Unlock()
+		return err
+	}
+	g := n.d.committer.join()
+	n.d.mu.Unlock()
+	return g.await(ctx)
+}
+
+// stored reports whether the store has a newer task, or the mark of its start.
+func (n newerTasks) stored(ctx context.Context, r *task.Record) (bool, error) {
+	start, err := marks(n).start(ctx, task.StartName(&r.Task))
+	if err != nil || start.Outdates(r) {
+		return err == nil, err
+	}
+	q := task.Query{Function: r.Function, Owner: r.Owner, Key: r.Key, EnqueuedFrom: r.Enqueued, Order: task.ByEnqueued, Limit: 16}
+	for {
+		page, next, err := n.d.ListTasks(ctx, q)
+		if errors.Is(err, task.ErrUnindexed) && q.Order != task.ByID {
+			q.Order = task.ByID
+			continue
+		}
+		for i := range page {
+			o := &page[i]
+			if o.Key == r.Key && o.Owner == r.Owner && !task.IsCallbackID(o.ID) && (o.Enqueued.After(r.Enqueued) || o.Seq > r.Seq) {
+				return true, nil
+			}
+		}
+		if q.Before = next; err != nil || next == "" {
+			return false, err
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"reparto/client"
+	"reparto/client/admin"
+)
+
+// Each key gets its newer task at another moment of the retry. One of the balancers is the home.
+func TestKeepLatest_TaskArrivesDuringABulkRetry_Wins(t *testing.T) {
+	play(t, func(s *scene) {
+		members := []*member{s.balancer(0), s.balancer(1)}
+		s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), latest, admin.FunctionLimits{KeyMaxRunning: 1, OnLimit: admin.KeepLatest, Scope: admin.ScopeCluster}))
+		var older, newer []string
+		for _, at := range members {
+			for lag := time.Duration(0); lag < 20*time.Millisecond; lag += time.Millisecond {
+				request := client.DurableTask{Function: latest, Key: at.address + lag.String(), Payload: []byte("0s")}
+				id, err := at.Enqueue(s.Context(), request)
+				s.check(err)
+				_, err = at.CancelTask(s.Context(), id)
+				s.check(err)
+				older = append(older, id)
+				retried := make(chan error, 1)
+				go func() {
+					did, err := at.RetryTasks(s.Context(), client.Filter{IDPrefix: id}, client.BulkOptions{})
+					if did.Changed+did.Ordered != 1 || did.Matched != did.Changed {
+						s.Errorf("%s: the retry reports %+v", request.Key, did)
+					}
+					retried <- err
+				}()
+				time.Sleep(lag)
+				next, err := at.Enqueue(s.Context(), request)
+				s.check(err)
+				s.check(<-retried)
+				newer = append(newer, next)
+			}
+		}
+		for _, at := range members {
+			s.worker(at, "w", latest)
+		}
+		s.wantOnce(members[0], newer...)
+		for i, id := range older {
+			if _, err := s.outcome(members[0], id); err == nil {
+				s.Errorf("the older task of key %d has run", i)
+			}
+		}
+	})
+}

@@ -52,6 +52,7 @@ type Tasks struct {
 	backend  TaskBackend
 	blobs    *Payloads
 	admin    *Admin
+	seal     pageSeal
 	enqueues enqueues
 	toHomes  enqueues      // the part with tasks for other balancers
 	calls    sync.Pool     // not global, since a channel must stay in its bubble of testing/synctest
@@ -97,6 +98,7 @@ func New(b Backend, o Options) *Services {
 		Payloads:  &Payloads{shared: all, backend: b, copies: make(chan struct{}, maxCopies)},
 	}
 	s.Tasks = &Tasks{shared: all, backend: b, blobs: s.Payloads, admin: s.Admin, calls: sync.Pool{New: newCall}, scans: make(chan struct{}, maxScans)}
+	s.Tasks.seal.store = b
 	s.scheduler = scheduler.New(b, s.scheduledTask, o.Scheduler)
 	s.serveOthers()
 	s.limitOwners()

@@ -31,7 +31,7 @@ const (
 // scan calls use with the tasks that q selects and keep accepts, until it has found maxBulk
 // or has looked for maxBulkTime. It returns the token for the remaining tasks.
 func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(*task.Record) bool, use func([]task.Record) error) (next string, err error) {
-	if _, q.Before, err = taskPage(0, token, task.ByID); err != nil {
+	if _, q.Before, err = s.taskPage(ctx, 0, token, task.ByID); err != nil {
 		return "", err
 	}
 	if err := s.findParent(ctx, &q); err != nil {
@@ -39,7 +39,7 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 	}
 	for start, found := time.Now(), 0; ; {
 		q.Limit = min(maxPage, maxBulk-found)
-		records, before, err := s.listPage(ctx, q)
+		records, end, err := s.listPage(ctx, q)
 		if err != nil {
 			return "", failed(ctx, s.log.log, err)
 		}
@@ -52,10 +52,10 @@ func (s *Tasks) scan(ctx context.Context, q task.Query, token string, keep func(
 		if err := use(kept); err != nil {
 			return "", failed(ctx, s.log.log, err)
 		}
-		if found += len(kept); before == "" || found == maxBulk || time.Since(start) > maxBulkTime {
-			return pageToken(before), nil
+		if found += len(kept); end.token == "" || found == maxBulk || time.Since(start) > maxBulkTime {
+			return end.token, nil
 		}
-		q.Before = before
+		q.Before = end.position
 	}
 }
 

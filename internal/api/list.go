@@ -13,7 +13,7 @@ import (
 
 // ListTasks implements TaskService.
 func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.ListTasksResponse, error) {
-	q, err := listQuery(ctx, req)
+	q, err := s.listQuery(ctx, req)
 	if err == nil {
 		err = s.findParent(ctx, &q)
 	}
@@ -35,29 +35,41 @@ func (s *Tasks) ListTasks(ctx context.Context, req *pb.ListTasksRequest) (*pb.Li
 		t.PayloadBlob, t.ResultBlob = nil, nil                           // and a hash tells what others' payloads are
 		t.Progress, t.PayloadPreview = progress[t.TaskId], previews[t.TaskId]
 		if !room.take(t) {
-			next = q.Order.Position(&found[i-1])
+			next = endAt(q.Order, q.Order.Position(&found[i-1]))
 			break
 		}
 		resp.Tasks = append(resp.Tasks, t)
 	}
-	if next != "" {
-		resp.NextPageToken = pageToken(orderMark(q.Order) + next)
-	}
+	resp.NextPageToken = next.token
 	return resp, nil
 }
 
+// pageEnd is where a listing continues; zero at its end.
+type pageEnd struct{ position, token string }
+
+func endAt(o task.ListOrder, position string) pageEnd {
+	return pageEnd{position, pageToken(orderMark(o) + position)}
+}
+
 // listPage reads a page. A store may end it at any task that it has examined, and a position contains
-// an ID. So with Query.Visible, listPage reads on until the page can end at a visible task.
-func (s *Tasks) listPage(ctx context.Context, q task.Query) (page []task.Record, next string, err error) {
-	for ; ctx.Err() == nil; q.Before = next {
-		if page, next, err = s.backend.ListTasks(ctx, q); err != nil || next == "" || q.Visible == nil {
-			return page, next, err
+// an ID. So for a caller that does not see all tasks, a page ends at its last task. An owner's empty
+// page gets a sealed token if that is possible; otherwise listPage reads on.
+func (s *Tasks) listPage(ctx context.Context, q task.Query) ([]task.Record, pageEnd, error) {
+	for ctx.Err() == nil {
+		page, next, err := s.backend.ListTasks(ctx, q)
+		switch {
+		case err != nil || next == "":
+			return page, pageEnd{}, err
+		case admission.From(ctx).SeesAll():
+			return page, endAt(q.Order, next), nil
+		case len(page) > 0:
+			return page, endAt(q.Order, q.Order.Position(&page[len(page)-1])), nil
+		case q.Visible == nil && s.features()&opensSeals != 0 && s.seal.load(ctx) == nil:
+			return nil, pageEnd{next, s.seal.token(orderMark(q.Order) + next)}, nil
 		}
-		if len(page) > 0 {
-			return page, q.Order.Position(&page[len(page)-1]), nil
-		}
+		q.Before = next
 	}
-	return nil, "", ctx.Err()
+	return nil, pageEnd{}, ctx.Err()
 }
 
 // listDetails reads the progress and the previews of a page, as far as the caller may see them.
@@ -96,7 +108,7 @@ func (s *Tasks) previews(ctx context.Context, tasks []*task.Record) (map[string]
 	return previews, err
 }
 
-func listQuery(ctx context.Context, req *pb.ListTasksRequest) (q task.Query, err error) {
+func (s *Tasks) listQuery(ctx context.Context, req *pb.ListTasksRequest) (q task.Query, err error) {
 	f, err := listFilter(req)
 	if err != nil {
 		return q, err
@@ -116,7 +128,7 @@ func listQuery(ctx context.Context, req *pb.ListTasksRequest) (q task.Query, err
 	if q.States() == 0 && q.Order == task.ByFinished {
 		return q, Invalid("order", fmt.Sprintf("is by finish, and %s tasks have not finished; give another order or another state", q.State))
 	}
-	q.Limit, q.Before, err = taskPage(req.GetPageSize(), req.GetPageToken(), q.Order)
+	q.Limit, q.Before, err = s.taskPage(ctx, req.GetPageSize(), req.GetPageToken(), q.Order)
 	return q, err
 }
 
@@ -126,8 +138,12 @@ func orderMark(o task.ListOrder) string {
 }
 
 // taskPage is page for a listing of tasks. It refuses the token of another order.
-func taskPage(size int32, token string, o task.ListOrder) (limit int, before string, err error) {
-	limit, before, err = pageUpTo(size, token, len(orderMark(task.ByEnqueued))+task.PositionTimeSize+task.MaxIDLen)
+func (s *Tasks) taskPage(ctx context.Context, size int32, token string, o task.ListOrder) (limit int, before string, err error) {
+	plain, err := s.seal.open(ctx, token)
+	if err != nil {
+		return 0, "", failed(ctx, s.log.log, err)
+	}
+	limit, before, err = pageUpTo(size, plain, len(orderMark(task.ByEnqueued))+task.PositionTimeSize+task.MaxIDLen)
 	if err != nil || before == "" {
 		return limit, "", err
 	}

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"slices"
@@ -185,5 +186,46 @@ func TestListTasks_Answerer_GetsNoTokenWithTheIDOfAHiddenTask(t *testing.T) {
 	h.ctx = boss
 	if got := h.listed(&pb.ListTasksRequest{}); got != "ca" {
 		t.Errorf("all pages have %q, want ca", got)
+	}
+}
+
+func TestListings_Owner_GetsNoTokenWithTheIDOfAnotherOwner(t *testing.T) {
+	for name, features := range map[string]feature.Set{"alone": feature.All, "beside an older balancer": feature.Unannounced} {
+		t.Run(name, func(t *testing.T) {
+			d, as := apitest.Principals(t, map[string]string{"shop": `submit: [f]`, "bank": `submit: [f]`})
+			store, o := shortScans{memory.New()}, api.Options{Directory: d, Features: func() feature.Set { return features }}
+			h, other := serve(t, dispatch.Options{Store: store}, o), serve(t, dispatch.Options{Store: store}, o)
+			shop, bank := as(h.ctx, "shop"), as(h.ctx, "bank")
+			for _, id := range slices.Concat([]string{"a"}, numbered("secret", 7), []string{"z"}) {
+				if h.ctx = bank; len(id) == 1 {
+					h.ctx = shop
+				}
+				h.graph(step(id, "f"))
+			}
+			for _, order := range []pb.TaskOrder{pb.TaskOrder_TASK_ORDER_ID, pb.TaskOrder_TASK_ORDER_ENQUEUED} {
+				ids, pages := "", 0
+				for req := (&pb.ListTasksRequest{Order: order}); pages == 0 || req.PageToken != ""; pages++ {
+					page, err := h.tasks.ListTasks(shop, req)
+					if text, _ := base64.RawURLEncoding.DecodeString(page.GetNextPageToken()); err != nil || bytes.Contains(text, []byte("secret")) {
+						t.Fatalf("a page ends at %q: %v", text, err)
+					}
+					for _, found := range page.Tasks {
+						ids += found.TaskId
+					}
+					h, other, req.PageToken = other, h, page.NextPageToken
+					if order == pb.TaskOrder_TASK_ORDER_ID && req.PageToken != "" {
+						rest, err := h.tasks.CancelTasks(shop, &pb.CancelTasksRequest{Filter: &pb.TaskFilter{Function: "f"}, DryRun: true, PageToken: req.PageToken})
+						if rest.GetMatched() != 1 {
+							t.Errorf("a bulk action continues with %v, %v", rest, err)
+						}
+					}
+				}
+				if short := pages > 2; ids != "za" || short != (features == feature.All) {
+					t.Errorf("%v: %d pages have %q", order, pages, ids)
+				}
+			}
+			_, err := h.tasks.ListTasks(shop, &pb.ListTasksRequest{PageToken: base64.RawURLEncoding.EncodeToString([]byte("s/damaged"))})
+			wants(t, err, invalidField("page_token"))
+		})
 	}
 }

@@ -1,0 +1,86 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"sync/atomic"
+
+	"reparto/internal/core/task"
+	"reparto/internal/engine/dispatch"
+	"reparto/internal/wire/feature"
+)
+
+// settingStore keeps settings; see dispatch.Dispatcher.
+type settingStore interface {
+	ReadSettings(ctx context.Context, r task.SettingRange) ([]task.Setting, error)
+	SwapSetting(ctx context.Context, s *task.Swap) error
+}
+
+// pageSeal encrypts the page tokens that may contain the ID of a task which their caller must not
+// see. Its key is in the store, so a token is valid at each balancer and after a restart.
+type pageSeal struct {
+	store  settingStore
+	cipher atomic.Pointer[cipher.AEAD] // nil before the first use
+}
+
+// sealMark begins a sealed token; compare orderMark.
+const sealMark = "s/"
+
+// opensSeals is a feature of just those releases that accept sealed tokens.
+const opensSeals = feature.Manual
+
+// load reads the key, or creates it.
+func (p *pageSeal) load(ctx context.Context) error {
+	for p.cipher.Load() == nil {
+		found, err := p.store.ReadSettings(ctx, task.SettingRange{Kind: task.PageKey, Limit: 1})
+		switch {
+		case err != nil:
+		case len(found) > 0:
+			err = p.use(found[0].Body)
+		default:
+			key := make([]byte, 32)
+			rand.Read(key)
+			err = p.store.SwapSetting(ctx, &task.Swap{Kind: task.PageKey, Name: "key", To: key})
+		}
+		if err != nil && !errors.Is(err, dispatch.ErrChanged) { // else another call was faster
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *pageSeal) use(key []byte) error {
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return err
+	}
+	c, err := cipher.NewGCMWithRandomNonce(block)
+	if err == nil {
+		p.cipher.Store(&c)
+	}
+	return err
+}
+
+// token is pageToken, but sealed. load must have succeeded.
+func (p *pageSeal) token(after string) string {
+	return pageToken(string((*p.cipher.Load()).Seal([]byte(sealMark), nil, []byte(after), nil)))
+}
+
+// open returns the plain form of a sealed token. It returns any other unchanged, also a damaged one.
+func (p *pageSeal) open(ctx context.Context, token string) (string, error) {
+	raw, invalid := base64.RawURLEncoding.DecodeString(token)
+	if sealed, is := bytes.CutPrefix(raw, []byte(sealMark)); is && invalid == nil {
+		if err := p.load(ctx); err != nil {
+			return "", err
+		}
+		if after, err := (*p.cipher.Load()).Open(nil, nil, sealed, nil); err == nil {
+			return pageToken(string(after)), nil
+		}
+	}
+	return token, nil
+}

@@ -32,7 +32,7 @@ type committer struct {
 	settingChanges int                     // how many settings were changed here
 	stopped        bool                    // no more writes
 	unrecorded     map[string]*task.Record // failed tasks, if the store can't record their failure
-	retrying       map[string]int          // calls of RetryTask in progress, by task ID
+	retrying       map[string][]*retryCall // calls of RetryTask in progress, by task ID
 	replaced       replacedOutcomes
 	droppedTokens  map[uint64]bool // tokens of dropped assignments; set only during changeRefused
 }

@@ -44,33 +44,9 @@ func (d *Dispatcher) queueDeletion(r *task.Record) (*group, error) {
 	if d.health.err != nil {
 		return nil, &StoreError{d.health.err}
 	}
-	if d.committer.retrying[r.ID] > 0 || !d.state.MayForget(r.ID) {
+	if len(d.committer.retrying[r.ID]) > 0 || !d.state.MayForget(r.ID) {
 		return nil, ErrNotFinished
 	}
 	d.committer.add(task.Change{Forget: r.ID, Was: r.State})
 	return d.committer.join(), nil
-}
-
-// beginRetry protects a task from DeleteTask until endRetry. It returns false if the task is
-// being deleted. A retry does not write the payload again, so a deletion between its read and
-// its write would leave a queued task without a payload.
-func (d *Dispatcher) beginRetry(id string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.committer.deletes(id) {
-		return false
-	}
-	if d.committer.retrying == nil {
-		d.committer.retrying = map[string]int{}
-	}
-	d.committer.retrying[id]++
-	return true
-}
-
-func (d *Dispatcher) endRetry(id string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.committer.retrying[id]--; d.committer.retrying[id] == 0 {
-		delete(d.committer.retrying, id)
-	}
 }

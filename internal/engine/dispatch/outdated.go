@@ -92,7 +92,7 @@ func (n newerTasks) stored(ctx context.Context, r *task.Record) (bool, error) {
 		}
 		for i := range page {
 			o := &page[i]
-			if o.Key == r.Key && o.Owner == r.Owner && !task.IsCallbackID(o.ID) && (o.Enqueued.After(r.Enqueued) || o.Seq > r.Seq) {
+			if o.ID != r.ID && o.Key == r.Key && o.Owner == r.Owner && !task.IsCallbackID(o.ID) && (o.Enqueued.After(r.Enqueued) || o.Seq > r.Seq) {
 				return true, nil
 			}
 		}

@@ -113,3 +113,19 @@ func TestRetryUnlessOutdated_NewerTaskIsNotInTheStore_IsRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestRetry_FasterRetrySucceedsMeanwhile_KeepsThatOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, Options{Store: slowMarks{memory.New()}, FileLimits: keepLatest})
+		d.Enqueue(t.Context(), keyed("a1"))
+		ses := attach(t, d, "w", 1, "f")
+		fail(ses, assigned(t, ses), task.Failure{Reason: "BROKEN"})
+		time.AfterFunc(time.Second/2, func() {
+			retryNode(t, d, "a1")
+			answer(ses, assigned(t, ses), "done")
+		})
+		if r, err := d.RetryUnlessOutdated(t.Context(), "a1"); err != nil || r.State != task.Succeeded {
+			t.Errorf("got %+v, %v", r, err)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"reparto/internal/core/balance"
@@ -22,10 +23,11 @@ func (d *Dispatcher) RetryUnlessOutdated(ctx context.Context, id string) (*task.
 }
 
 func (d *Dispatcher) retry(ctx context.Context, id string, unlessOutdated bool) (*task.Record, error) {
-	if !d.beginRetry(id) {
+	call := d.beginRetry(id)
+	if call == nil {
 		return nil, ErrTaskNotFound
 	}
-	defer d.endRetry(id)
+	defer d.endRetry(id, call)
 	if _, ok := d.find(id); ok {
 		r, err := d.Task(ctx, id)
 		if err != nil || !r.State.Terminal() {
@@ -39,20 +41,20 @@ func (d *Dispatcher) retry(ctx context.Context, id string, unlessOutdated bool) 
 	if r.State != task.Failed && r.State != task.Cancelled && r.State != task.Expired {
 		return nil, ErrNotFinished
 	}
-	if !unlessOutdated {
-		return d.revive(ctx, r, &balance.ArrivalWatch{})
+	if unlessOutdated {
+		newer := newerTasks{d}
+		arrivals, stop := newer.watch(r)
+		defer stop()
+		if err := newer.ruleOut(ctx, r); err != nil {
+			return nil, err
+		}
+		call.arrivals = arrivals
 	}
-	newer := newerTasks{d}
-	arrivals, stop := newer.watch(r)
-	defer stop()
-	if err := newer.ruleOut(ctx, r); err != nil {
-		return nil, err
-	}
-	return d.revive(ctx, r, arrivals)
+	return d.revive(ctx, r, call)
 }
 
-// revive queues a finished task again, unless the watch has noticed a newer one.
-func (d *Dispatcher) revive(ctx context.Context, r *task.Record, arrivals *balance.ArrivalWatch) (*task.Record, error) {
+// revive queues a finished task again, unless something has overtaken the call since it read r.
+func (d *Dispatcher) revive(ctx context.Context, r *task.Record, call *retryCall) (*task.Record, error) {
 	id, revive := r.ID, d.state.Revive
 	if awaited, err := (retained{d}).awaitedInLine(ctx, r); err != nil {
 		return nil, err
@@ -73,7 +75,7 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, arrivals *balan
 		d.mu.Unlock()
 		return nil, ErrNotHome
 	}
-	if arrivals.Newer {
+	if call.arrivals != nil && call.arrivals.Newer {
 		d.mu.Unlock()
 		return nil, ErrOutdated
 	}
@@ -81,9 +83,11 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, arrivals *balan
 		d.mu.Unlock()
 		return nil, err
 	}
-	d.state.ForgetKept(id)
-	delete(d.committer.unrecorded, id)
-	if !d.state.Knows(id) { // otherwise another call was faster
+	if d.state.ForgetKept(id); !call.revived && !d.state.Knows(id) {
+		for _, c := range d.committer.retrying[id] {
+			c.revived = true
+		}
+		delete(d.committer.unrecorded, id)
 		now := d.now()
 		d.state.SetJournal(revive(now, r), home.Journal)
 		d.waits.Recheck([]string{id})
@@ -98,4 +102,38 @@ func (d *Dispatcher) revive(ctx context.Context, r *task.Record, arrivals *balan
 		return nil, err
 	}
 	return d.Task(ctx, id) // perhaps another balancer has revived it first
+}
+
+// retryCall is a retry in progress.
+type retryCall struct {
+	arrivals *balance.ArrivalWatch // nil unless newer tasks matter
+	// revived is set, under Dispatcher.mu, once any call has revived the task. It may have finished
+	// again or gone cold since, so the record that this call has read must not be used.
+	revived bool
+}
+
+// beginRetry protects a task from DeleteTask until endRetry. It returns nil if the task is
+// being deleted. A retry does not write the payload again, so a deletion between its read and
+// its write would leave a queued task without a payload.
+func (d *Dispatcher) beginRetry(id string) *retryCall {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.committer.deletes(id) {
+		return nil
+	}
+	if d.committer.retrying == nil {
+		d.committer.retrying = map[string][]*retryCall{}
+	}
+	call := &retryCall{}
+	d.committer.retrying[id] = append(d.committer.retrying[id], call)
+	return call
+}
+
+func (d *Dispatcher) endRetry(id string, call *retryCall) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	calls := d.committer.retrying
+	if calls[id] = slices.DeleteFunc(calls[id], func(c *retryCall) bool { return c == call }); len(calls[id]) == 0 {
+		delete(calls, id)
+	}
 }

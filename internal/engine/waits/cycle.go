@@ -17,6 +17,16 @@ import (
 // cyclePause is the least time between two searches.
 const cyclePause = 2 * time.Second
 
+// parentsTurn is how long a cycle through a child is left to the search of its parent, which may be
+// at another balancer. A handler can catch the failure of its wait, and the dependents are not at fault.
+const parentsTurn = time.Minute
+
+// A path leads from a waiter to a task that it waits for.
+type path struct {
+	index    int // of the dependency with which it begins
+	viaChild bool
+}
+
 // BreakCycles fails each dependency that waits for its own dependent, until ctx ends.
 func (t *Tracker) BreakCycles(ctx context.Context) {
 	timer := time.NewTimer(cyclePause)
@@ -75,19 +85,36 @@ func (t *Tracker) breakCycle(ctx context.Context, key waiterKey) {
 		open = slices.Clone(w.open)
 	}
 	t.mu.Unlock()
+	if w == nil {
+		return
+	}
+	p, found := t.findCycle(ctx, w, open)
+	switch {
+	case !found:
+		w.inCycle = time.Time{}
+		return
+	case w.inCycle.IsZero():
+		w.inCycle = time.Now()
+	}
+	if w.role == Child || !p.viaChild || time.Since(w.inCycle) >= parentsTurn {
+		t.giveUp(subscriber{waiter: w, index: p.index}, open[p.index])
+	}
+}
+
+// findCycle returns a shortest path from w to itself.
+func (t *Tracker) findCycle(ctx context.Context, w *waiter, open []*dependency) (_ path, found bool) {
 	var children []string
-	if w != nil && w.role == Child {
+	if w.role == Child {
 		children = slices.Sorted(slices.Values(t.holder.AwaitedChildren(w.ID)))
 	}
-	// origin has, for each task that was reached, the index of the dependency that leads to it.
-	origin := map[string]int{}
+	origin := map[string]path{} // of each task that was reached
 	var next []string
 	for i, d := range open {
 		if d == nil {
 			continue
 		}
 		if _, awaited := slices.BinarySearch(children, d.id); awaited || w.role == Dependency {
-			origin[d.id], next = i, append(next, d.id)
+			origin[d.id], next = path{index: i}, append(next, d.id)
 		}
 	}
 	for len(next) > 0 {
@@ -97,21 +124,22 @@ func (t *Tracker) breakCycle(ctx context.Context, key waiterKey) {
 		for i := 0; i < len(seen) && err == nil; i++ {
 			var awaited []string
 			awaited, err = t.awaitedBy(ctx, part[i], seen[i])
-			index := origin[part[i]]
+			p := origin[part[i]]
+			p.viaChild = p.viaChild || seen[i].Run.Awaited > 0 || seen[i].Stored != nil && seen[i].Stored.AwaitsChildren()
 			if slices.Contains(awaited, w.ID) {
-				t.giveUp(subscriber{waiter: w, index: index}, open[index])
-				return
+				return p, true
 			}
 			for _, id := range awaited {
 				if _, reached := origin[id]; !reached {
-					origin[id], next = index, append(next, id)
+					origin[id], next = p, append(next, id)
 				}
 			}
 		}
 		if err != nil {
-			return // the sweep logs such errors, and the next search reads again
+			break // the sweep logs such errors, and the next search reads again
 		}
 	}
+	return path{}, false
 }
 
 // awaitedBy returns the tasks that must end before one can start.

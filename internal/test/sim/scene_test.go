@@ -126,11 +126,17 @@ func (s *scene) worker(at *member, id, function string) *life {
 		}
 		return []byte(id), err
 	}
+	return s.workerWith(at, id, worker.Handlers{function: handle})
+}
+
+// workerWith is worker with other handlers.
+func (s *scene) workerWith(at *member, id string, handlers worker.Handlers) *life {
+	s.Helper()
 	l, registered := s.newLife(), make(chan struct{})
 	once := sync.OnceFunc(func() { close(registered) })
 	conn := testkit.Dial(s, at.address, append(worker.DialOptions(nil), grpc.WithContextDialer(l.host.Dial))...)
 	s.launch(l, func() error {
-		return worker.Run(l.ctx, conn, worker.Handlers{function: handle}, worker.Options{
+		return worker.Run(l.ctx, conn, handlers, worker.Options{
 			ID: id, Slots: 4, DrainTimeout: 5 * time.Second, OnRegistered: func(worker.Registration) { once() },
 		})
 	})

@@ -1,11 +1,15 @@
 package sim
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"reparto/client"
 	"reparto/client/admin"
+	"reparto/worker"
 )
 
 // Each key gets its newer task at another moment of the retry. One of the balancers is the home.
@@ -44,6 +48,37 @@ func TestKeepLatest_TaskArrivesDuringABulkRetry_Wins(t *testing.T) {
 		for i, id := range older {
 			if _, err := s.outcome(members[0], id); err == nil {
 				s.Errorf("the older task of key %d has run", i)
+			}
+		}
+	})
+}
+
+// The child stands behind a task that waits for its parent. Either balancer may notice that first.
+func TestStrictOrder_ChildClosesACycle_OnlyTheWaitForItFails(t *testing.T) {
+	play(t, func(s *scene) {
+		members := []*member{s.balancer(0)}
+		time.Sleep(time.Second)
+		members = append(members, s.balancer(1))
+		s.check(admin.New(members[0].Client).SetFunctionLimits(s.Context(), strict, admin.FunctionLimits{KeyOrder: admin.StrictOrder}))
+		for _, at := range members {
+			s.worker(at, "w", strict)
+			s.workerWith(at, "parent", worker.Handlers{plain: func(ctx context.Context, _ worker.Task) ([]byte, error) {
+				_, err := worker.Call(ctx, "child", worker.ChildTask{Function: strict, Payload: []byte("0s")})
+				if _, failed := errors.AsType[*worker.ChildError](err); failed {
+					return nil, nil
+				}
+				return nil, cmp.Or(err, errors.New("the child has run"))
+			}})
+		}
+		for _, at := range members {
+			for range 2 { // the second round begins just after a search of this balancer
+				parent, err := at.Enqueue(s.Context(), client.DurableTask{Function: plain, Key: "k", Delay: time.Second / 2})
+				s.check(err)
+				dependent := client.DurableTask{Function: strict, Key: "k", Payload: []byte("0s"), After: client.After{IDs: []string{parent}}}
+				for _, e := range at.EnqueueAll(s.Context(), []client.DurableTask{dependent, dependent}) {
+					s.check(e.Err)
+					s.wantOnce(at, e.ID)
+				}
 			}
 		}
 	})

@@ -30,6 +30,13 @@ func (s *State) Stop(now time.Time, ref Ref, reason string) {
 	}
 }
 
+// stopExpired is Stop for a running foreign task at its deadline. If the task ended now, its owner
+// would give its place in the limits to another while the handler still runs.
+func (s *State) stopExpired(now time.Time, e *entry) {
+	s.sendCancel(now, e.current, task.CancelDeadline)
+	s.tasks.timers.set(e, now.Add(time.Hour)) // nothing is due then, but each unfinished task has a timer
+}
+
 // ForwardSaves records that the owner of a foreign task takes the saves of its handler.
 func (s *State) ForwardSaves(ref Ref) {
 	if e := s.tasks.get(ref); e != nil {

@@ -238,7 +238,7 @@ func (s *State) loseAttempt(now time.Time, e *entry, p *pastAttempt) {
 // loseOnlyAttempt ends a task that runs at most once, after its attempt has ended without
 // an answer.
 func (s *State) loseOnlyAttempt(now time.Time, e *entry, attempt int, worker string) {
-	if !now.Before(e.task.Deadline) { // a peer reports an expired attempt as cancelled
+	if !now.Before(e.task.Deadline) { // a peer may report an expired attempt as cancelled
 		s.finish(now, e, task.Outcome{State: task.Expired, Attempt: attempt}, task.CancelDeadline)
 		return
 	}

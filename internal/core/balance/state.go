@@ -195,6 +195,8 @@ func (s *State) Tick(now time.Time) {
 	s.deferAssigning()
 	for e := s.tasks.timers.due(now); e != nil; e = s.tasks.timers.due(now) {
 		switch {
+		case !e.task.Deadline.After(now) && e.foreign() && e.current != nil:
+			s.stopExpired(now, e)
 		case !e.task.Deadline.After(now):
 			s.expire(now, e)
 		case e.state == task.Scheduled:

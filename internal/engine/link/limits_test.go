@@ -38,3 +38,24 @@ func TestTasks_KeyHasALimit_KeepItAtThePeer(t *testing.T) {
 		}
 	})
 }
+
+func TestTasks_HandlerAtThePeerOutlastsTheDeadline_KeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork()
+		a, b := start(t, n, "a", dispatch.Options{}, Options{}), start(t, n, "b", dispatch.Options{}, Options{})
+		a.SetFileLimits(map[string]task.FunctionLimits{"f": {MaxRunning: 1}})
+		w := b.work(t, "w", 9, nil, "f")
+		meet()
+		c, brief := newClient(), newTask("f")
+		brief.Deadline = time.Now().Add(time.Second)
+		a.submit(t, c, 1, brief)
+		a.submit(t, c, 2, newTask("f"))
+		time.Sleep(5 * time.Second)
+		if o := c.outcome(t, 1); o.State != task.Expired || w.count() != 1 {
+			t.Errorf("the first task is %v, and %d handlers run", o.State, w.count())
+		}
+		w.answer(w.task(t, 0), "late")
+		w.answer(w.task(t, 1), "done")
+		c.succeeded(t, 2, "done")
+	})
+}

@@ -40,7 +40,7 @@ var errSum = errors.New("its checksum is wrong")
 //
 // If the archive was cut or changed, the error is a *DamagedError.
 func Import(ctx context.Context, to Target, r io.Reader, progress func(Counts)) (Counts, error) {
-	i := &importer{r: bufio.NewReaderSize(r, 1<<20)}
+	i := &importer{r: bufio.NewReaderSize(r, 64<<10)}
 	if err := i.header(); err != nil {
 		return i.counts, err
 	}
